@@ -25,11 +25,11 @@ from gostore.check.models import (
     show_value,
     thaw,
 )
-from gostore.check.request_mapping import client_of
+from gostore.check.request_mapping import WITHDRAW, client_of
 from gostore.core.errors import BadRequest
 
 ACQUIRE: Final = ("acquire", "enter", "lock")
-RELEASE: Final = ("release", "leave", "unlock")
+RELEASE: Final = ("release", "leave", "unlock", WITHDRAW)
 
 
 def _done(operation: Operation) -> Operation:
@@ -60,7 +60,7 @@ class Lock(BuiltinModel):
 
     def call(self, operation: Operation) -> Call:
         call = super().call(operation)
-        kind = "acquire" if operation.kind in ACQUIRE else "release"
+        kind = "acquire" if operation.kind in ACQUIRE else WITHDRAW if operation.kind == WITHDRAW else "release"
         return Call(kind, client_of(operation), call.result, call.known, call.reads)
 
     def _check(self, operation: Operation, known: bool) -> bool:
@@ -73,7 +73,9 @@ class Lock(BuiltinModel):
             return state
         if call.kind == "acquire":
             return call.argument if state is None else REFUSED
-        return None if state == call.argument else REFUSED
+        if state == call.argument:
+            return None
+        return state if call.kind == WITHDRAW else REFUSED
 
     def show(self, state: State) -> str:
         return "free" if state is None else f"held by {state}"

@@ -13,7 +13,7 @@ from itertools import count
 from typing import Any, Final
 
 from gostore.check.custom_model import CustomModel
-from gostore.check.history import History, Operation
+from gostore.check.history import History, Operation, Outcome
 from gostore.core.errors import BadRequest
 
 MODEL: Final = "requests"
@@ -42,6 +42,12 @@ NAMES: Final[dict[str, dict[str, str]]] = {
 
 _ARGUMENTS: Final = {"write": 1, "cas": 2, "put": 1, "append": 1, "add": 1, "remove": 1, "contains": 1, "enqueue": 1}
 """The number of arguments that each operation takes, not counting a key."""
+
+WITHDRAW: Final = "withdraw"
+"""The operation of a lock for a release by a client that never learned the outcome of an earlier acquire.
+
+That client cannot know whether it holds the lock, so its release may succeed without an effect.
+"""
 
 _KEYED: Final = ("register", "key_value", "lock")
 
@@ -82,7 +88,20 @@ def as_model(history: History, model: str | CustomModel, kinds: Mapping[str, str
         kind = names[operation.kind]
         if kind is not None:
             converted.append(_translated(operation, kind, model))
-    return history.derive(model, converted)
+    return history.derive(model, _with_withdrawals(converted) if model == "lock" else converted)
+
+
+def _with_withdrawals(operations: list[Operation]) -> list[Operation]:
+    """Return the operations of a lock, in which the completed releases of uncertain clients are :data:`WITHDRAW`."""
+    uncertain: set[tuple[str, str]] = set()
+    converted = []
+    for operation in operations:
+        user = repr(operation.key), client_of(operation)
+        if operation.kind == "acquire" and operation.outcome is Outcome.INFO:
+            uncertain.add(user)
+        withdraws = operation.kind == "release" and operation.known and user in uncertain
+        converted.append(replace(operation, kind=WITHDRAW) if withdraws else operation)
+    return converted
 
 
 def _with_unnamed_clients(history: History) -> list[Operation]:

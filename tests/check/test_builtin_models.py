@@ -13,6 +13,7 @@ import pytest
 
 import gostore as gs
 from gostore.check import REFUSED, History, Operation, Outcome
+from gostore.core.errors import Timeout
 from tests.support.brute_force import Span, case_counts, compare, has_order, schedule
 from tests.support.histories import requests
 
@@ -252,6 +253,26 @@ def test_only_the_holder_releases_a_lock() -> None:
     stolen = [(0, 1, "a", "enter", [], True), (2, 3, "b", "enter", [], False), (4, 5, "b", "leave", [], True)]
     assert gs.check(requests(*stolen), "lock").sentence == "b released the lock that a had acquired"
     assert gs.check(requests(*stolen, (6, 7, "c", "enter", [], True)), "lock").sentence == "a and c are both inside"
+
+
+class ForgetfulWaiter:
+    """n1 is the only node that may enter. The others wait, and their "leave" changes nothing."""
+
+    def on_request(self, request: Any) -> Any:
+        return True if request.kind == "leave" or self.me.name == "n1" else None
+
+
+def test_a_client_may_leave_after_an_enter_without_an_answer() -> None:
+    result = gs.explore(ForgetfulWaiter, 2, ask={"n1": ["enter"], "n2": ["enter", "leave"]}, check="lock", crashes=1)
+    assert result.outcome == "holds"
+    with gs.simulate(2, protocol=ForgetfulWaiter) as cluster:
+        cluster.ask_sync("n1", "enter", client="a")
+        with pytest.raises(Timeout):
+            cluster.ask_sync("n2", "enter", client="b")
+        cluster.ask_sync("n2", "leave", client="b")
+        assert gs.check(cluster, "lock").outcome == "holds"
+        cluster.ask_sync("n1", "enter", client="c")
+    assert gs.check(cluster, "lock").sentence.endswith("a and c are both inside")
 
 
 def test_the_search_knows_the_holder_among_clients_of_one_node() -> None:

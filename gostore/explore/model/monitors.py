@@ -15,13 +15,14 @@ from dataclasses import dataclass, replace
 from itertools import combinations
 from typing import Any, Final, NamedTuple
 
+from gostore.check.builtin_models import Lock
 from gostore.check.custom_model import CustomModel
 from gostore.check.deliveries import CHECKS, Delivered, agreement
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.initial_value import EMPTY, FROM_HISTORY, MODELS_OWN, ValueReportingModel, with_initial_value
 from gostore.check.models import REFUSED, BuiltinModel, Call, FrozenValue, Model, State, freeze, model_named
 from gostore.check.request_mapping import MODEL as REQUESTS
-from gostore.check.request_mapping import NAMES, as_model
+from gostore.check.request_mapping import NAMES, WITHDRAW, as_model
 from gostore.core.errors import BadRequest
 from gostore.explore.model.observations import AssumptionRevised, DeliveryState, Observations
 from gostore.protocol.values import short, unpack
@@ -142,6 +143,8 @@ class LinearizabilityMonitor(PropertyMonitor):
         call, key = self._call(request, ok, data), self._keys[request]
         self._record_reply(request, completed=ok and not self._is_rejected(request, data))
         others = tuple(other for other in waiting if other != request and self._keys.get(other) == key)
+        if isinstance(self._model, Lock) and call is not None and self._is_uncertain_holder(call, others):
+            call = replace(call, kind=WITHDRAW)
         possible: set[Linearizations] = set()
         for by_key in map(dict, known):
             by_key[key] = frozenset(
@@ -154,6 +157,13 @@ class LinearizabilityMonitor(PropertyMonitor):
             answer = short(unpack(data)) if ok else "refused"
             return Rejection(f"the answer to {ask.client}'s {ask.kind}, {answer}, fits no order of the requests")
         return frozenset(possible)
+
+    def _is_uncertain_holder(self, release: Call, others: tuple[int, ...]) -> bool:
+        """Return whether the client of a lock's ``release`` has an acquire among the unanswered requests ``others``."""
+        pending = (self._open[other] for other in others)
+        return release.kind == "release" and any(
+            call.kind == "acquire" and call.argument == release.argument for call in pending
+        )
 
     def _is_rejected(self, request: int, data: bytes) -> bool:
         """Return whether a successful reply means that the operation was rejected, as False does for a lock."""
