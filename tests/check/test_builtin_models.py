@@ -214,12 +214,7 @@ def expected_outcome(history: History, reference: Reference) -> str:
         [span_of(o, items_max) for o in history if o.key == key and o.outcome is not Outcome.FAIL] for key in "xy"
     ]
     completed = [o for o in history if o.outcome is Outcome.OK]
-    starts = reference.starts
-    if reference.model == "register":  # it starts with another empty value than None only if a client saw that value
-        observations = [o for o in completed if o.kind == "read" or o.result is True]
-        seen = {repr(o.argument[0] if o.kind == "cas" else o.result) for o in observations}
-        starts = [start for start in starts if start is None or repr(start) in seen]
-    if not any(all(has_order(spans, start, successors) for spans in by_key) for start in starts):
+    if not any(all(has_order(spans, start, successors) for spans in by_key) for start in reference.starts):
         return "violated"
     return "inconclusive" if all(o.result is False and o.kind in reference.refusable for o in completed) else "holds"
 
