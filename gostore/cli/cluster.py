@@ -154,7 +154,7 @@ def add(name: str, at: str, data_dir: str | None, pairs: tuple[str, ...]) -> Non
 
 
 async def _shared_settings(connection: Any) -> dict[str, Any]:
-    """Fetch the settings that a new node must share with the members, and the addresses through which it joins."""
+    """Fetch the settings that a new node must share with the cluster, and the addresses through which it joins."""
     answers, _ = await connection.admin.statuses()
     newest_node = newest_reporter(answers)
     if newest_node is None:
@@ -276,7 +276,7 @@ def remove(name: str, at: str, accept_lost_files: bool) -> None:
 
 
 def _refuse_loss(name: str, files: list[dict[str, Any]]) -> None:
-    """Raise :class:`BadRequest` if ``files`` is not empty: removing the offline node could lose these files."""
+    """Raise :class:`BadRequest` if the offline node ``name`` may hold the last copies of ``files``, so it must stay."""
     if files:
         more = f" and {len(files) - 1} more" if len(files) > 1 else ""
         raise BadRequest(

@@ -59,7 +59,7 @@ class UsageFailure(click.ClickException):
 
 
 def checking_command(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Decorate a command like :func:`command`, for a command whose exit status 1 means that a property is violated."""
+    """Add ``--json`` and error reporting to a checking command, whose exit status 1 means a violation."""
     plain_command = command(function)
 
     @functools.wraps(plain_command)
@@ -73,7 +73,7 @@ def checking_command(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def on_cluster(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Decorate a command like :func:`command`, and add the option ``--at`` for the cluster (see :func:`client`)."""
+    """Add ``--json``, error reporting and the option ``--at``, which names the cluster to connect to, to a command."""
     return at_option(command(function))
 
 

@@ -110,7 +110,7 @@ def _check(text: str | None) -> Any:
 
 
 def _kinds(texts: tuple[str, ...]) -> dict[str, str | None] | None:
-    """Parse the ``--kind`` options, such as ``grab=acquire``, into the operation of each request."""
+    """Parse ``--kind`` options such as ``grab=acquire`` into a map from request names to the model's operations."""
     kinds: dict[str, str | None] = {}
     for text in texts:
         request, equals, operation = text.partition("=")

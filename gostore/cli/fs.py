@@ -62,7 +62,10 @@ def _finish(summary: dict[str, Any], *, title: str) -> None:
 
 
 def _exit(summary: dict[str, Any]) -> None:
-    """Exit with status 1 if an entry could not be copied. Skipping a cluster's data directory is not a failure."""
+    """Exit with status 1 if the ``summary`` of a copy lists a file or directory that could not be copied.
+
+    Skipping a cluster's data directory is not a failure.
+    """
     if any(why != OF_A_CLUSTER for _, why in summary.get("skipped", [])):
         sys.exit(1)
 

@@ -210,7 +210,7 @@ def _warn_not_graded(files: Sequence[Path]) -> None:
 
 
 class _Progress:
-    """Prints the grading progress, and saves the CSV table after each submission, in case of an interrupt."""
+    """Prints the grading progress, and saves the CSV table of grades after each submission, in case of an interrupt."""
 
     def __init__(self, students: Mapping[str, str], table: Path | None) -> None:
         self.rows: list[Any] = []

@@ -60,7 +60,8 @@ async def _look(c: Any) -> dict[str, Any]:
     """Return the cluster's status snapshot, with the added keys ``problems`` (persistent ones), ``complete`` and
     ``notes``.
 
-    ``complete``: all replicas that can be created exist, so another node can be stopped, even if a file is lost.
+    ``complete`` means that all replicas that can be created exist, so another node can be stopped, even if a file is
+    lost.
 
     One transient problem can lead to another: first a node is unresponsive, then its replicas are missing. The cluster
     is therefore reported healthy only after a poll that finds no problem.

@@ -1,4 +1,4 @@
-"""``gostore trace``: show or convert a saved journal of events."""
+"""``gostore trace``: show or convert a saved event log (journal)."""
 
 from __future__ import annotations
 

@@ -65,7 +65,10 @@ class Token:
 
     @classmethod
     def of(cls, config: Setup, rules: Rules, steps: Iterable[Step], what: str, kind: str) -> Self:
-        """Create the token for an execution of ``rules``. ``what`` and ``kind`` describe its violation, or are ""."""
+        """Create the replay token for the execution ``steps`` of the transition system ``rules``.
+
+        ``what`` and ``kind`` describe its violation, or are "".
+        """
         classes = {name: hash_of(program) for name, program in zip(config.names, config.programs, strict=True)}
         return cls(
             len(config.names), config.channels, rules.network, rules.nodes.answers.kind, config.asks,
@@ -79,7 +82,7 @@ class Token:
         return tuple(self.classes)
 
     def specification(self, given: Specification) -> Specification:
-        """Return the specification of the search, with the classes and the user's code that ``given`` supplies.
+        """Return the specification stored in this replay token, with the classes and user code from ``given``.
 
         The nodes, channels and requests are the token's. A property of ``given`` replaces the stored one. Raises
         :class:`BadRequest`, with the name of what is missing, if ``given`` lacks the property that is violated.
@@ -153,7 +156,7 @@ class Walk:
         self._arrived: set[tuple[int, int]] = set()
 
     def copy(self) -> Walk:
-        """Return an independent copy of this walk, from which a different step can be taken."""
+        """Return an independent copy of this cursor into an execution, from which a different step can be taken."""
         clone = copy.copy(self)
         clone.sent = [list(sent) for sent in self.sent]
         clone._arrived = set(self._arrived)
@@ -177,7 +180,7 @@ class Walk:
         return step.kind, step.node, what, step.cut
 
     def step_of(self, told: TokenStep) -> Step:
-        """Convert a token's step to a :class:`Step` in the current state, and mark its message as delivered.
+        """Convert a replay token's step to a :class:`Step` in the current state, and mark its message as delivered.
 
         Raises :class:`BadRequest` if the message or timer does not exist.
         """
@@ -228,7 +231,7 @@ def encode_steps(rules: Rules, steps: Iterable[Step]) -> tuple[TokenStep, ...]:
 
 
 def follow(rules: Rules, steps: Iterable[TokenStep]) -> None:
-    """Execute the steps of a token, stopping at the first violation."""
+    """Execute the steps of a replay token from the initial global state, stopping at the first violation."""
     walk = Walk(rules)
     for _ in walk.along(map(walk.step_of, steps)):
         pass
@@ -308,7 +311,10 @@ def text_of(rules: Rules, world: GlobalState, step: Step) -> str:
 
 
 def cut_text(outcome: Outcome, cut: int) -> str:
-    """Return the clause that describes the crash ``cut`` during a step with this outcome, or "" if there is none."""
+    """Return a clause such as ", but loses its power before this is saved" for a step that a crash interrupts.
+
+    ``cut`` selects one of the crash points of ``outcome``, as :attr:`Step.cut` does. If it is 0, the result is "".
+    """
     if not cut:
         return ""
     is_saved = outcome.cuts[abs(cut) - 1].withheld

@@ -27,7 +27,10 @@ def has_no_effect(rules: Rules) -> bool:
 
 
 class SearchCoverage:
-    """What the executions of ``rules`` have exercised. Each method returns a clause that names a gap, or ""."""
+    """Finds the gaps of a model-checking run: properties and requests that its executions never put to the test.
+
+    The methods that look for a gap return a clause that names it, or "".
+    """
 
     def __init__(self, config: Setup, rules: Rules) -> None:
         self._config, self._rules = config, rules
@@ -41,7 +44,7 @@ class SearchCoverage:
         return *check, *invariant, NO_EXCEPTION
 
     def vacuity(self) -> str:
-        """Say why a property was never evaluated, or why the scenario never ran."""
+        """Return why a search was vacuous (a property was never evaluated, or the scenario never ran), or ""."""
         spec = self._config.spec
         if gap := self._idle() or self._unused_check() or self._unanswered_peek() or self._no_operation():
             return gap
@@ -50,21 +53,27 @@ class SearchCoverage:
         return ""
 
     def gap(self, *, crashes: bool) -> str:
-        """Say which part of a property a complete search has not evaluated. ``crashes``: power cuts were allowed."""
+        """Return a clause that names the part of a property that a complete search has not evaluated, or "".
+
+        ``crashes`` says whether the search allowed crashes.
+        """
         return self._failed_peek() or self._unused_operation() or self._open_agreement(crashes)
 
     def unanswered(self) -> str:
-        """Name a request that no execution answers."""
+        """Return a clause that names a client request that no execution of the search answers, or ""."""
         return self._idle() or next(
             (self._fate(number, ask) for number, ask in self._requests() if number not in self._observed.answered), ""
         )
 
     def ignored_messages(self) -> str:
-        """Say that messages arrived, but that none changed a node's state or caused any response."""
+        """Return a warning if messages arrived but none changed a node's state or caused a response; otherwise ""."""
         return "no message changes anything" if has_no_effect(self._rules) else ""
 
     def agreement_scope(self) -> str:
-        """Say to which nodes and executions the check for a missing delivery was limited."""
+        """Return a clause that says which nodes and executions were checked for a missing delivery.
+
+        The result is "" unless the property is agreement.
+        """
         if not isinstance(self._monitor, AgreementMonitor):
             return ""
         scope = "only executions without loss and power cuts were checked for a node that misses a value"
@@ -76,7 +85,7 @@ class SearchCoverage:
             yield from enumerate(asks, client * REQUESTS_MAX)
 
     def _fate(self, number: int, ask: PlannedRequest) -> str:
-        """Describe a request that never completed."""
+        """Describe a client request that never completed: either it was refused, or no execution answers it."""
         if number in self._observed.answered:
             return f"every order refuses {ask.client}'s request {ask.kind}"
         return f"no order answers {ask.client}'s request {ask.kind}"
@@ -88,7 +97,7 @@ class SearchCoverage:
         return "nothing happens without requests: name some, as in ask={'n1': ['enter', 'leave']}"
 
     def _no_operation(self) -> str:
-        """Report requests of which none completes. A request that leads to a delivery needs no reply."""
+        """Return a warning if clients sent requests, but none completed and no node delivered a value; otherwise ""."""
         if self._observed.completed or self._observed.delivered or not any(self._config.asks):
             return ""
         return f"no request completed: {self._fate(*next(self._requests()))}"
@@ -127,7 +136,11 @@ class SearchCoverage:
         return f"peek={self._config.peek!r} raises an exception ({error})" if error else ""
 
     def _open_agreement(self, crashes: bool) -> str:
-        """Report nodes that differ in executions whose end, where agreement is judged, the search has not seen."""
+        """Return why the search could not fully evaluate agreement (all nodes deliver the same values), or "".
+
+        Agreement is judged at the end of a fault-free execution. There is a gap if no such execution ends, or if the
+        nodes' deliveries differ in an execution whose end the search has not judged.
+        """
         if not isinstance(self._monitor, AgreementMonitor):
             return ""
         if len(self._observed.learners) == 1 < len(names := self._config.names):

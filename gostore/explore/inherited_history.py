@@ -48,7 +48,7 @@ def _index_of(node: str, names: Sequence[str]) -> int:
 def summarize_initial_history(
     judge: PropertyMonitor, cluster: SimProtocolCluster, names: Sequence[str], first: int
 ) -> InitialHistory:
-    """Run the simulation's history through the monitor ``judge``; return its state and the pending requests.
+    """Feed a simulation's client history to the property monitor ``judge``; return its state and the pending requests.
 
     Raises :class:`ConfigError` if the history already violates the property.
     """

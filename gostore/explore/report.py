@@ -44,7 +44,10 @@ AnySearch = Search | ReferenceSearch
 
 @dataclass(frozen=True, slots=True)
 class SearchReport:
-    """The searches of one call of :func:`gostore.explore` when they end. ``worlds`` counts all visited states."""
+    """Builds the result of one call of :func:`gostore.explore` from the searches that it has run.
+
+    ``worlds`` is the total number of global states that they visited.
+    """
 
     config: Setup
     budget: Budget
@@ -52,7 +55,10 @@ class SearchReport:
     worlds: int
 
     def complete(self, rules: Rules, *, repeats: bool) -> Exploration:
-        """Build the result of a search that has visited every state. ``repeats``: duplicates may have an effect."""
+        """Build the result of a search that has visited every state without finding a violation.
+
+        ``repeats`` is true if duplicated messages may affect the protocol.
+        """
         coverage = SearchCoverage(self.config, rules)
         vacuous, never = coverage.vacuity(), coverage.unanswered()
         reason = vacuous or coverage.gap(crashes=self.budget.crashes > 0)
@@ -116,7 +122,11 @@ class SearchReport:
         return any(state.timers for search in self.searches for state in search.rules.nodes.states)
 
     def _checked(self, properties: tuple[str, ...], bounds: Mapping[str, Any], **seen: int) -> CheckCoverage:
-        """Return the record of what was checked, with further ``bounds`` and counts beside those of every search."""
+        """Return the record of a search's coverage: the evaluated ``properties``, its bounds and its counts.
+
+        ``bounds`` and ``seen`` add entries to the standard bounds (nodes, requests, faults) and counts (states,
+        requests).
+        """
         config = self.config
         scenario = {"nodes": len(config.names), "requests": sum(map(len, config.asks)), "channels": config.channels}
         faults = {"timers": self.budget.timers, "crashes": self.budget.crashes}

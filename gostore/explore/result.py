@@ -69,7 +69,10 @@ class Exploration(Verdict):
 
     @property
     def counterexample(self) -> Token | None:
-        """The counterexample as a decoded token, or None. After ``start``, its steps apply only to that state."""
+        """The counterexample as a decoded replay token, or None.
+
+        If the search began in a running simulation (``start=``), the steps apply only to that state.
+        """
         return self._token if self._token is not None else self._later
 
     @property
@@ -111,7 +114,7 @@ class Exploration(Verdict):
         )
 
     def situations(self) -> Any:
-        """Report coverage: which situations occur in some execution of the search, and which occur in none.
+        """Report which situations, such as a lost message or a restart, occur in the search and which never do.
 
         For example, a search without crashes has not tested what the class forgets in a restart. In a notebook, each
         situation has a button that reproduces it. Raises :class:`BadRequest` for a search with ``start``.

@@ -189,8 +189,8 @@ class _SearchSession:
     def _is_the_same(self, rules: Rules, answers: str) -> bool:
         """Return whether the nodes would behave as in the completed search of ``rules`` with other random numbers.
 
-        ``answers`` names those numbers: ``any``, ``lowest`` or ``highest``. If the result is true, they need no search
-        of their own.
+        ``answers`` selects those random numbers: ``any``, ``lowest`` or ``highest``. If the result is true, they need
+        no search of their own.
         """
         others = self.config.rules(rules.network, self.budget, answers).nodes
         looks_inside = self.always is not None and self.config.peek is None
@@ -215,8 +215,8 @@ class _SearchSession:
     def _deadlock(self, ended: AnySearch) -> tuple[AnySearch, Failure] | None:
         """Look for a request that waits for ever, after the search ``ended`` has found no safety violation.
 
-        Return the counterexample with its search. Otherwise, set :attr:`stopped` or :attr:`deadlocks_open` unless all
-        deadlocks are excluded.
+        Return the counterexample with its search. Otherwise, return None, and set :attr:`stopped` or
+        :attr:`deadlocks_open` unless all deadlocks are excluded.
         """
         with self._within_limits():
             search = self._exhaustive(ended)
@@ -270,9 +270,9 @@ class _SearchSession:
         return None
 
     def _glance_for_deadlock(self) -> bool:
-        """Begin the search for deadlocks early, so that a crash budget that is too large to search hides no short one.
+        """Run a short first part of the search for deadlocks; return False if time or memory runs out.
 
-        Return False if time or memory runs out.
+        A short deadlock is then found even if the search with crashes is too large to finish.
         """
         rules = self.searches[0].rules
         if self._exact is not None or rules.network == "fifo" or not rules.clients.judge.judges_end:
@@ -295,7 +295,10 @@ class _SearchSession:
 
     @contextmanager
     def _within_limits(self) -> Iterator[None]:
-        """Limit the number of callbacks, and turn that limit, an interrupt or a lack of memory into :attr:`stopped`."""
+        """Limit the number of protocol callbacks that the searches may run in this block.
+
+        Reaching that limit, an interrupt or a lack of memory ends the block, and :attr:`stopped` then holds the reason.
+        """
         nodes = self.searches[0].rules.nodes
         nodes.callbacks_max = max(CALLBACKS_EACH * self.worlds_max, CALLBACKS_MIN)
         try:
@@ -367,7 +370,7 @@ class _SearchSession:
     def _failure(self, search: AnySearch, failure: Failure) -> Exploration:
         """Shorten a counterexample and build the result that reports it.
 
-        Raises :class:`PolicyError`, as a simulation does, if the class fails while it starts.
+        Raises :class:`PolicyError`, as a simulation does, if the protocol class fails while it starts.
         """
         if failure.kind == "failed" and not failure.steps:
             raise PolicyError(failure.what)

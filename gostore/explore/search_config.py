@@ -1,4 +1,4 @@
-"""The validated configuration of a search (classes, clients and property), from which its rules are built."""
+"""The validated configuration of a model-checking run (protocol classes, clients and property)."""
 
 from __future__ import annotations
 

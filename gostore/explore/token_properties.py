@@ -21,7 +21,9 @@ _MODELS_OWN: Final = b""
 
 @dataclass(frozen=True, slots=True)
 class TokenProperties:
-    """The properties of a search, apart from the name of a built-in check. None means that the search had none.
+    """The correctness properties of a search as a replay token stores them, apart from the name of a built-in check.
+
+    None means that the search had none.
 
     ``model``, ``delivery_check`` and ``invariant`` are the names of the user's code. ``initial`` is the packed initial
     value; if that value cannot be packed, ``initial_text`` describes it instead.
@@ -37,7 +39,7 @@ class TokenProperties:
 
     @classmethod
     def of(cls, spec: Specification) -> Self:
-        """Return the stored form of the properties of ``spec``."""
+        """Return the properties of the specification ``spec`` in the form that a replay token stores, without code."""
         own_check = None if spec.check is None or isinstance(spec.check, str) else spec.check_name
         is_of_deliveries = isinstance(spec.check, Delivered)
         initial = _packed(spec.initial)
@@ -72,7 +74,7 @@ class TokenProperties:
         return MODELS_OWN if self.initial == _MODELS_OWN else unpack_foreign(self.initial)
 
     def completed(self, given: Specification, builtin_check: str | None) -> Specification:
-        """Return ``given`` with the stored value of each property that it leaves out.
+        """Return the specification ``given``, with each property that it leaves out taken from the replay token.
 
         ``builtin_check`` is the token's built-in check. ``initial`` and ``kinds`` belong to the stored check, so they
         are not applied to a different built-in check.
@@ -101,12 +103,15 @@ class TokenProperties:
 
 
 def describe_missing(missing: Mapping[str, str]) -> str:
-    """Describe the result of :meth:`TokenProperties.missing`, and name the arguments that supply it."""
+    """Describe the properties that a replay token needs but was not given, and name the arguments that supply them."""
     return f"{' and '.join(missing.values())}: pass {' and '.join(f'{argument}=' for argument in missing)}"
 
 
 def _packed(initial: Any) -> bytes | None:
-    """Pack an initial value. Return None for the default, and for a value that would not be restored exactly."""
+    """Serialize a model's initial value for a replay token.
+
+    Return None for the default, and for a value that would not be restored exactly.
+    """
     if initial is FROM_HISTORY or initial is MODELS_OWN:
         return _MODELS_OWN if initial is MODELS_OWN else None
     try:

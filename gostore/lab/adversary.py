@@ -42,7 +42,7 @@ class LateLink(Link):
 
 
 class Adversary(StepwiseFaults):
-    """Injects a lab's allowed faults into one simulated cluster, including messages that arrive very late.
+    """Injects the faults that a lab's fault model allows into one simulated cluster, including very late messages.
 
     Call :meth:`begin` once, :meth:`strike` repeatedly, and :meth:`end` once.
     """

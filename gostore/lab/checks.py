@@ -34,7 +34,7 @@ CheckFunction = Callable[[Any, Any], Any]
 
 
 class Draws(random.Random):
-    """The seeded random generator that a check receives. ``number`` is its seed."""
+    """The seeded random generator that a lab's test function receives. ``number`` is its seed."""
 
     def __init__(self, number: int) -> None:
         super().__init__(number)
@@ -65,7 +65,9 @@ class Wrong(AssertionError):
 
 
 class Inconclusive(Wrong):
-    """The failure of a check that could not judge the class. It earns no points, but it shows no violation either.
+    """Raised by a lab's check that could not decide whether the student's class is correct.
+
+    It earns no points, but it shows no violation either.
 
     ``text`` gives the reason, and ``hint`` the remedy.
     """
@@ -200,6 +202,6 @@ def place_in(file: str, error: BaseException) -> str:
 
 
 def checks_of(module: ModuleType, *, hidden: bool = False) -> list[Check]:
-    """Return the checks that a module defines, in order of definition."""
+    """Return the graded checks (functions decorated with :func:`check`) of a lab's module, in order of definition."""
     marked = {name: value for name, value in vars(module).items() if hasattr(value, "gostore_check")}
     return [replace(value.gostore_check, name=name, function=value, hidden=hidden) for name, value in marked.items()]

@@ -34,7 +34,7 @@ QUESTION_S: Final = 1e-3
 
 
 class _RequestClock:
-    """A virtual clock that ticks with each request, shared by all processes of a class so that they agree on order.
+    """A virtual clock that ticks with each request, so that all sandbox processes of a submission agree on order.
 
     It holds no references to other objects. Simulated nodes refer to it, and a simulation that shuts down must traverse
     everything reachable from its nodes.
@@ -75,7 +75,9 @@ class Subject:
         """The reason why the running check earns no points even if it finds no violation, or None."""
 
     def student(self, hash_seed: int = 0, number: int = 0) -> SandboxProcess:
-        """Return the sandbox process with this hash seed, starting it if it is missing or has failed.
+        """Return the sandbox process that runs the submission with this ``PYTHONHASHSEED``.
+
+        The process is started if it is missing or has failed.
 
         ``number`` selects between processes with the same hash seed. Raises :class:`PolicyError` if the class cannot be
         loaded.
@@ -106,13 +108,16 @@ class Subject:
                 student.begin()
 
     def withhold_points(self, reason: str, hint: str) -> None:
-        """Record that the running check cannot judge the class. The check goes on, and the first reason is kept."""
+        """Record that the running check earns no points because it cannot judge the student's class.
+
+        The check goes on, and the first reason is kept.
+        """
         if self.withheld is None:
             self.withheld = Inconclusive(reason, hint=hint)
 
     @property
     def spent_s(self) -> float:
-        """The CPU time, in seconds, that the class has used in the checks before the current one."""
+        """The CPU time, in seconds, that the student's class has used in the checks before the current one."""
         return self._spent_s + sum(student.spent_s for student in self._students.values())
 
     @property
@@ -137,9 +142,9 @@ class Subject:
         student.close()
 
     def note_if_missed(self) -> bool:
-        """Return whether the check must run again because it needed its clusters' inputs, which were not recorded.
+        """Return whether a check must run again because it needed a recording of its simulations, and none was made.
 
-        If so, later runs record their inputs. The base class simulates no clusters and always returns False.
+        If so, later runs are recorded. The base class simulates no clusters and always returns False.
         """
         return False
 
@@ -155,7 +160,7 @@ class Subject:
         return None
 
     def silence(self) -> Inconclusive | None:
-        """Return a failure if the check passed only vacuously, because the class did nothing in it; otherwise None."""
+        """Return a failure if the check passed only because the student's class did nothing; otherwise None."""
         reason = next((student.broken for student in self._students.values() if student.broken), "")
         return Inconclusive(reason) if reason else None
 
@@ -175,11 +180,14 @@ class ClassSubject(Subject):
         return self.student().new(*args, **options)
 
     def elsewhere(self, *args: Any, **options: Any) -> RemoteObject:
-        """Create an instance in a second process with different string hashes, as if on another machine."""
+        """Instantiate the student's class in a second process with other string hashes, as if on another machine."""
         return self.student(1).new(*args, **options)
 
     def beside(self, *args: Any, **options: Any) -> RemoteObject:
-        """Create an instance in a second process with the same string hashes, for checks that are not about hashes."""
+        """Instantiate the student's class in a second process with the same string hashes.
+
+        This serves checks that are not about hashes.
+        """
         return self.student(number=1).new(*args, **options)
 
     def advice(self) -> str:
@@ -194,7 +202,9 @@ class ClassSubject(Subject):
         self._questions.asked = 0
 
     def policy(self, template: str) -> PolicySource:
-        """Return the source of a policy for a real cluster that delegates to one sandbox process per node.
+        """Return the source of a store plug-in (policy) that forwards to the student's class.
+
+        Each real node runs the class in its own sandbox process.
 
         ``template`` is the policy's source, in which ``remote(...)`` creates an instance of the student's class.
         """
@@ -221,7 +231,10 @@ def remote_object(submission: str, *args: Any) -> RemoteObject:
 
 
 class _SharedRun(NamedTuple):
-    """The result of a scenario, with all that it adds to each check that uses it."""
+    """The cached result of a test scenario that several checks share.
+
+    It includes what each of these checks inherits: the clusters, the coverage, and any reason to withhold points.
+    """
 
     result: Any
     clusters: list[Any]
@@ -246,7 +259,7 @@ class ProtocolSubject(Subject):
     def simulate(
         self, nodes: int | Sequence[str], draws: Draws | int, *, clocks_differ: bool = False, **options: Any
     ) -> Any:
-        """Create a simulated cluster that runs the class, like ``gs.simulate(nodes, protocol=..., seed=...)``.
+        """Create a simulated cluster that runs the student's class, like :func:`gostore.simulate`.
 
         ``nodes`` is their number or their names. ``clocks_differ`` skews the nodes' clocks by up to a minute.
         """
@@ -266,21 +279,21 @@ class ProtocolSubject(Subject):
         return cluster
 
     def program(self) -> Any:
-        """Return the protocol to run on simulated nodes."""
+        """Return the student's protocol class in the form that simulated nodes can run."""
         return RemoteProgram(self.student(self.hash_seed))
 
     def program_of_processes(self) -> Any:
-        """Return the protocol to run on real nodes."""
+        """Return the student's protocol class in the form that real node processes can run."""
         return source_for_nodes(self.source)
 
     def explore(
         self, spec: Specification | int = 3, /, *, worlds_max: int, answers: bool = True, start: Any = None,
         **fields: Any,
     ) -> None:  # fmt: skip
-        """Model-check the class like :func:`gostore.explore`, visiting at most ``worlds_max`` global states.
+        """Model-check the student's class like :func:`gostore.explore`, visiting at most ``worlds_max`` global states.
 
-        ``spec`` is a :class:`Specification` without a class, or the number of nodes. ``fields`` replace fields of
-        the specification, such as ``ask`` and ``check``.
+        ``spec`` is a :class:`Specification` without a class, or the number of nodes. ``fields`` replace fields of the
+        specification, such as ``ask`` and ``check``.
 
         There is no time limit, so grades do not depend on the machine. Raises :class:`Wrong` for a violation and, if
         ``answers`` is true, for a request that never gets a reply. A search that cannot judge the class returns, but
@@ -295,7 +308,7 @@ class ProtocolSubject(Subject):
         model_check(self, spec, start, worlds_max, answers)
 
     def simulate_scenario(self, spec: Specification, seed: int) -> Any:
-        """Create a simulated cluster with the nodes, the other classes and the channels of a specification."""
+        """Simulate the student's class with a specification's nodes, other classes and channels; return the cluster."""
         return self.simulate(spec.nodes, seed, channels=spec.channels, others=spec.others)
 
     def on_one_cpu(self) -> contextlib.AbstractContextManager[None]:
@@ -328,7 +341,7 @@ class ProtocolSubject(Subject):
             self._count(*latest)
 
     def _count(self, clusters: list[Any], evidence: CheckEvidence, withheld: Inconclusive | None) -> None:
-        """Add the simulations and searches of a scenario to those of the running check."""
+        """Credit the running check with a shared scenario's clusters, coverage and any reason to withhold points."""
         self.clusters = self.clusters + clusters
         self.evidence += evidence
         self.withheld = self.withheld or withheld
@@ -403,7 +416,10 @@ def _pin_to_one_cpu(students: Mapping[Any, SandboxProcess]) -> contextlib.Abstra
 
 
 def _replay_in_simulation(cluster: Any, program: Any) -> list[Any]:
-    """Replay a real run in the simulator, for its diagram and game. Return ``[cluster]``, or ``[]`` if that fails."""
+    """Replay a run of real processes in the simulator, so that it can be drawn and stepped through.
+
+    Return ``[cluster]``, or ``[]`` if that fails.
+    """
     from gostore.explore.replay.recording_replay import replay_recording
 
     try:

@@ -14,7 +14,10 @@ T = TypeVar("T")
 
 
 class CutOffSearch(NamedTuple):
-    """How far a search got: it visited ``states`` states, and all those with fewer than ``fault_levels`` faults."""
+    """The progress of a model-checking run that stopped at its limit.
+
+    It visited ``states`` states, including all those with fewer than ``fault_levels`` faults.
+    """
 
     states: int
     fault_levels: int
@@ -22,7 +25,9 @@ class CutOffSearch(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class CheckEvidence:
-    """What one or more runs of a check have covered. The evidence of several runs is combined with ``+``.
+    """The coverage of one or more runs of a lab's check: what they examined, and what they left out.
+
+    The evidence of several runs is combined with ``+``.
 
     ``properties`` names the properties that its searches evaluated, and ``searches`` holds the bounds of each search.
     ``seen`` counts what was examined. ``cut_off`` has an entry for each search that stopped at its limit. ``gaps`` says
@@ -46,7 +51,7 @@ class CheckEvidence:
 
     @property
     def shortfall(self) -> str:
-        """The reason why runs without a violation have judged only a part of what they were to judge, or ""."""
+        """The reason why a check's runs covered less than intended, such as a search that hit its limit, or ""."""
         return "; ".join(filter(None, [self._describe_cut_off(), *self.gaps]))
 
     def _describe_cut_off(self) -> str:
@@ -64,9 +69,10 @@ class CheckEvidence:
         return f"{text}; all orders without timeouts and power cuts were tried" if faults == 0 else text
 
     def coverage(self, check: str, seeds: range, *, judged: bool) -> CheckCoverage:
-        """Return the public record for the check named ``check``, which was to run with ``seeds``.
+        """Return this evidence as the :class:`CheckCoverage` to report for the check ``check`` run with ``seeds``.
 
-        The check's own name counts as an evaluated property only if it has ``judged`` the class.
+        The check's own name counts as an evaluated property only if it reached a verdict on the student's class
+        (``judged``).
         """
         bounds: dict[str, Any] = {"first_seed": seeds.start, "seeds": len(seeds)}
         if self.searches:

@@ -73,7 +73,7 @@ def equal_solution(lab: Lab, submission: Submission) -> str:
 
 
 def _code(submission: Submission, class_name: str) -> str:
-    """Return an AST dump of the class and its dependencies without docstrings, or an empty string if that fails."""
+    """Return an AST dump of a submitted class and its dependencies without docstrings, or "" if that fails."""
     try:
         tree = ast.parse(extract_class_source(submission, class_name).source)
     except (GoStoreError, SyntaxError):

@@ -135,9 +135,10 @@ def load_lab(folder: Path, name: str) -> Lab:
 
 
 def _declared_specification(checks: ModuleType) -> tuple[Specification | None, str]:
-    """Return ``SPECIFICATION`` and ``NOT_SPECIFIED`` of a lab's ``checks.py``, or ``(None, "")`` if it has none.
+    """Return the model-checking specification that a lab's ``checks.py`` declares, and a phrase for what it omits.
 
-    A lab may use these names for values of its own, which are ignored. Raises :class:`BadRequest`.
+    These are its variables ``SPECIFICATION`` and ``NOT_SPECIFIED``; the result is ``(None, "")`` if it declares none. A
+    lab may use these names for values of its own, which are ignored. Raises :class:`BadRequest`.
     """
     specification = getattr(checks, "SPECIFICATION", None)
     if not isinstance(specification, Specification):

@@ -53,7 +53,7 @@ NEEDS_PEEK: Final = (
 
 
 def model_check(subject: ProtocolSubject, spec: Specification, start: Any, worlds_max: int, answers: bool) -> None:
-    """Model-check the class of ``subject``, and record on it what the search has covered and whether it earns points.
+    """Model-check the student's class, and record the coverage and any loss of points on the submission ``subject``.
 
     The arguments are those of :meth:`~gostore.lab.class_under_test.ProtocolSubject.explore`. Raises :class:`Wrong` for
     a violation.
@@ -95,7 +95,10 @@ def _evidence_of(result: Exploration, worlds_max: int) -> CheckEvidence:
 
 
 def _account_for_gaps(subject: ProtocolSubject, spec: Specification, result: Exploration) -> None:
-    """Withhold the points of a search without a violation if the class has kept it from evaluating the property."""
+    """Withhold the points of a search that found no violation because the student's class never exercised the property.
+
+    An incomplete evaluation of agreement is only recorded as a gap, and costs no points.
+    """
     gap = result.vacuous or ("" if result.stopped else result.reason)
     if not gap:
         return
@@ -125,7 +128,7 @@ def _refuse_class(subject: ProtocolSubject, spec: Specification, error: PolicyEr
 
 
 def _continued_failure(result: Exploration, start: Any) -> Wrong:
-    """Append a counterexample to the journal of the simulation ``start``, and return it as the check's failure."""
+    """Return a counterexample as a check's failure, and append its events to the log of the simulation ``start``."""
     continued = result.continued
     assert continued is not None, "the search began in a simulation"
     for event in continued.events:
@@ -157,7 +160,7 @@ def _replay_failure(subject: ProtocolSubject, spec: Specification, result: Explo
 
 
 def _describe_point(point: TurningPoint) -> str:
-    """Describe the step after which the violation was unavoidable, with the line of the class if it is known."""
+    """Describe the step after which the violation was unavoidable, with the student's source line if it is known."""
     return f"{point.hint}, with {point.source}" if point.hint and point.source else point.hint
 
 

@@ -376,7 +376,11 @@ def mutants_in(lab: Lab) -> list[Mutant]:
 
 
 def try_mutants(lab: Lab, say: Callable[[str], None] = lambda text: None) -> Results:
-    """Grade the new mutants, and the survivors again if the checks have changed. An interrupted run can be resumed."""
+    """Run a lab's checks against its mutants (solutions with one injected bug); store and return the results.
+
+    Only new mutants are graded, and those that no check caught if ``checks.py`` has changed since. An interrupted run
+    can be resumed.
+    """
     results = Results.of(lab)
     mutants = mutants_in(lab)
     names = {mutant.name for mutant in mutants}

@@ -1,4 +1,4 @@
-"""Validate a lab: its solutions must get a full score, and each listed bug must be caught by its intended check."""
+"""Validate a lab: its solutions must get a full score, and each known bug must be caught by its intended check."""
 
 from __future__ import annotations
 
@@ -21,7 +21,9 @@ SEEDS_AT_ONCE: Final = 50
 
 @dataclass(frozen=True, slots=True)
 class MistakeResult:
-    """The result of grading one listed bug. ``caught`` is true if the intended check failed with the intended hint.
+    """The result of grading one of the deliberately buggy solutions that a lab's ``wrong.py`` lists.
+
+    ``caught`` is true if the intended check failed with the intended hint.
 
     ``reason`` says why the intended check was inconclusive, if it was.
     """
@@ -37,7 +39,7 @@ class MistakeResult:
 
 @dataclass(frozen=True, slots=True)
 class Proof:
-    """The result of validating a lab's checks against its solutions and its listed bugs.
+    """The result of validating a lab's checks against its solutions and the buggy variants in its ``wrong.py``.
 
     ``solutions`` maps each solution's name to whether it got a full score, and ``failures`` describes what went wrong.
     ``checks`` has the results of each solution's checks.
@@ -63,8 +65,9 @@ def prove(
     mistakes: bool = True,
     say: Callable[[str], None] = lambda text: None,
 ) -> Proof:
-    """Grade the solutions with ``seeds`` seeds, and each listed bug with the seeds that students are graded with.
+    """Validate a lab's checks by grading its solutions and the buggy variants in ``wrong.py``; return a :class:`Proof`.
 
+    The solutions are graded with ``seeds`` seeds, and each buggy variant with the seeds that students are graded with.
     If ``mistakes`` is false, only the solutions are graded.
     """
     seeds = lab.seeds if seeds is None else seeds

@@ -94,7 +94,7 @@ async def _crash(cluster: Any, crashes: int, rng: Random) -> None:
 async def _watch(
     cluster: Any, peek: str, always: Callable[[Mapping[str, Any]], object], crashes: int, rng: Random
 ) -> None:
-    """Repeatedly send the request ``peek`` to all nodes, and check the invariant ``always`` on their replies.
+    """Repeatedly send the probe request ``peek`` to all nodes, and check the invariant ``always`` on their replies.
 
     Messages are delayed meanwhile, and ``crashes`` crashes are injected halfway. Raises :class:`Wrong` on a violation.
     """

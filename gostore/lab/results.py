@@ -57,10 +57,7 @@ class CheckResult(Verdict):
 
     @property
     def told(self) -> list[str]:
-        """The parts of the feedback for the student, all of which every report shows.
-
-        It is empty if the property holds.
-        """
+        """The feedback texts that every report shows the student for this check; empty if the outcome is "holds"."""
         if not self.message:
             return [f"{INCONCLUSIVE}: {self.reason}", POINTS_KEPT] if self.reason else []
         if not self.hint:

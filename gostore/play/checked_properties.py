@@ -1,4 +1,4 @@
-"""Says which properties a game checks, and which of them the steps so far have put to the test."""
+"""Reports which properties a ``gs.play`` game checks, and which of them the steps so far have put to the test."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ _DELIVERY_CHECKS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Light:
-    """The status of one property at a position. ``evaluated`` is false until something could have violated it."""
+    """The indicator for one property in an interactive game: whether the steps so far have violated it.
+
+    ``evaluated`` is false until something could have violated it.
+    """
 
     name: str
     violated: bool
@@ -32,7 +35,10 @@ class Light:
 
 
 def lights_of(game: Game, journal: GameJournal) -> list[Light]:
-    """Return the status of each property at the game's current position. ``journal`` is that of this position."""
+    """Return one indicator (violated, evaluated) for each property that an interactive game checks.
+
+    ``journal`` holds the events and the client history of the steps taken so far.
+    """
     spec, kind = game.found.spec, game.now.kind
     lights = []
     if spec.check is not None:
@@ -58,7 +64,10 @@ def has_property(spec: Specification) -> bool:
 
 
 def describe_checked(spec: Specification) -> str:
-    """Return the sentences that tell a player what the game checks. A user's property is described by its docstring."""
+    """Return the sentences that tell the user which properties the interactive game checks.
+
+    A user's property is described by its docstring.
+    """
     if not has_property(spec):
         return NO_PROPERTY
     sentences = [] if spec.check is None else [_describe_check(spec)]

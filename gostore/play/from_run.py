@@ -1,4 +1,4 @@
-"""Converts a simulated or recorded run to the steps of a game, so that its violation can be played.
+"""Converts a simulated or recorded run to the steps of a ``gs.play`` game, for stepping through its violation.
 
 A game needs the order of message deliveries and client requests. A simulated run cannot be converted from its events if
 timers expired, nodes failed or nodes ran different classes, because the events lack the details.
@@ -19,7 +19,7 @@ from gostore.recordings.recording import RecordedRequest, RecordedStep, Recordin
 
 
 def asks_of_run(cluster: Any) -> dict[str, list[Any]]:
-    """Return the requests of each client of a run, in the format of the ``ask`` argument."""
+    """Return the requests that each client sent in a run, in the format of the ``ask`` argument of ``gs.play``."""
     asks: dict[str, list[Any]] = {}
     for operation in cluster.history:
         asks.setdefault(str(operation.process), []).append((operation.kind, *operation.argument["args"]))
@@ -27,7 +27,10 @@ def asks_of_run(cluster: Any) -> dict[str, list[Any]]:
 
 
 def steps_of_run(cluster: Any) -> list[GameTokenStep]:
-    """Return a run's deliveries and requests as game steps. Raises :class:`BadRequest` if a node was restarted."""
+    """Return a run's message deliveries and client requests as the steps of an interactive game.
+
+    Raises :class:`BadRequest` if a node was restarted.
+    """
     names = list(cluster.nodes)
     clients = list(asks_of_run(cluster))
     client_of = {operation.id: clients.index(str(operation.process)) for operation in cluster.history}
@@ -46,7 +49,7 @@ def steps_of_run(cluster: Any) -> list[GameTokenStep]:
 
 
 def asks_of_recording(recording: Recording, steps: Sequence[RecordedStep]) -> dict[str, list[Any]]:
-    """Return the requests that each client sends in the recorded ``steps``, in the format of the ``ask`` argument."""
+    """Return the requests that each client sends in the recorded ``steps``, in the format of ``gs.play(ask=...)``."""
     asks: dict[str, list[Any]] = {}
     for step in steps:
         if step.kind == REQUEST and step.what[1] < len(recording.asked):
@@ -56,7 +59,7 @@ def asks_of_recording(recording: Recording, steps: Sequence[RecordedStep]) -> di
 
 
 def take_recorded(game: Game, steps: Sequence[RecordedStep], operations: Sequence[RecordedRequest]) -> None:
-    """Take the steps of a recording in ``game``, stopping at the first violation.
+    """Execute the steps of a recorded run in the interactive ``game``, stopping at the first violation.
 
     ``operations`` lists the recording's requests by number. Raises :class:`BadRequest` for a step that does not fit.
     """

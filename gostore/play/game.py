@@ -36,7 +36,7 @@ T = TypeVar("T")
 
 @dataclass(slots=True, eq=False)
 class Position:
-    """A node in the game tree: one step and the global state that it leads to.
+    """A position in an interactive game's tree of executions: one step and the global state that it leads to.
 
     ``wrong`` describes the violation that the step caused, if any; the execution ends there. ``outcomes`` holds the
     step's effect on its node and, after a crash during a save, also the effect of the restart.
@@ -61,7 +61,10 @@ class Position:
 
 @dataclass(frozen=True, slots=True)
 class Option:
-    """A move that is offered to the player. If it is disabled, as when its budget is used up, ``off`` is the reason."""
+    """A step that an interactive game offers to the user, such as delivering a message or crashing a node.
+
+    If it is disabled, for example because no more crashes are allowed, ``off`` is the reason.
+    """
 
     node: int
     kind: str
@@ -73,12 +76,12 @@ class Option:
 
 
 def with_invariant(found: Setup, always: Invariant | None) -> Setup:
-    """Return ``found`` with the invariant ``always`` in its specification, or ``found`` itself if that is None."""
+    """Return the search configuration ``found`` with its invariant replaced by ``always``, unless that is None."""
     return found if always is None else replace(found, spec=found.spec.replace(always=always, peek=found.peek))
 
 
 class Game:
-    """A tree of executions that a player explores, and the current position in it.
+    """An interactive game: the tree of protocol executions that a user has tried by hand, and the current position.
 
     The game checks the properties of ``found.spec``; ``always`` replaces its invariant. ``budget`` limits the timer
     expiries, crashes and duplicated messages. ``answers`` selects the random sequence, which must match that of the
@@ -106,7 +109,9 @@ class Game:
     # moves
 
     def act(self, step: Step) -> Position:
-        """Take ``step`` from the current position, and return the new position. Raises :class:`BadRequest`.
+        """Execute ``step``, and return the resulting position in the game's tree of executions.
+
+        Raises :class:`BadRequest`.
 
         If the step was already tried here, the game moves to the existing position.
         """
@@ -133,13 +138,16 @@ class Game:
         return position
 
     def go(self, number: int) -> None:
-        """Move to the existing position ``number``. Raises :class:`BadRequest` if there is none."""
+        """Move to the position ``number`` in the game's tree of tried executions.
+
+        Raises :class:`BadRequest` if there is none.
+        """
         if not 0 <= number < len(self.positions):
             raise BadRequest(f"there is no position {number}")
         self.at = number
 
     def load(self, steps: Iterable[GameTokenStep]) -> None:
-        """Go back to the start and take the steps of a token, stopping at the first violation."""
+        """Go back to the initial state and execute the steps of a replay token, stopping at the first violation."""
         steps = list(steps)
         self.at = 0
         for index, (kind, node, what, cut) in enumerate(steps):
@@ -172,7 +180,7 @@ class Game:
         return position
 
     def _judge(self, position: Position) -> None:
-        """Record in ``position`` whether its global state violates the invariant, or is a deadlock."""
+        """Record in the game-tree node ``position`` whether its state violates the invariant or is a deadlock."""
         rules, world = position.walk.rules, position.walk.world
         if self.always is not None and (wrong := violation_in(rules, self.always, world.nodes)):
             position.wrong, position.kind = wrong, "always"
@@ -223,7 +231,7 @@ class Game:
         return self._safely(lambda: list(self.now.walk.rules.steps(self.now.walk.world)))
 
     def options(self) -> list[Option]:
-        """Return the moves to offer for all nodes, including disabled ones with the reason, sorted by kind."""
+        """Return the steps to offer the user next, sorted by kind, including disabled ones with the reason."""
         if self.now.wrong:
             return []
         options = self._safely(lambda: list(self._options()))
@@ -299,16 +307,16 @@ class Game:
     # the path to the current position
 
     def path(self, number: int | None = None) -> list[Position]:
-        """Return the positions from the start to the position ``number``, which defaults to the current one."""
+        """Return the nodes of the game tree from its root to the position ``number``, by default the current one."""
         positions = [self.positions[self.at if number is None else number]]
         while positions[-1].parent is not None:
             positions.append(self.positions[positions[-1].parent])
         return positions[::-1]
 
     def steps(self) -> list[Step]:
-        """Return the steps that led to the current position.
+        """Return the steps of the execution that the user has chosen so far.
 
-        Drops are omitted unless channels are FIFO: in a lossy network, such a message just never arrives.
+        Message drops are omitted unless channels are FIFO: in a lossy network, such a message just never arrives.
         """
         steps = [position.step for position in self.path() if position.step is not None]
         return steps if self.found.channels == "fifo" else [step for step in steps if step.kind != "lose"]
@@ -331,7 +339,7 @@ class Game:
         return Token.of(config, rules, self.steps(), self.now.wrong, self.now.kind)
 
     def invariant_argument(self) -> dict[str, Any]:
-        """Return what the invariant receives at the current position: each running node's object or reply, by name."""
+        """Return the current argument for the user's invariant: each running node's object or probe reply, by name."""
         return self._safely(lambda: self.now.walk.rules.apps(self._world(self.now).nodes))
 
     def guilty(self) -> list[str]:
@@ -343,7 +351,10 @@ class Game:
         )
 
     def _world(self, position: Position) -> GlobalState:
-        """Return the global state at ``position``. After a violating step, it includes the effect on that node."""
+        """Return the global state at a node of the game tree.
+
+        After a violating step, it includes the effect on the protocol node that took it.
+        """
         world = position.walk.world
         if position.wrong and position.step is not None:
             node, state = position.step.node, position.outcomes[-1].state
@@ -351,5 +362,5 @@ class Game:
         return world
 
     def attributes(self, position: Position) -> dict[str, dict[str, str]]:
-        """Return the attributes of each node that is running at ``position``, as shortened strings."""
+        """Return the attributes of each running protocol node at a ``position`` of the game, as shortened strings."""
         return position.walk.rules.attributes(self._world(position))

@@ -1,4 +1,4 @@
-"""Converts the steps of a game to journal events, so that they can be drawn and checked like any other run."""
+"""Converts the steps of a ``gs.play`` game to log events, so that they can be drawn and checked like any other run."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ NAMES_EVERY = 12
 
 
 class GameJournal:
-    """The journal ``events`` and client ``history`` of the path to a game's current position.
+    """The event log (``events``) and client ``history`` of the steps taken so far in an interactive game.
 
     The time of an event is the number of its step. ``words`` maps the index of an event to a custom label, for
     occurrences that have no event kind of their own.
@@ -159,7 +159,7 @@ class GameJournal:
                       line=0, text="")  # fmt: skip
 
     def sentence(self) -> str:
-        """Return the check's description of the violation at the current position."""
+        """Return the description of the violation that the game's steps so far have caused, or "" if there is none."""
         return self.judged()[0]
 
     def judged(self) -> tuple[str, list[Event]]:
@@ -185,7 +185,7 @@ class GameJournal:
         return now.wrong, self.latest[-1:]
 
     def _event_of(self, fact: Any) -> Event | None:
-        """Return the event for an operation or delivery, or None if it happened before the game started."""
+        """Return the event for an operation or delivery, or None if it happened before the interactive game began."""
         return self._latest_event.get(fact.id) if isinstance(fact, Operation) else fact.event
 
     def diagram(self, title: str, width_px: int) -> SpaceTime:

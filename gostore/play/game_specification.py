@@ -1,4 +1,4 @@
-"""Builds the specification of a game from the arguments of ``gs.play``, a token or a replay."""
+"""Builds a game's specification (nodes, requests, properties) from ``gs.play`` arguments, a token or a replay."""
 
 from __future__ import annotations
 
@@ -14,20 +14,30 @@ from gostore.protocol import prepare
 
 
 def completed_by_replay(spec: Specification, replayed: Specification) -> Specification:
-    """Return ``spec`` with the classes and the properties of a replay, unless it has its own."""
+    """Return the specification ``spec``, completed from that of a replayed run.
+
+    If ``spec`` has no protocol class, it gets the classes of ``replayed``. If it has no property, the result is
+    ``replayed`` with the classes of ``spec``.
+    """
     if spec.protocol is None:
         spec = spec.replace(protocol=replayed.protocol, others=replayed.others)
     return spec if has_property(spec) else replayed.replace(protocol=spec.protocol, others=spec.others)
 
 
 def specification_of(protocol: Any, **arguments: Any) -> Specification:
-    """Return the specification of a class, or a given one, with those of the ``arguments`` that are not None."""
+    """Return a :class:`Specification` for ``protocol``, which is a protocol class or already a specification.
+
+    Those of the ``arguments`` that are not None replace its fields.
+    """
     spec = protocol if isinstance(protocol, Specification) else Specification(protocol)
     return spec.replace(**{name: value for name, value in arguments.items() if value is not None})
 
 
 def with_token(spec: Specification, token: Token) -> Specification:
-    """Return the specification of ``token``, with the code of ``spec``, and its requests if they extend the token's."""
+    """Return the specification stored in a replay token, with the classes and the property code of ``spec``.
+
+    The client requests are the token's, unless those of ``spec`` begin with them and so extend them.
+    """
     stored = token.specification(spec)
     given = parse_client_requests(spec.ask, spec.names)
     extends = spec.names == stored.names and len(given) >= len(token.asks)
@@ -37,7 +47,7 @@ def with_token(spec: Specification, token: Token) -> Specification:
 
 
 def with_defaults(spec: Specification, *, infers_check: bool) -> Specification:
-    """Complete the arguments of ``gs.play(Turn)`` with the requests that the class mentions, and a check that fits."""
+    """Fill in the defaults of ``gs.play``: the requests that the protocol class handles, and a check that fits them."""
     kinds = find_request_kinds(prepare(spec.protocol).source.source)
     if spec.ask is None and kinds:
         spec = spec.replace(ask=dict.fromkeys(spec.names, kinds * ROUNDS))
@@ -45,7 +55,10 @@ def with_defaults(spec: Specification, *, infers_check: bool) -> Specification:
 
 
 def fault_limit(name: str, value: Any, default: int) -> int:
-    """Return the argument ``timers`` or ``crashes``, or ``default`` for None. Raises :class:`ConfigError`."""
+    """Validate and return a limit on timer expiries or crashes, or return ``default`` if ``value`` is None.
+
+    Raises :class:`ConfigError`, naming the argument ``name``, unless the value is an integer of 0 or more.
+    """
     if value is not None and (type(value) is not int or value < 0):
         raise ConfigError(f"{name} = {value!r}: expected a number, 0 or more")
     return default if value is None else value

@@ -57,9 +57,12 @@ BEFORE: Final = 30
 
 
 class Player(FallbackWidget):
-    """The notebook widget for an interactive game; see :func:`play`. ``game`` holds its tree of positions.
+    """The notebook widget for an interactive game; see :func:`play`.
 
-    ``not_checked`` names what the class must do beyond the game's properties, such as "whether it answers in time".
+    ``game`` holds the tree of executions tried so far.
+
+    ``not_checked`` names what the protocol class must do beyond the game's properties, such as "whether it answers in
+    time".
     """
 
     _esm = build_widget_module(HOME / "cards.js", Path(__file__).with_name("play.js"))
@@ -91,7 +94,7 @@ class Player(FallbackWidget):
 
     @property
     def spec(self) -> Specification:
-        """The specification of the game: its nodes, requests and properties."""
+        """The specification of the interactive game: its nodes, client requests and properties."""
         return self._config.spec
 
     @property
@@ -101,7 +104,7 @@ class Player(FallbackWidget):
 
     @property
     def schedule(self) -> list[tuple[Any, ...]] | None:
-        """The shortened counterexample as timed requests and faults, for the labs' "break it".
+        """The shortened counterexample as timed requests and faults, for a lab's "Break it" exercise.
 
         It is None if there is no violation, or if requests and faults cannot express it.
         """
@@ -111,7 +114,7 @@ class Player(FallbackWidget):
 
     @property
     def steps(self) -> list[str]:
-        """The steps that led to the current position, with one sentence for each."""
+        """The steps that the user has taken to reach the current state, with one sentence for each."""
         return [position.words for position in self.game.path()[1:]]
 
     def space_time(self) -> SpaceTime:
@@ -120,7 +123,7 @@ class Player(FallbackWidget):
         return story.diagram(story.sentence() if self.game.now.wrong else self.title, WIDTH_PX)
 
     def save(self, path: str | Path) -> Path:
-        """Write the diagram to a ``.pdf``, ``.svg`` or ``.png`` file."""
+        """Write the space-time diagram of the steps so far to a ``.pdf``, ``.svg`` or ``.png`` file."""
         return self.space_time().save(path)
 
     def __repr__(self) -> str:
@@ -166,12 +169,15 @@ class Player(FallbackWidget):
         return f"{self.load(answer.token.steps)} The nodes draw other random numbers here, so a new game has begun."
 
     def begin(self, steps: Iterable[GameTokenStep], note: str) -> None:
-        """Take ``steps`` from the start, let the player continue from there, and show the message ``note``."""
+        """Execute ``steps`` from the initial state, let the user continue from there, and show the message ``note``."""
         self.game.load(steps)
         self._draw(note)
 
     def load(self, steps: Iterable[GameTokenStep]) -> str:
-        """Add ``steps`` as a branch, go back to the start, and return a sentence that says where they lead."""
+        """Load ``steps`` as an execution that the user can step through, and rewind the game to its initial state.
+
+        Return a sentence that says which violation the steps lead to, if any.
+        """
         self.game.load(steps)
         end = self.game.at
         wrong = GameJournal(self.game).sentence() or "No violation"
@@ -244,7 +250,7 @@ class Player(FallbackWidget):
 
 
 def open_failure(found: Setup, token: Token, always: Invariant | None = None) -> Player:
-    """Return a game in which the counterexample of a search is loaded, positioned at its start."""
+    """Return an interactive game widget that holds a search's counterexample, ready to be stepped through."""
     player = make_player(found, always, token.answers)
     player._draw(player.load(token.steps))
     return player
@@ -306,9 +312,9 @@ def play_recording(
 
 
 def _beginnings(steps: Sequence[RecordedStep], end: int) -> list[int]:
-    """Return the recorded steps at which a game that ends at step ``end`` may begin, best first; 0 is the start.
+    """Return the recorded steps at which an interactive game that ends at step ``end`` may begin, best first.
 
-    The nodes of a game are fixed, so it begins after the last node was added or removed.
+    Step 0 is the start. The nodes of a game are fixed, so it begins after the last node was added or removed.
     """
     first = {recorded.node: number for number, recorded in reversed([*enumerate(steps, 1)])}
     if changes := [number for number, recorded in enumerate(steps, 1) if recorded.kind == MET]:
@@ -318,7 +324,7 @@ def _beginnings(steps: Sequence[RecordedStep], end: int) -> list[int]:
 
 
 def _shrunk_run(player: Player, run: Any) -> tuple[GameTokenStep, ...]:
-    """Return the steps that the violation in a simulated cluster needs. Raises :class:`BadRequest`."""
+    """Return a simulated run's steps, reduced to those that its violation needs. Raises :class:`BadRequest`."""
     game = Game(player.game.found, player.budget)
     try:
         game.load(steps_of_run(run))

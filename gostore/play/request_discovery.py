@@ -1,4 +1,4 @@
-"""Finds in a protocol's source the kinds of request that it handles, so that a game can offer them by default."""
+"""Finds in a protocol's source the kinds of request that it handles, so that ``gs.play`` can offer them by default."""
 
 from __future__ import annotations
 

@@ -30,14 +30,14 @@ LOSS: Final = 0.1
 
 
 def random_game(found: Setup, budget: Budget, always: Invariant | None, seed: int, length: int = STEPS) -> Game:
-    """Play up to ``length`` random steps, determined by ``seed``, and return the game."""
+    """Return a new interactive game in which up to ``length`` random steps, determined by ``seed``, have been taken."""
     game = Game(found, budget, always)
     _play_randomly(game, seed, length)
     return game
 
 
 def _play_randomly(game: Game, seed: int, length: int) -> list[Position]:
-    """Play up to ``length`` random steps from the start of ``game``, and return the positions after them."""
+    """Take up to ``length`` random steps from the initial state of ``game``; return the game-tree node after each."""
     game.go(0)
     rng = random.Random(seed)
     for _ in range(length):

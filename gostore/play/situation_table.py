@@ -52,21 +52,22 @@ class Situations:
 
     @property
     def never(self) -> tuple[str, ...]:
-        """The situations that could have occurred, but did not."""
+        """The situations (such as a lost message or a restart) that could have occurred in the runs, but did not."""
         return tuple(situation for situation, count in self.counts.items() if not count)
 
     @property
     def playable(self) -> bool:
-        """Whether :meth:`make` can open a game that reproduces a row of this report.
+        """Whether :meth:`make` can open an interactive game that reproduces a row of this coverage report.
 
         The protocol class must be in this process, and the model checker must be able to run it.
         """
         return self._config is not None
 
     def make(self, situation: str | int) -> Player:
-        """Open a game that starts with a short execution in which ``situation`` occurs; see ``docs/play.md``.
+        """Open an interactive game with a short execution in which ``situation``, such as a lost message, occurs.
 
-        ``situation`` is its text, or its position in ``counts``, counted from 1. Raises :class:`BadRequest`.
+        ``situation`` is its text, or its position in ``counts``, counted from 1. See ``docs/play.md``. Raises
+        :class:`BadRequest`.
         """
         names = list(self.counts)
         if isinstance(situation, int) and not isinstance(situation, bool) and 1 <= situation <= len(names):
@@ -93,7 +94,10 @@ class Situations:
 
 
 class SituationTable(FallbackWidget):
-    """The notebook widget that shows :class:`Situations` as a table. Each row has a button that opens a game."""
+    """The notebook widget that shows a fault-coverage report (:class:`Situations`) as a table.
+
+    Each row has a button that reproduces its situation, such as a lost message, in an interactive game.
+    """
 
     _esm = build_widget_module(Path(__file__).with_name("situation_table.js"))
     _css = Path(__file__).with_name("situation_table.css").read_text(encoding="utf-8")
@@ -159,7 +163,8 @@ def situations_of(clusters: Any, check: Any = None) -> Situations:
 def _scenario_of(run: Any, spec: Specification) -> Specification:
     """Return ``spec`` with the nodes, classes, channels and first requests of a simulated run.
 
-    Most situations need clients at two nodes. If the run had them at one only, another node gets the same requests.
+    Most situations worth reproducing, such as overlapping requests, need clients at two nodes. If the run had them at
+    one only, another node gets the same requests.
     """
     programs = run.programs()
     names = list(programs)

@@ -48,17 +48,21 @@ _WEIGHTS: Final = {"message": (4, 16), "request": (1, 4), "timer": (0.5, 2), "do
 
 @dataclass(frozen=True, slots=True)
 class SearchAnswer:
-    """The answer to a player: a counterexample, or else a ``sentence`` that says what was searched in vain."""
+    """The result of a search for a violation in an interactive game.
+
+    It holds a counterexample or, if none was found, a ``sentence`` that says what was searched.
+    """
 
     token: Token | None
     sentence: str = ""
 
 
 def find_violation(found: Setup, budget: Budget, limit_s: float, *, is_partial: bool = False) -> SearchAnswer:
-    """Search the game of ``found`` and ``budget`` for a violation, for about ``limit_s`` seconds at most.
+    """Search an interactive game for a violation for about ``limit_s`` seconds at most; return a :class:`SearchAnswer`.
 
-    ``is_partial`` says that the class has requirements beyond the game's properties. The answer then never says that
-    nothing breaks the class.
+    ``found`` is the game's configuration, and ``budget`` limits its timer expiries and faults. ``is_partial`` says that
+    the protocol class has requirements beyond the game's properties. The answer then never claims that the class is
+    correct.
     """
     end_s = time.monotonic() + limit_s
     exhaustive_end_s = end_s - RANDOM_SHARE * limit_s
@@ -107,7 +111,11 @@ def _small_part(spec: Specification) -> Specification:
 
 
 def _describe(result: Exploration, spec: Specification, is_partial: bool) -> str:
-    """Describe a search without a violation. Only a complete specification lets it say that nothing breaks a class."""
+    """Return the sentence that reports a search without a violation to the user.
+
+    The sentence claims less if ``spec`` has no property, or if it covers only some of the requirements
+    (``is_partial``).
+    """
     states = plural(result.worlds, "state")
     if not has_property(spec):
         return f"The class raised no exception in {states}."

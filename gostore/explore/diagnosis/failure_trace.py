@@ -13,7 +13,8 @@ from gostore.explore.model.global_state import GlobalState, Rules, Step, Violati
 class FailureTrace:
     """The steps of a counterexample, the global state before each step, and their causal dependencies.
 
-    ``worlds`` also ends with the final state, unless the last step raised :class:`ViolationFound`.
+    The list of global states, ``worlds``, also ends with the final state, unless the last step raised
+    :class:`ViolationFound`.
     """
 
     rules: Rules

@@ -63,7 +63,11 @@ class RecoverabilitySearch:
     _rng: random.Random = field(default_factory=lambda: random.Random(1))
 
     def is_lost(self, world: GlobalState) -> bool | None:
-        """Return whether every fault-free continuation violates the property, or None if a limit is reached first."""
+        """Return whether a violation is unavoidable from the global state ``world``; None if a limit is reached.
+
+        It is unavoidable if every fault-free continuation (no loss, duplicate, crash, timer or new request) violates
+        the property.
+        """
         world = world._replace(left=NO_MORE)
         if world in self._lost or self.is_broken(world):
             return True
@@ -136,7 +140,7 @@ class RecoverabilitySearch:
         return self.worlds >= self.worlds_max
 
     def breaks(self, world: GlobalState) -> bool:
-        """Run one random fault-free continuation, and return whether it violates the property."""
+        """Run one random fault-free execution from the global state ``world``; return whether it has a violation."""
         world = world._replace(left=NO_MORE)
         for _ in range(STEPS_MAX):
             steps = self.steps(world)
@@ -149,7 +153,7 @@ class RecoverabilitySearch:
         return False
 
     def steps(self, world: GlobalState) -> list[Step]:
-        """Return the steps that a fault-free continuation can take from ``world``."""
+        """Return the steps that are enabled in the global state ``world``, except new requests and message losses."""
         return [step for step in self.rules.steps(world) if step.kind not in ("request", "lose")]
 
     def after(self, world: GlobalState, step: Step) -> GlobalState | None:
@@ -161,7 +165,7 @@ class RecoverabilitySearch:
         return None if self.is_broken(after) else after
 
     def is_broken(self, world: GlobalState) -> bool:
-        """Return whether the nodes' objects in ``world`` violate the invariant."""
+        """Return whether the nodes' protocol objects in the global state ``world`` violate the user's invariant."""
         if self.always is None:
             return False
         if world.nodes not in self._judged:

@@ -20,7 +20,7 @@ class StaleOverwrite(NamedTuple):
 
 
 def find_stale_overwrite(course: FailureTrace, place: int) -> StaleOverwrite | None:
-    """Search the causal past of the step ``place`` for an old message that made a node give a stale reply.
+    """Search the causal past of the step at index ``place`` for an old message that made a node give a stale reply.
 
     To test a reply, the same query is delivered to the node in each of its earlier states. The reply is stale if it
     equals an early reply, and the node would have replied differently in between.

@@ -1,4 +1,4 @@
-"""Describes in words what a node does in one step, and finds the responsible line of its class."""
+"""Describes in words what a node does in one step, and finds the responsible line of its protocol class."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ def _reaction(rules: Rules, step: Step, outcome: Outcome) -> str:
 
 
 def _forgotten(rules: Rules, world: GlobalState, step: Step) -> str:
-    """Return the attributes that the crash in ``step`` changes, with their previous values, as one string."""
+    """Return the attributes that a node loses by crashing in ``step``, as text such as ``voted = n1``, or ""."""
     name = rules.nodes.names[step.node]
     before = rules.attributes(world).get(name, {})
     try:
@@ -110,9 +110,9 @@ def line_of(
 ) -> tuple[int, str]:
     """Return the number (in the user's own file) and text of the source line that is responsible for ``step``.
 
-    The number is 0 for a plain crash, or if the class runs in another process. ``needed`` selects which of the step's
-    messages leads to the violation; if it is None, the line of the reply or delivery is used. With ``saves``, a line
-    that saves a value is preferred.
+    The number is 0 for a plain crash, or if the protocol class runs in another process. ``needed`` selects which of the
+    step's messages leads to the violation; if it is None, the line of the reply or delivery is used. With ``saves``, a
+    line that saves a value is preferred.
     """
     source = rules.nodes.source_of(step.node)
     outcome = rules.outcome(world, step)

@@ -1,4 +1,4 @@
-"""Converts a counterexample that starts from a running simulation into events that extend that simulation's journal.
+"""Converts a counterexample that starts from a running simulation into events that extend its event log.
 
 The diagram can then show one continuous run: the original events, the steps of the search, and the violation.
 """
@@ -27,7 +27,7 @@ STEP_S: Final = 0.001
 
 
 class JournalContinuation:
-    """A counterexample as journal events that continue the simulation from which the search started.
+    """A counterexample as log events that continue the simulation from which the model checker started.
 
     ``events`` holds the events of the steps. ``about`` holds the events that together show the violation.
     """
@@ -65,7 +65,7 @@ class JournalContinuation:
             self._judge(world, always, peek)
 
     def event_of(self, step: int) -> Event | None:
-        """Return the first event of the step with the number ``step``, counted from 1, or None."""
+        """Return the first log event of the counterexample's step number ``step`` (counted from 1), or None."""
         begun_s = self._begun_s + (step - 0.5) * STEP_S
         return next((event for event in self.events if event.time_s > begun_s), None)
 
@@ -118,7 +118,7 @@ class JournalContinuation:
             self._outcome(name, outcome)
 
     def _in_flight(self, step: Step) -> tuple[str, str, bytes, Event] | None:
-        """Return the entry of the oldest message in flight that equals the message of ``step``, if there is one."""
+        """Return (sender, receiver, content, event) of the oldest in-flight copy of this step's message, or None."""
         names, message = self._rules.nodes.names, self._rules.nodes.messages[step.what]
         wanted = names[message.sender], names[message.to], content_of(message.data)
         return next((entry for entry in self._open if entry[:3] == wanted), None)
@@ -159,7 +159,7 @@ class JournalContinuation:
                       text="")  # fmt: skip
 
     def _judge(self, world: GlobalState, always: Invariant, peek: str | None) -> None:
-        """Add to ``about`` the events that show an invariant violation, one for each node that the violation needs.
+        """Record the events that show an invariant violation in ``about``, one for each node that the violation needs.
 
         That is the node's last event or, with ``peek``, a new event for its reply to the request of that name, which is
         what the invariant inspects.

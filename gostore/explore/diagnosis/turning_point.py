@@ -58,11 +58,11 @@ LIMIT_S: Final = 10.0
 class TurningPoint:
     """The step of a counterexample after which no message order can prevent the violation.
 
-    ``step`` is its number in ``found.steps``, counted from 1, or 0 if the initial state already violates the property.
-    ``node`` is the node that takes the step, ``text`` describes the step, and ``message`` is the message delivered in
-    it, if any. ``line`` and ``source`` give the line of the class that leads to the violation; ``line`` is 0 if the
-    class runs in another process or did nothing. ``violation`` describes the violation, which occurs ``later`` steps
-    after this one.
+    ``step`` is its number in the counterexample, counted from 1, or 0 if the initial state already violates the
+    property. ``node`` is the node that takes the step, ``text`` describes the step, and ``message`` is the message
+    delivered in it, if any. ``line`` and ``source`` give the line of the class that leads to the violation; ``line`` is
+    0 if the class runs in another process or did nothing. ``violation`` describes the violation, which occurs ``later``
+    steps after this one.
 
     ``complete`` is true if every order was tried. Otherwise random orders were sampled and all of them violated the
     property; ``low`` is then a lower bound, at 95 % confidence, on the fraction of all orders that do.
@@ -96,12 +96,15 @@ class TurningPoint:
 
     @property
     def hint(self) -> str:
-        """A sentence that describes the turning point; empty if the violation occurs in this step or initially."""
+        """A sentence about this step, which made the violation unavoidable.
+
+        It is empty if the violation occurs in this very step or in the initial state.
+        """
         return f"It was too late after step {self.step}: {self.text}" if self.later else ""
 
     @property
     def sentence(self) -> str:
-        """A sentence that describes both the turning point and the resulting violation."""
+        """A sentence that describes both the step that made the violation unavoidable and the violation itself."""
         if not self.step:
             return f"The initial state already violates the property: {self.violation}"
         if self.unavoidable_after is not None:
@@ -120,7 +123,7 @@ class TurningPoint:
 
     @property
     def certainty(self) -> str:
-        """A sentence that says whether the result is exhaustive or based on random sampling."""
+        """A sentence that says whether all message orders after this step were tried, or only a random sample."""
         if self.complete:
             return "Every order from there on was tried."
         return (
@@ -146,7 +149,7 @@ class TurningPoint:
 
 
 class _TurningPointSearch:
-    """The search for the turning point of one counterexample."""
+    """The search for a counterexample's turning point: the step after which the violation is unavoidable."""
 
     def __init__(self, course: FailureTrace, futures: RecoverabilitySearch) -> None:
         self._course = course
@@ -156,7 +159,7 @@ class _TurningPointSearch:
         """The number of steps after which the violation was unavoidable. :meth:`place` determines it."""
 
     def place(self) -> int:
-        """Return the index of the turning point among the steps, counted from 0, or -1 if there are no steps."""
+        """Return the index (from 0) of the step that made the violation unavoidable, or -1 if there are no steps."""
         steps = self._course.steps
         last = len(steps) - 1
         while self.lost_after > 0 and self._is_lost(self._course.worlds[self.lost_after - 1]):
@@ -195,7 +198,10 @@ def _only_repeats(course: FailureTrace, index: int) -> bool:
 
 
 def _is_asked_in_vain(course: FailureTrace, index: int) -> bool:
-    """Return whether a step sends the very request that never gets a reply. Sending it is not the bug."""
+    """Return whether step ``index`` sends a client request that is still unanswered when the counterexample ends.
+
+    Such a step is not blamed for the missing reply.
+    """
     clients, step = course.rules.clients, course.steps[index]
     if step.kind != "request":
         return False
@@ -213,11 +219,11 @@ def turning_point(
     worlds_max: int = WORLDS_MAX,
     limit_s: float = LIMIT_S,
 ) -> TurningPoint:
-    """Find the turning point of the counterexample in ``token``.
+    """Return the step after which the violation in the replay token ``token`` was unavoidable (its turning point).
 
     ``found`` is the configuration of the search, and ``always`` replaces the invariant of its specification.
     ``violation`` is the check's description of the violation, and ``picture`` draws the counterexample. Raises
-    :class:`BadRequest` if the steps do not fit the class.
+    :class:`BadRequest` if the steps do not fit the protocol class.
     """
     always = found.spec.always if always is None else always
     what = (violation or token.what).partition("\n")[0]

@@ -33,7 +33,10 @@ TIMER_EVERY: Final = 20
 
 
 class _TolerantClients(Clients):
-    """A view of other clients, with the same state numbers, whose monitor tolerates conflicts."""
+    """A view of the model's clients whose property monitor accepts conflicting deliveries at different nodes.
+
+    It shares the state numbers of the :class:`Clients` that it wraps.
+    """
 
     def __init__(self, clients: Clients, monitor: AgreementMonitor) -> None:
         vars(self).update(vars(clients))
@@ -41,10 +44,17 @@ class _TolerantClients(Clients):
 
 
 class AgreementRules(Rules):
-    """Transition rules that report the first conflict of deliveries only after confirming that it lasts."""
+    """Transition rules for checking agreement, which report a conflict only after confirming that it is permanent.
+
+    Two nodes conflict if each has delivered a value that the other has not. Only the first conflict is tested.
+    """
 
     def first(self) -> GlobalState:
-        """Return the initial state. Raises :class:`ConfigError` if it is that of a run with a lasting conflict."""
+        """Return the initial global state.
+
+        Raises :class:`ConfigError` if the search starts from a simulation whose nodes have already delivered
+        permanently conflicting values.
+        """
         world = self._confirmed(Rules.first)
         if self._start is not None and (conflict := self._lasting_conflict(world)):
             raise ConfigError(f"start: the deliveries of this simulation are wrong already: {conflict}")
@@ -59,7 +69,11 @@ class AgreementRules(Rules):
         return self.clients.judge
 
     def _confirmed(self, reach: Callable[[Rules], GlobalState]) -> GlobalState:
-        """Return the state that ``reach`` computes. If it meets the first conflict, test whether that lasts."""
+        """Return the global state that ``reach`` computes, or re-raise its violation.
+
+        The first time that two nodes deliver conflicting values, test whether the conflict is permanent. If it is not,
+        raise :class:`AssumptionRevised` instead, which restarts the search.
+        """
         try:
             return reach(self)
         except ViolationFound as error:
@@ -72,7 +86,10 @@ class AgreementRules(Rules):
         return Rules(self.nodes, clients, network, budget, self._peek, self._start)
 
     def _lasting_conflict(self, world: GlobalState) -> str:
-        """Describe the conflict in ``world``, or return "". Raises :class:`AssumptionRevised` if it disappears."""
+        """Describe two nodes that each delivered a value the other lacks in this global state, or return "".
+
+        Raises :class:`AssumptionRevised`, which restarts the search, if such a conflict turns out to be temporary.
+        """
         observed = self._monitor.observed
         conflict = self._monitor.conflict(self.clients.fronts[world.clients].known)
         if conflict and observed.conflicts_last is None:
@@ -83,7 +100,10 @@ class AgreementRules(Rules):
         return conflict
 
     def _lasts(self, world: GlobalState, seed: int) -> bool:
-        """Return whether the nodes never catch up in a random continuation without loss, duplicates and crashes."""
+        """Return whether the nodes' delivered values still differ after one random continuation without faults.
+
+        The continuation starts in the global state ``world``, and has no loss, duplicates or crashes.
+        """
         budget = Budget(timers=CONTINUATION_STEPS)
         rules = self._tolerant("fifo" if self.network == "fifo" else "once", budget)
         fronts, choices = self.clients.fronts, random.Random(seed)

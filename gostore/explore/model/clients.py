@@ -21,7 +21,7 @@ class ClientState(NamedTuple):
 
     ``at[i]`` encodes the progress of client ``i``: ``2 * k`` if request ``k`` is next, ``2 * k + 1`` while it waits for
     the reply. ``lost`` lists requests that may still take effect but need not be answered: those whose node crashed,
-    and those from before the search. ``known`` is the monitor's state.
+    and those from before the search. ``known`` is the state of the monitor that checks the property.
     """
 
     at: tuple[int, ...]
@@ -93,7 +93,10 @@ class Clients:
         return self._number(ClientState((*at[:client], at[client] + 1, *at[client + 1 :]), lost, known))
 
     def waiting(self, number: int) -> tuple[int, ...]:
-        """Return the requests that may still take effect: those awaiting a reply, and those without an outcome."""
+        """Return the numbers of the requests that may still take effect in the client state ``number``.
+
+        These await a reply, or have ended without a known outcome, for example because their node crashed.
+        """
         at, lost, _ = self.fronts[number]
         return (*lost, *(client * REQUESTS_MAX + progress // 2 for client, progress in enumerate(at) if progress & 1))
 

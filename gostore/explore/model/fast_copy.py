@@ -1,8 +1,8 @@
 """A fast path for copying protocol objects, ten times as fast as :mod:`gostore.explore.model.state_copy`.
 
-Most protocol classes hold only numbers, strings, containers, their ``me`` and unanswered requests. The C pickler copies
-these without calling back into Python for each part. It rejects everything else, so states with functions, classes or
-instances from the user's own module fall back to the general implementation.
+Most protocol classes hold only numbers, strings, containers, their node handle ``me`` and unanswered requests. The C
+pickler copies these without calling back into Python for each part. It rejects everything else, so states with
+functions, classes or instances from the user's own module fall back to the general implementation.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ class FastCopier:
     def thaw(self, frozen: bytes, core: Core | None = None) -> Any:
         """Rebuild a protocol object from the bytes that :meth:`freeze` returned, and return the new copy.
 
-        The copy belongs to the node that ``core`` runs; the default is the original's node.
+        The copy belongs to the node whose runtime (:class:`Core`) is ``core``; the default is the original's node.
         """
         core = _thawing[0] = core or self._core
         attributes, requests = pickle.loads(frozen)  # noqa: S301 - produced by freeze()

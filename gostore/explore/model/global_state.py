@@ -50,8 +50,8 @@ class Step(NamedTuple):
 
     ``kind`` is ``message``, ``double`` (a message arrives and a copy stays in flight), ``lose``, ``timer``,
     ``request``, ``crash``, ``restart`` (which first crashes the node if it is running), or ``start`` (the node's first
-    start, which is a step only if it is cut). ``what`` is the message number, timer name or client index; for
-    ``start``, it holds the (node, cut) pairs of the earlier steps.
+    start, which is a step only if a crash interrupts it). ``what`` is the message number, timer name or client index;
+    for ``start``, it holds the (node, cut) pairs of the earlier steps.
 
     If ``cut`` is not 0, the node crashes at one of the step's saves: ``abs(cut)`` selects one of the outcome's
     ``cuts``, counted from 1. The node restarts if ``cut`` is positive, and stays down if it is negative.
@@ -85,7 +85,10 @@ class GlobalState(NamedTuple):
 
 
 class ViolationFound(Exception):
-    """Raised when a step causes a violation. ``kind`` is ``check``, or ``failed`` for an exception in the class."""
+    """Raised when a step of the model checker causes a violation.
+
+    ``kind`` is ``check``, or ``failed`` for an exception in the protocol class.
+    """
 
     def __init__(self, what: str, kind: str) -> None:
         super().__init__(what)
@@ -136,14 +139,17 @@ class Rules:
         return GlobalState((-1,) * self.count, self.clients.first, queues, self.budget)
 
     def _started(self, cuts: dict[int, int]) -> GlobalState:
-        """Return the state after the first start of all nodes. ``cuts`` maps a node to the cut in its start."""
+        """Return the global state after the first start of all nodes.
+
+        ``cuts`` maps each node that crashes during its start to the crash point, encoded as in :attr:`Step.cut`.
+        """
         world = self._empty()
         for node in range(self.count):
             world = self._finish(world, node, self.nodes.start(node), cuts.get(node, 0))
         return world
 
     def start_cuts(self, taken: Sequence[Step]) -> Iterator[Step]:
-        """Yield the ``start`` steps that can follow the steps ``taken`` from the initial state.
+        """Yield the steps in which a node crashes during its first start, and that can follow the steps ``taken``.
 
         They come before all other steps, in the order of the nodes. This loses no execution, because a node's crash
         during its start commutes with the steps of the other nodes.
@@ -156,7 +162,7 @@ class Rules:
                 yield Step("start", node, earlier, cut)
 
     def openings(self) -> Iterator[tuple[Step, ...]]:
-        """Yield every non-empty sequence of ``start`` steps with which an execution can begin, shortest first."""
+        """Yield every non-empty sequence of crashes during first starts that can begin an execution, shortest first."""
         queue: deque[tuple[Step, ...]] = deque([()])
         while queue:
             taken = queue.popleft()
@@ -201,7 +207,7 @@ class Rules:
         return chain(*world.under_way) if self.network == "fifo" else bits(world.under_way)
 
     def steps(self, world: GlobalState) -> Iterator[Step]:
-        """Yield every step that is enabled in ``world``, except those of :meth:`start_cuts`."""
+        """Yield every enabled step of the global state ``world``, except crashes during a node's first start."""
         left = world.left
         for node, number in enumerate(world.nodes):
             state = self.nodes.states[number]
@@ -233,7 +239,10 @@ class Rules:
                 yield step._replace(cut=cut)
 
     def cuts(self, outcome: Outcome, crashes: int) -> Iterator[int]:
-        """Yield the values of :attr:`Step.cut` for a step with this outcome, if the budget has ``crashes`` left."""
+        """Yield the ways in which a crash can interrupt a step with this outcome, as values of :attr:`Step.cut`.
+
+        ``crashes`` is the number of crashes that the execution may still use. If it is 0, nothing is yielded.
+        """
         for number in self.crash_points(outcome) if crashes > 0 else ():
             if self.network != "fifo":
                 yield number
@@ -241,7 +250,7 @@ class Rules:
                 yield -number
 
     def crash_points(self, outcome: Outcome) -> list[int]:
-        """Return the numbers, from 1, of those ``cuts`` of an outcome that no other steps can imitate.
+        """Return the numbers (from 1) of a callback's crash points whose effect no other steps can imitate.
 
         A lossy network can lose the messages that wait for a save anyway, so only a lost delivery is new there.
         """
@@ -276,7 +285,11 @@ class Rules:
         return self.nodes.after(state, self.event(world, step))
 
     def effects(self, world: GlobalState, step: Step) -> tuple[Outcome, ...]:
-        """Return the outcomes that take effect in ``step``: its own up to the cut, if any, then that of the restart."""
+        """Return the callback outcomes that take effect in ``step``.
+
+        The first is the step's own, up to the crash if one interrupts it. If the node then restarts, the outcome of the
+        restart follows.
+        """
         return self._effects(self.outcome(world, step), step.cut)
 
     def _effects(self, outcome: Outcome, cut: int) -> tuple[Outcome, ...]:
@@ -320,7 +333,10 @@ class Rules:
         return self._finish(GlobalState(world.nodes, clients, under_way, left), step.node, outcome, step.cut)
 
     def _finish(self, world: GlobalState, node: int, outcome: Outcome, cut: int) -> GlobalState:
-        """Apply a callback's outcome to ``world``, including the crash and the restart that ``cut`` selects."""
+        """Return the global state that results from applying a callback's outcome to the state ``world``.
+
+        A non-zero ``cut`` crashes the node at one of the callback's saves and, if it is positive, restarts the node.
+        """
         if not cut:
             return self._apply(world, node, outcome)
         until, *restart = self._effects(outcome, cut)
@@ -368,7 +384,7 @@ class Rules:
         return under_way
 
     def explain(self, node: int, failed: Failed) -> str:
-        """Describe an exception in the class of ``node``, with its source line."""
+        """Describe an exception that the protocol class raised at ``node``, with its source line."""
         source = self.nodes.source_of(node)
         if failed.facts:  # reported by another process, with line numbers within the shipped source
             facts, location = failed.facts, source.place(failed.facts["line"])
@@ -385,7 +401,7 @@ class Rules:
         return all(self.nodes.states[number].app >= 0 for number in world.nodes)
 
     def is_stuck(self, world: GlobalState) -> bool:
-        """Return whether ``world`` is a deadlock: a client waits, no message has an effect, and no timer can help."""
+        """Return whether a global state is a deadlock: a client waits, and no message or timer can help."""
         if not self.is_at_rest(world) or not self.clients.at_end(world.clients):
             return False
         in_flight = set(self.in_flight(world))
@@ -398,7 +414,8 @@ class Rules:
     def _have_no_effect(self, messages: set[int], states: Iterable[int]) -> bool:
         """Return whether ``messages`` change nothing in any of these node states.
 
-        In the ``growing`` network, they may cause each other to be sent again.
+        In the ``growing`` network model, where sent messages stay in flight for ever, they may cause each other to be
+        sent again.
         """
         resent = messages if self.network == "growing" else set()
         for state, message in product(states, messages):

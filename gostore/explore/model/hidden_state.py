@@ -96,7 +96,10 @@ def is_immutable(value: Any) -> bool:
 
 
 def modules_of(cls: type) -> IsolatedModules | None:
-    """Return the node's private copies of the user's modules, if ``cls`` was loaded for a node."""
+    """Return the private copies of the user's modules that were loaded with the protocol class ``cls``, or None.
+
+    Each node has its own copies, so the result is None for a class that was not loaded for a node.
+    """
     for base in cls.__mro__:
         for value in vars(base).values():
             if isinstance(value, types.FunctionType):

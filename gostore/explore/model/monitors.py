@@ -75,7 +75,10 @@ class PropertyMonitor:
         return known
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
-        """Return the violation, or "", for an execution in which no further step is possible."""
+        """Describe the violation if an execution ends in the monitor state ``known``, or return "".
+
+        ``waiting`` lists the unanswered requests. This base class accepts every end.
+        """
         return ""
 
 
@@ -203,7 +206,7 @@ class LinearizabilityMonitor(PropertyMonitor):
         return True
 
     def _settled(self, state: State, after: tuple[int | Call, ...]) -> PartialLinearization | None:
-        """Normalize a partial linearization: apply the completed calls at the front of ``after`` to ``state``.
+        """Normalize a partial linearization: apply the completed calls at its front to its model state.
 
         Return the result, or None if the sequential specification does not allow this order of operations.
         """
@@ -292,9 +295,11 @@ class DeliveryMonitor(PropertyMonitor):
 
 
 class AgreementMonitor(DeliveryMonitor):
-    """Monitors agreement: conflicts in every state, and nodes that lag behind at the end of an execution.
+    """Monitors agreement: the property that the nodes deliver the same set of values.
 
-    :mod:`gostore.explore.model.agreement` defines conflicts, and decides whether they are violations.
+    Every state is checked for a conflict, in which two nodes have each delivered a value that the other has not. The
+    end of an execution is also checked for nodes that lag behind. :mod:`gostore.explore.model.agreement` decides
+    whether conflicts are violations.
     """
 
     judges_end = True
@@ -307,7 +312,10 @@ class AgreementMonitor(DeliveryMonitor):
         self._at_end: dict[DeliveryState, str] = {}
 
     def tolerant(self) -> AgreementMonitor:
-        """Return a monitor that tolerates conflicts, and whose observations do not count for the search."""
+        """Return a monitor that accepts conflicting deliveries at different nodes until the end of an execution.
+
+        Its observations do not count towards the coverage of the search.
+        """
         return AgreementMonitor(self._names, Observations(conflicts_last=False))
 
     def _violation(self, known: DeliveryState) -> str:
@@ -324,12 +332,18 @@ class AgreementMonitor(DeliveryMonitor):
         return self._judge(known) if any(one - other and other - one for one, other in pairs) else ""
 
     def has_caught_up(self, before: DeliveryState, now: DeliveryState) -> bool:
-        """Return whether each node that had delivered anything ``before`` has ``now`` delivered all values of then."""
+        """Return whether every node that had delivered a value in the state ``before`` has caught up by ``now``.
+
+        A node has caught up if it has delivered every value that any node had delivered in ``before``.
+        """
         earlier, later = _value_sets(before), _value_sets(now)
         return all(values <= later[node] for values in earlier.values() for node in earlier)
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
-        """Describe a learner that lacks a value, or return "". No node has crashed in such an execution."""
+        """Describe a node that ends a crash-free execution without a value that another delivered, or return "".
+
+        Nodes that deliver in no execution are exempt.
+        """
         self.observed.quiescent.add(known)
         if known not in self._at_end:
             due = {node for node in self.observed.learners if self._names[node] not in self.late_nodes}
@@ -372,7 +386,10 @@ def make_monitor(
     kinds: Mapping[str, str | None] | None = None,
     observed: Observations | None = None,
 ) -> PropertyMonitor:
-    """Create the monitor for ``check``. Raises :class:`BadRequest` if there is no check of that name."""
+    """Create the monitor that evaluates the property ``check``, such as ``"lock"``, step by step.
+
+    Raises :class:`BadRequest` if there is no check of that name.
+    """
     if check is None:
         return PropertyMonitor(observed)
     name = check if isinstance(check, str) else ""

@@ -76,18 +76,18 @@ class Callbacks(Protocol):
     def acts(
         self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> list[TracedEffect]:
-        """Run the callback and return its sends, saves, replies and deliveries with their source lines."""
+        """Run a protocol callback, and return its sends, saves, replies and deliveries with their source lines."""
         ...
 
     def view(self, app: int, saved: bytes | None, life: int) -> Any: ...
     def attributes(self, app: int, saved: bytes | None, life: int) -> list[list[str]]:
-        """Return the object's attributes in the state ``app``, as pairs of name and shortened value."""
+        """Return the attributes of the protocol object in the stored state numbered ``app``, as (name, short text)."""
         ...
 
 
 @runtime_checkable
 class RemoteProgramHost(Protocol):
-    """A program whose code runs in another process, and which therefore provides its own :class:`Callbacks`."""
+    """A protocol whose code runs in another process, and which therefore runs its callbacks for the model checker."""
 
     def callbacks(self, answers: str, shared: set[tuple[str, str]], clock: bool) -> Callbacks:
         """Return the object through which the model checker runs this program's callbacks in the other process.
@@ -120,14 +120,18 @@ class LocalCallbacks:
         self._constants_of = functools.cache(self._number_constants)
 
     def _number_constants(self, instance: _NodeInstance) -> int:
-        """Return a number that is equal for incarnations whose constant variables have equal values."""
+        """Return a number that identifies the values of a node's constant variables (globals and class attributes).
+
+        Two incarnations get the same number if these values are equal.
+        """
         return self._constant_values.setdefault(instance.constant_values, len(self._constant_values))
 
     def start(
         self, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
     ) -> CallbackResult:
-        """Create a node's object and run its ``on_start``. Raises :class:`HiddenStateFound` and
-        :class:`PolicyError`.
+        """Create a node's protocol object, run its ``on_start``, and return the resulting state and actions.
+
+        Raises :class:`HiddenStateFound` and :class:`PolicyError`.
         """
         notes: list[str] = []
         self._answers.names = {"next": first_unique_id(node, life)}
@@ -143,7 +147,7 @@ class LocalCallbacks:
     def run(
         self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> CallbackResult:
-        """Restore the object to the state ``app``, and run one event on it.
+        """Run one event on the protocol object in the stored state numbered ``app``; return its next state and actions.
 
         ``callback`` names a method of :class:`~gostore.protocol.node.Core`. Raises the same errors as :meth:`start`.
         """
@@ -211,20 +215,20 @@ class LocalCallbacks:
     def acts(
         self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> list[TracedEffect]:
-        """Run the callback and return its sends, saves, replies and deliveries with their source lines."""
+        """Run a protocol callback, and return its sends, saves, replies and deliveries with their source lines."""
         source = self._programs[self._states[app][0].node].source
         return trace_effects(lambda: self.run(app, saved, life, clock_s, callback, *args), source.filename)
 
     def attributes(self, app: int, saved: bytes | None, life: int) -> list[list[str]]:
-        """Return the object's attributes in the state ``app``, as pairs of name and shortened value."""
+        """Return the attributes of the protocol object in the stored state numbered ``app``, as (name, short text)."""
         return attributes_of(self.view(app, saved, life))
 
     def has_variables(self, app: int) -> bool:
-        """Return whether the state ``app`` includes variables outside the object, such as class attributes."""
+        """Return whether the stored state numbered ``app`` includes global variables or class attributes."""
         return self._states[app][0].has_variables
 
     def view(self, app: int, saved: bytes | None, life: int) -> Any:
-        """Return a copy of the user's object in the state ``app``, for reading only.
+        """Return a read-only copy of the user's protocol object in the stored state numbered ``app``.
 
         If :meth:`has_variables`, the copy is valid only until the next callback or view of the same node.
         """
@@ -237,7 +241,10 @@ class LocalCallbacks:
 
 
 def _checked(actions: list[Action]) -> list[Action]:
-    """Return a callback's ``actions``, or re-raise the :class:`HiddenStateFound` that aborted the callback."""
+    """Return a callback's ``actions``, unless the callback was aborted because it used state that is not tracked.
+
+    In that case, re-raise its :class:`HiddenStateFound`, which restarts the search.
+    """
     for action in actions:
         if isinstance(action, Failed) and isinstance(action.error, HiddenStateFound):
             raise action.error
@@ -318,7 +325,7 @@ class _NodeInstance:
 
     @property
     def has_variables(self) -> bool:
-        """Whether the node's state includes variables outside its object."""
+        """Whether the node's state includes variables outside its protocol object, such as globals."""
         return bool(self._changing)
 
     def compare(self) -> None:
@@ -342,7 +349,10 @@ class _NodeInstance:
         return (False, self._constants.freeze(self.state())) if quick is None else (True, quick)
 
     def state(self) -> Any:
-        """Return the user's object, paired with the values of the tracked variables if there are any."""
+        """Return the node's state: its protocol object, or the pair (object, variable values).
+
+        The pair is used if the search tracks global variables or class attributes that change.
+        """
         if not self._changing:
             return self.core.app
         return self.core.app, {key: namespace.values.get(key[1], Unset) for key, namespace in self._changing.items()}
@@ -366,7 +376,7 @@ class _NodeInstance:
         self.core.app = self._quick.thaw(data) if quick else self._install(self._constants.thaw(data))
 
     def _install(self, state: Any) -> Any:
-        """Assign the tracked variables their values in ``state``, and return its object."""
+        """Restore the tracked global variables and class attributes from ``state``, and return its protocol object."""
         if not self._changing:
             return state
         app, values = state
@@ -396,7 +406,10 @@ class _NodeInstance:
         self.core.app = self._install(Constants.thawed(frozen, [self.core, self.core.me, *constants]))
 
     def copy(self, frozen: FrozenState, core: Core) -> Any:
-        """Return a copy of the object in a state, and give the node's tracked variables their values in that state."""
+        """Return a copy of the protocol object in the serialized state ``frozen``.
+
+        The node's tracked global variables and class attributes are also set to their values in that state.
+        """
         quick, data = frozen
         if quick:
             return self._quick.thaw(data, core)

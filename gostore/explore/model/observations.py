@@ -19,7 +19,10 @@ class AssumptionRevised(HiddenStateFound):
 
 @dataclass(slots=True)
 class Observations:
-    """What happened in at least one execution. All monitors of one search share it. Requests are given by number."""
+    """The facts that the property monitors of one search have seen in at least one execution.
+
+    All of these monitors share one instance. Requests are given by number.
+    """
 
     answered: set[int] = field(default_factory=set)
     """The requests that got any reply."""

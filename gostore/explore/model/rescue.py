@@ -47,7 +47,10 @@ STATES_MAX: Final = 3_000
 
 
 class _Situation(NamedTuple):
-    """A global state without a budget. ``in_flight`` lists message numbers in a canonical order."""
+    """A global state (nodes, clients, messages) without limits on timers or faults.
+
+    ``in_flight`` lists message numbers in a canonical order.
+    """
 
     nodes: tuple[int, ...]
     clients: int
@@ -59,7 +62,7 @@ _Move = tuple[int, Event]
 
 
 class _Rescued(Exception):
-    """Raised by a step that ends the waiting."""
+    """Raised by a step that ends a client's wait, usually with a reply, to show that the state is not a deadlock."""
 
 
 class _OutOfTime(Exception):
@@ -67,7 +70,7 @@ class _OutOfTime(Exception):
 
 
 class RescueSearch:
-    """Searches the continuations of states in which a request waits, and remembers the results.
+    """Decides whether a waiting client request can still get a reply from a global state, and caches the results.
 
     ``undecided`` describes the first waiting request for which no decision was reached, or is "". No further search is
     made after that. ``end_s`` is a limit on ``time.monotonic()``.
@@ -85,7 +88,10 @@ class RescueSearch:
         """Maps each state without a rescue to a set that includes the node states of its continuations."""
 
     def is_hopeless(self, nodes: tuple[int, ...], clients: int, in_flight: Iterable[int]) -> bool:
-        """Return whether it is established that no continuation produces a reply. All nodes must be up."""
+        """Return whether it is proven that no continuation of this global state answers a waiting request.
+
+        All nodes must be up.
+        """
         first = _Situation(nodes, clients, self._ordered(in_flight))
         if first in self._doomed:
             return True
@@ -111,7 +117,10 @@ class RescueSearch:
         return False
 
     def states_ahead(self, nodes: tuple[int, ...], clients: int) -> frozenset[int]:
-        """Return the node states that can follow a state without messages, for which :meth:`is_hopeless` was true."""
+        """Return the numbers of the node states that are reachable from a deadlocked global state.
+
+        That state must have no messages in flight, and :meth:`is_hopeless` must have returned true for it.
+        """
         return self._doomed.get(_Situation(nodes, clients, ()), frozenset(nodes))
 
     def retries(self, nodes: tuple[int, ...], clients: int) -> bool:
@@ -123,7 +132,10 @@ class RescueSearch:
         return first in self._rescued
 
     def _run(self, situation: _Situation, steps: int) -> None:
-        """Follow one random continuation in which short timers expire before long ones, as in a simulation."""
+        """Look for a reply to a waiting request in one random continuation; raise :class:`_Rescued` if there is one.
+
+        Short timers expire before long ones, as in a simulation.
+        """
         rng, visited, revisits = self._rng, {situation}, 0
         for _ in range(steps):
             moves = self._deliveries(situation)
@@ -141,7 +153,11 @@ class RescueSearch:
             visited.add(situation)
 
     def _search(self, first: _Situation) -> bool:
-        """Run both exhaustive searches, and return whether they show that the request waits for ever."""
+        """Return whether exhaustive search shows that a request waits for ever from the global state ``first``.
+
+        The first search lets timers expire only while no message is in flight. If that is not conclusive, a second one
+        lifts this restriction. Raises :class:`_Rescued` if either finds a reply.
+        """
         calm = self._graph(first, timers_overtake=False)
         unrestricted = set() if calm is None else {one for one in calm if not (one.in_flight and self._timers(one))}
         if calm is not None and len(unrestricted) == len(calm):
@@ -192,7 +208,9 @@ class RescueSearch:
         return moves
 
     def _after(self, situation: _Situation, move: _Move) -> _Situation:
-        """Return the state that follows a move. Raises :class:`_Rescued` if the move ends the waiting.
+        """Return the global state that follows ``move``, a message delivery or timer expiry at one node.
+
+        Raises :class:`_Rescued` if the move ends a client's wait.
 
         An exception or a rejected delivery ends it too: it is a violation of another kind, if it is within the bounds.
         """

@@ -6,7 +6,7 @@ states. A key ignores the order of sets, but not that of dictionaries and lists,
 Aliasing matters too: two references to one list differ from two equal lists.
 
 Objects that a node does not modify are *constants*, which all copies share: classes, functions, modules, and the node's
-core.
+runtime (:class:`Core`).
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class UncomparableValue(TypeError):
 class Constants:
     """The table of objects that all copies of a node's state share by reference, with methods to make such copies.
 
-    The first two entries are the node's core and its ``me``.
+    The first two entries are the node's runtime (:class:`Core`) and ``me``, the handle through which the protocol acts.
     """
 
     def __init__(self, core: Core) -> None:
@@ -59,7 +59,10 @@ class Constants:
         return id(value) in self._indexes
 
     def freeze(self, value: object) -> bytes:
-        """Serialize ``value``, writing each constant as its index in the table. Raises :class:`UncomparableValue`."""
+        """Serialize a node's state ``value``, writing each shared object (such as a class) as its index in this table.
+
+        Raises :class:`UncomparableValue`.
+        """
         data = io.BytesIO()
         try:
             _Freezer(data, self).dump(value)
@@ -74,7 +77,7 @@ class Constants:
     def thaw(self, data: bytes, core: Core | None = None) -> Any:
         """Rebuild a node's state from the bytes that :meth:`freeze` returned, and return the new copy.
 
-        If ``core`` is given, the copy refers to that core and its ``me`` instead of the original ones.
+        If ``core`` is given, the copy refers to that node runtime and its handle ``me`` instead of the original ones.
         """
         return self.thawed(data, self.found if core is None else [core, core.me, *self.found[2:]])
 

@@ -24,17 +24,20 @@ def may_expire(bounds: TimerBounds) -> Iterator[int]:
 
 
 def with_timer(bounds: TimerBounds, seconds: float) -> TimerBounds:
-    """Return the bounds after a new timer is set."""
+    """Return the upper bounds on the deadlines of a node's pending timers after a new timer is set."""
     return (*((*row, max(round(row[0] - seconds, 9), 0.0)) for row in bounds), (seconds,))
 
 
 def without_timer(bounds: TimerBounds, index: int) -> TimerBounds:
-    """Return the bounds after the timer ``index`` is cancelled."""
+    """Return the upper bounds on the deadlines of a node's pending timers after the timer ``index`` is cancelled."""
     older_rows = (row[: index - older] + row[index - older + 1 :] for older, row in enumerate(bounds[:index]))
     return (*older_rows, *bounds[index + 1 :])
 
 
 def after_expiry(bounds: TimerBounds, index: int) -> TimerBounds:
-    """Return the bounds after the timer ``index`` expires, which limits the time that each older timer has left."""
+    """Return the upper bounds on the deadlines of a node's pending timers after the timer ``index`` expires.
+
+    The expiry limits the time that each older timer has left.
+    """
     older_rows = (tuple(min(bound, row[index - older]) for bound in row) for older, row in enumerate(bounds[:index]))
     return without_timer((*older_rows, *bounds[index:]), index)

@@ -303,7 +303,11 @@ class NodeTransitions:
         return effects.outcome(self._remember(effects, ran.app), (*before_writes, *after_writes))
 
     def _cut(self, effects: _EffectCollector, write: int, withheld: tuple[Action, ...]) -> Outcome:
-        """Return the outcome in which the node crashes after the effects that have been collected so far."""
+        """Return the outcome of a callback whose node crashes at its disk write number ``write``.
+
+        Only the ``effects`` collected so far take place. ``withheld`` holds the actions that were waiting for the
+        write.
+        """
         outcome = effects.outcome(self._remember(effects, -1))
         outcome.write, outcome.withheld = write, withheld
         return outcome
@@ -330,7 +334,7 @@ class NodeTransitions:
         return number
 
     def another(self, number: int) -> int:
-        """Return the number of the next copy of a message, for use when an equal message is already in flight."""
+        """Return the ID for one more copy of the message ``number``, for when an equal one is already in flight."""
         next_copy = self._next_copies.get(number)
         if next_copy is None:
             message = self.messages[number]
@@ -338,7 +342,10 @@ class NodeTransitions:
         return next_copy
 
     def original(self, number: int) -> int:
-        """Return the number of the first copy of the given message."""
+        """Return the ID of the first copy of the message ``number``.
+
+        Equal messages that are in flight at once have different IDs.
+        """
         message = self.messages[number]
         return self.number(message._replace(copy=0)) if message.copy else number
 
@@ -349,7 +356,7 @@ class NodeTransitions:
         return ((state, event, outcome) for (state, event), outcome in list(self._known.items()))
 
     def acts(self, state: int, event: Event) -> list[TracedEffect]:
-        """Return the effects of ``event`` in ``state`` with their source lines; empty if the class runs remotely."""
+        """Return the effects of ``event`` in ``state`` with their source lines; empty if the protocol runs remotely."""
         before = self.states[state]
         effects = _EffectCollector.continuing(before)
         args = self._arguments(effects, event)
@@ -361,7 +368,7 @@ class NodeTransitions:
         return self._apps[state.node].attributes(state.app, state.disk, state.life) if state.app >= 0 else []
 
     def source_of(self, node: int) -> PolicySource:
-        """Return the source code of a node's class."""
+        """Return the source code of a node's protocol class."""
         return self._programs[node].source
 
     def view(self, number: int) -> Any:
@@ -392,7 +399,7 @@ class _EffectCollector:
 
     @classmethod
     def continuing(cls, state: State) -> _EffectCollector:
-        """Create a collector for a callback that runs in ``state``."""
+        """Create an accumulator for the effects of a callback that runs in the node state ``state``."""
         effects = cls(state.node, state.disk, state.life, state.clock_s)
         effects.timers, effects.bounds = list(state.timers), state.bounds
         return effects

@@ -19,7 +19,9 @@ def replay_specification(
     always: Any = None,
     peek: str | None = None,
 ) -> Specification:
-    """Return the specification with these fields. If ``protocol`` is a specification, they replace its fields.
+    """Return the specification (classes and properties) that the arguments of :func:`gostore.replay` describe.
+
+    If ``protocol`` is a specification, the other arguments replace its fields.
 
     Raises :class:`ConfigError` for an invalid argument.
     """

@@ -1,4 +1,4 @@
-"""Replays a counterexample, or the steps of a game, in a simulated cluster, and reports the outcome."""
+"""Replays a counterexample, or the steps of a ``gs.play`` game, in a simulated cluster, and reports the outcome."""
 
 from __future__ import annotations
 
@@ -48,7 +48,10 @@ class CounterexampleReplay(ReplayResult):
 
     @property
     def same(self) -> bool:
-        """Whether the simulation reproduced the violation that the search found, or the steps of a game without one."""
+        """Whether the simulation reproduced the violation that the model checker found.
+
+        For a replay token without a violation, as from an interactive game, it says whether all steps were reproduced.
+        """
         if not self.violation:
             return not self.token.what and not self._director.strayed and self.step == len(self.token.steps)
         return self.violation == self.token.what or self.token.kind in ("check", "failed")
@@ -76,7 +79,10 @@ class CounterexampleReplay(ReplayResult):
         return deviations
 
     def at(self, step: int) -> CounterexampleReplay:
-        """Replay the same token again, and pause after ``step`` steps. Raises :class:`BadRequest` if it has fewer."""
+        """Replay the same counterexample again, and return the replay paused after ``step`` steps.
+
+        Raises :class:`BadRequest` if it has fewer.
+        """
         if type(step) is not int or not 0 <= step <= len(self.token.steps):
             raise BadRequest(f"at({step!r}): this token has the steps 1 to {len(self.token.steps):,}")
         director = Director(self.token, self._director.found, self._director.always, self._director.seed, step)
@@ -85,7 +91,7 @@ class CounterexampleReplay(ReplayResult):
 
     @property
     def _is_failure(self) -> bool:
-        """Whether there is a violation to explain. A paused replay, or the token of a game, may have none."""
+        """Whether there is a violation to explain. A paused replay, or that of an interactive game, may have none."""
         return bool(self.violation or (self.token.what and self.step == len(self.token.steps)))
 
     def turning_point(self, *, worlds_max: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
@@ -117,7 +123,7 @@ class CounterexampleReplay(ReplayResult):
         return None
 
     def space_time(self, **options: Any) -> Any:
-        """Draw the run as a space-time diagram in which the turning point is marked.
+        """Draw the run as a space-time diagram that marks the step after which the violation was unavoidable.
 
         ``options`` are passed to :func:`gostore.viz.space_time`.
         """
@@ -139,7 +145,8 @@ def perform(token: Token, found: Setup, always: Invariant | None = None) -> Coun
 
     The seed decides which unfinished writes survive a simulated crash, so up to :data:`SEEDS_MAX` seeds are tried until
     the disks match those of the search. If none does, the result says so. ``always`` replaces the invariant of the
-    specification in ``found``. Raises :class:`BadRequest` if the class does not behave as it did in the search.
+    specification in ``found``. Raises :class:`BadRequest` if the protocol class does not behave as it did in the
+    search.
     """
     for seed in range(SEEDS_MAX):
         director = Director(token, found, always, seed)

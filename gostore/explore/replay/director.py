@@ -68,7 +68,10 @@ class ManualNetwork:
 
 
 class _DirectedCore:
-    """Wraps a node's core for a replay: timers fire only on command, and clock and randomness match the search."""
+    """Wraps a node's runtime (:class:`Core`) for the replay of a counterexample.
+
+    Timers fire only on command, and the clock and random numbers match those of the model checker.
+    """
 
     def __init__(self, core: Core, answers: FixedRandom, director: Director) -> None:
         self._core = core
@@ -112,7 +115,7 @@ class _DirectedCore:
 
 
 class _DirectedProgram:
-    """Wraps a protocol so that each of its nodes runs under the control of a :class:`Director`."""
+    """Wraps a protocol so that a :class:`Director`, which replays a counterexample, controls each of its nodes."""
 
     def __init__(self, program: Runnable, director: Director) -> None:
         self.name, self.source, self.names = program.name, program.source, director.names
@@ -191,7 +194,10 @@ class Director:
         links.default = replace(links.default, latency_s=0.0)
 
     def perform(self) -> None:
-        """Start the cluster and execute all steps. Raises :class:`BadRequest` if the class deviates from the search."""
+        """Start the simulated cluster and execute the steps of the counterexample.
+
+        Raises :class:`BadRequest` if the protocol class behaves differently than it did in the model checker.
+        """
         self.cluster.start_sync()
         self.cluster.run(self._perform())
 
@@ -226,13 +232,16 @@ class Director:
         await asyncio.gather(*self._asked, return_exceptions=True)
 
     def _is_possible(self, step: Step, sent: Any) -> bool:
-        """Return whether the message or timer of ``step`` exists. It may not if the cluster has strayed."""
+        """Return whether the message or timer that a counterexample's ``step`` needs exists in the simulated cluster.
+
+        It may be missing if the simulation has diverged from the model checker's execution.
+        """
         if step.kind in ("message", "double"):
             return bool(sent[1] < len(self._carrier.sent.get(self.names[sent[0]], ())))
         return step.kind != "timer" or (self.names[step.node], step.what) in self.due
 
     def _violates_peek(self, step: Step) -> bool:
-        """Return whether the model's replies to ``peek`` violate the invariant after ``step``.
+        """Return whether the invariant is violated after ``step`` by the model's replies to its probe (``peek``).
 
         Asking the simulated nodes would change the run, so the replay asks them only after its last step.
         """
@@ -268,7 +277,10 @@ class Director:
                     await cluster.faults.restart(name)
 
     async def _take_cut(self, name: str, step: Step, sent: Any, cut: Outcome) -> None:
-        """Execute a step up to the crash point ``cut``, cut the node's power, and restart it unless it stays down."""
+        """Execute a step up to the save at which the node crashes (``cut``), and cut the node's power.
+
+        The node then restarts, unless the step leaves it down.
+        """
         core = self.cores[name]
         calls, written = core.calls, core.written_calls
         if cut.withheld or step.kind == "restart":
@@ -329,7 +341,7 @@ class Director:
             self._judge_nodes(self.always, answers, facts)
 
     def _judge_silent_nodes(self) -> None:
-        """Check agreement for the correct nodes that have delivered nothing by the end of the execution.
+        """Record a violation of agreement if a correct node has delivered nothing by the end, although others have.
 
         The search exempts nodes that deliver in no execution, so the node that it has named takes precedence.
         """

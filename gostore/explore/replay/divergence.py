@@ -1,4 +1,4 @@
-"""Diagnoses why an unmodified class diverges when its recorded run is replayed.
+"""Diagnoses why an unmodified protocol class diverges when its recorded run is replayed.
 
 The iteration order of a set of strings differs between processes, because Python randomizes its hash seed. The
 recording contains the nodes' seed, so this cause can be tested: a subprocess with the same seed replays the run, and

@@ -44,7 +44,7 @@ class PropertyChecks:
         return answer
 
     def invariant(self, nodes: Mapping[str, Any]) -> str:
-        """Evaluate the invariant on the nodes' objects, or on their replies to ``peek``; return the violation or "".
+        """Evaluate the user's invariant on the nodes' objects or probe replies (``peek``); return the violation or "".
 
         Exceptions of the invariant propagate, except for a failed assertion, which is a violation.
         """
@@ -69,7 +69,7 @@ class PropertyChecks:
         return gaps
 
     def coverage(self, cluster: SimProtocolCluster, steps: int, steps_total: int) -> CheckCoverage:
-        """Return the coverage of a replay in ``cluster`` that has executed ``steps`` of ``steps_total`` steps."""
+        """Return a record of what a replay has checked in ``steps`` of its ``steps_total`` steps in ``cluster``."""
         spec = self.spec
         properties: list[str] = []
         seen = {

@@ -28,7 +28,7 @@ class RecordedMembership:
         self._members: set[str] = set()
 
     def follow(self, step: RecordedStep, number: int) -> list[str]:
-        """Take note of the step with this number, and return the nodes whose removal it reveals."""
+        """Update the membership from a recorded step, and return the nodes whose removal its list of peers reveals."""
         self._members.add(step.node)
         self.starting.discard(step.node)
         if step.kind not in (BEGUN, COPY, MET):
@@ -55,5 +55,5 @@ class RecordedLosses:
 
 
 def final_state(why: str) -> ProcessState:
-    """Return the state of a node whose end a recording describes as ``why``."""
+    """Return ``KILLED``, ``STOPPED`` or ``CRASHED``, from the recorded reason ``why`` a node's process ended."""
     return next((one for one in (ProcessState.KILLED, ProcessState.STOPPED) if one in why), ProcessState.CRASHED)

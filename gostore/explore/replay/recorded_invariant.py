@@ -61,7 +61,10 @@ class RecordedInvariant:
         return self._replies[name][1]
 
     def _ask_copy(self, name: str, driver: Driver) -> Any:
-        """Return the immediate reply of a copy of the node to ``peek``, or None, as in a search."""
+        """Send the invariant's probe request (``peek``) to a copy of a node, and return its immediate reply, or None.
+
+        The node itself is not affected.
+        """
         # An attempt that discovers untracked state raises, and its copies are then not kept.
         copies, self._copies = self._copies or self._config.rules("growing", Budget()).nodes, None
         state = copies.adopt(self._config.names.index(name), driver)

@@ -1,4 +1,4 @@
-"""Replays a recorded run, and reports any violation, the step at which it occurs, and its turning point."""
+"""Replays a recorded run, and reports any violation, the step at which it occurs, and the step that caused it."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ class RecordingReplay(ReplayResult):
 
     @property
     def same(self) -> bool:
-        """Whether the class behaved exactly as in the recording, without diverging."""
+        """Whether the protocol class behaved exactly as in the recording, without diverging."""
         return self.parted is None
 
     @property
@@ -112,7 +112,10 @@ class RecordingReplay(ReplayResult):
 
     @property
     def outcome(self) -> CheckOutcome:
-        """As for ``gs.check`` of the same run: a node's exception makes it inconclusive, and ``violation`` shows it."""
+        """One of "holds", "violated" and "inconclusive", as ``gs.check`` would judge the same run.
+
+        A node's exception alone makes the outcome inconclusive, although ``violation`` describes it.
+        """
         return INCONCLUSIVE if self._only_died else super().outcome
 
     def _judge(self) -> None:
@@ -157,7 +160,7 @@ class RecordingReplay(ReplayResult):
 
     @functools.cached_property
     def why(self) -> str:
-        """An explanation of why an unmodified class diverged from the recording; otherwise ""."""
+        """An explanation of why an unmodified protocol class diverged from the recording; otherwise ""."""
         if self.parted is None or not self.cluster.begun:
             return ""
         facts = next(iter(self.cluster.begun.values())).what[4]

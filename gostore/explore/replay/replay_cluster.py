@@ -107,8 +107,9 @@ class _ReplayProgram:
         self, name: str, peers: tuple[str, ...], *, life: int, rng: Any, clock: Callable[[], float],
         saved: bytes | None, note: Callable[[str], None],
     ) -> Core:  # fmt: skip
-        """Create a core from the recorded start or checkpoint; see
-        :class:`~gostore.protocol.class_loading.Runnable`.
+        """Create a node's runtime (:class:`Core`) from its recorded start or checkpoint.
+
+        See :class:`~gostore.protocol.class_loading.Runnable` for the arguments.
         """
         cluster = self._cluster()
         start_step = cluster.begun.get(name)
@@ -179,7 +180,7 @@ class _HeldTimer:
 
 
 class _ReplayDriver(Driver):
-    """A driver for replays, in which a save completes only at the step at which the recording says it did."""
+    """Executes a node's actions during a replay; a save completes only at its recorded step."""
 
     saving: bytes | None = None
 
@@ -482,7 +483,7 @@ class RecordedCluster(SimProtocolCluster):
         return known[-1]
 
     def follow(self, name: str, core: Core) -> None:
-        """Wrap a core's event methods so that the actions of each callback are compared with the recording."""
+        """Wrap the event methods of a node's runtime, to compare each callback's actions with the recording."""
         self.refusing[name] = core.refuse
         wrappers: dict[str, Any] = {"refuse": lambda why: None}
         for event in ("start", "message", "timer", "request", "written"):

@@ -16,7 +16,7 @@ class ReplayResult(Verdict, ABC):
 
     ``outcome`` is "violated" if the replayed run violates a property, which ``violation`` then describes. It is "holds"
     only if the whole run was replayed faithfully and its properties were evaluated. Otherwise it is "inconclusive", and
-    ``reason`` says why. Only "holds" is true.
+    ``reason`` says why. The result is truthy only for "holds".
     """
 
     @property

@@ -1,4 +1,4 @@
-"""Converts a counterexample into a schedule of timed requests and faults, for simulations and the labs' "break it".
+"""Converts a counterexample into a schedule of timed requests and faults, for simulations and lab exercises.
 
 A schedule cannot choose which message arrives next, but it can set the latency of a link. Before each step, every link
 on which the step sends gets a delay that makes the message arrive when the counterexample needs it. The search has no

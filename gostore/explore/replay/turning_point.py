@@ -40,7 +40,7 @@ Earlier steps are bisected, because examining a step needs a separate replay.
 
 
 class RecordedTurningPointSearch:
-    """Searches the steps of a replayed recording for the turning point of its violation."""
+    """Searches a replayed recording for its turning point: the step after which the violation was unavoidable."""
 
     def __init__(self, repeated: RecordingReplay, worlds_max: int, limit_s: float) -> None:
         self._repeated = repeated
@@ -48,7 +48,10 @@ class RecordedTurningPointSearch:
         self.complete = True
 
     def first_lost(self, moments: Sequence[int]) -> int:
-        """Return the first of ``moments`` at which the violation was unavoidable. It is present in the last one."""
+        """Return the first of the recorded step numbers ``moments`` after which the violation was unavoidable.
+
+        The violation must have occurred by the last of them.
+        """
         lost = len(moments) - 1
         while lost > 0 and len(moments) - lost <= NEAR:
             if not self._is_lost(moments[lost - 1]):
@@ -57,7 +60,7 @@ class RecordedTurningPointSearch:
         return moments[bisect_left(moments, True, hi=lost, key=self._is_lost)]
 
     def first_fatal(self, first: int, last: int) -> int:
-        """Return the first delivery from step ``first`` on that the violation needs, or ``last`` if there is none.
+        """Return the number of the first delivery from step ``first`` on that causes the violation, or else ``last``.
 
         The violation is already unavoidable, so every step is followed by it, even an unrelated heartbeat.
         """
@@ -98,7 +101,9 @@ class RecordedTurningPointSearch:
         return config.settled(look)
 
     def _setup(self, moment: int) -> Setup | None:
-        """Return the setup of a search that starts after ``moment`` steps, or None if the property is violated there.
+        """Return a search configuration that starts after ``moment`` recorded steps.
+
+        The result is None if the property is already violated there.
 
         Its clients send the requests that they sent later in the recording. Raises :class:`BadRequest` if the model
         checker cannot start there.
@@ -142,7 +147,7 @@ def _violating_step(repeated: RecordingReplay, broken_at: int) -> int:
 
 
 def _step_of(rules: Rules, world: GlobalState, given: RecordedStep) -> Step | None:
-    """Return the model checker's step in ``world`` for a recorded message delivery, or None."""
+    """Return the model checker's step in the global state ``world`` for a recorded message delivery, or None."""
     names, messages = rules.nodes.names, rules.nodes.messages
     for step in rules.steps(world):
         if step.kind == "message" and names[step.node] == given.node:
@@ -153,7 +158,7 @@ def _step_of(rules: Rules, world: GlobalState, given: RecordedStep) -> Step | No
 
 
 def turning_point_of(repeated: RecordingReplay, worlds_max: int, limit_s: float) -> TurningPoint:
-    """Find the turning point of a replayed recording.
+    """Return the step of a replayed recording after which its violation was unavoidable (the turning point).
 
     Raises :class:`BadRequest` if the run has no violation, or if the model checker cannot examine the steps before it.
     """

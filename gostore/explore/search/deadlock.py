@@ -43,7 +43,10 @@ def always_retries(search: Search) -> bool:
 
 
 def early_messages(search: ExactlyOnceSearch) -> frozenset[Delivery]:
-    """Return the deliveries that ``search`` has skipped, although the message has an effect in a later state."""
+    """Return the (node state, message) pairs in which a node ignores a message that would affect it later.
+
+    ``search`` has skipped these deliveries, but consuming such a message too early can cause a deadlock.
+    """
     ignored = list(search.ignored())
     if not ignored:
         return frozenset()

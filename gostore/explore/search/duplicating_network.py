@@ -15,7 +15,11 @@ from gostore.explore.search.subsumption_search import COVERS_MAX, NODE_BITS, Sea
 
 
 class DuplicatingSearch(Search):
-    """A :class:`Search` for a network that duplicates messages freely. It applies stateless responses eagerly."""
+    """A state-space search for a network that may deliver each message any number of times.
+
+    A delivery that only makes a node respond, without changing its state, is applied at once instead of as a separate
+    step.
+    """
 
     def __init__(self, *args: Any, **options: Any) -> None:
         self._original_masks: dict[int, int] = {}
@@ -149,7 +153,7 @@ class DuplicatingSearch(Search):
         return sent
 
     def _grow(self, key: int, mask: int, index: int) -> bool:
-        """Give the global state ``index`` a new ``mask`` (a bit set) with more messages in flight.
+        """Replace the bit set of in-flight messages of the global state ``index`` by the larger set ``mask``.
 
         Return False, leaving the state unchanged, if another known state then subsumes it; otherwise return True.
         """

@@ -1,7 +1,8 @@
 """The search without subsumption, for a network that delivers each message exactly once.
 
 A request may wait for ever precisely because a message is absent, so finding deadlocks needs the states that the other
-searches skip as subsumed. A global state is one integer, with the mask above the key, and a step is an addition.
+searches skip as subsumed. A global state is one integer, with the bit set of in-flight messages above the packed node
+and client states, so a step is an addition.
 """
 
 from __future__ import annotations
@@ -41,7 +42,10 @@ class ExactlyOnceSearch(Search):
         super().__init__(*args, **options)
 
     def stop_at_deadlock(self) -> None:
-        """End this search at the first unanswered request, because another search has excluded worse violations."""
+        """Make this search stop at the first deadlock (a request that is never answered).
+
+        Another search has already excluded worse violations.
+        """
         self._stops_at_deadlock = True
         self.failure = self.failure or self.waits
 

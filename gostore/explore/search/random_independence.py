@@ -14,7 +14,7 @@ from gostore.explore.model.transitions import NodeTransitions, Outcome
 
 
 def is_random_independent(nodes: NodeTransitions, others: NodeTransitions, *, looks_inside: bool) -> bool:
-    """Return whether every transition of ``nodes`` has an equivalent outcome in ``others``.
+    """Return whether the nodes behave the same with two random sequences, by comparing ``nodes`` with ``others``.
 
     ``nodes`` comes from a completed search. ``others`` are the same nodes with another random sequence, and have not
     run yet. ``looks_inside`` is true if an invariant reads the attributes, which must then be equal too.

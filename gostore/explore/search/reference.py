@@ -44,7 +44,7 @@ class ReferenceSearch:
         return len(self._from)
 
     def advance(self, worlds: int) -> None:
-        """Continue until ``worlds`` more states have been added, a violation is found, or the search is complete."""
+        """Continue until ``worlds`` more global states are found, a violation is found, or the search is complete."""
         end = self.worlds + worlds
         while self.failure is None and not self.complete and self.worlds < end:
             waiting = self._levels[self.level]
@@ -63,7 +63,7 @@ class ReferenceSearch:
         return iter(self._from)
 
     def _open(self) -> None:
-        """Queue the state that the next sequence of cut starts leads to."""
+        """Queue the next alternative initial state, in which some nodes have crashed during their first start."""
         steps, self._opening = self._opening, next(self._openings, ())
         try:
             world = self.rules.after(next(self.visited()), steps[-1])

@@ -220,7 +220,7 @@ class Search:
     # the search
 
     def advance(self, worlds: int) -> None:
-        """Continue until ``worlds`` more states have been added, a violation is found, or the search is complete."""
+        """Continue until ``worlds`` more global states are found, a violation is found, or the search is complete."""
         end = self.worlds + worlds
         while self.failure is None and not self.complete and self.worlds < end:
             waiting = self._levels[self._level]
@@ -235,7 +235,7 @@ class Search:
                 self.complete = True
 
     def _open(self) -> None:
-        """Queue the state that the next sequence of cut starts leads to."""
+        """Queue the next alternative initial state, in which some nodes have crashed during their first start."""
         steps, self._opening = self._opening, next(self._openings, ())
         self._opened[self.worlds] = steps
         try:
@@ -411,7 +411,7 @@ class Search:
                 self._enqueue(key + added + change, now, index)
 
     def _ask(self, key: int, mask: int, index: int, front: int, client: int) -> None:
-        """Queue the successors in which ``client`` sends its next request."""
+        """Queue the successors of the global state ``index`` in which ``client`` sends its next request."""
         clients = self.rules.clients
         node = clients.asks[client][0].node
         number = key >> node * NODE_BITS & (1 << NODE_BITS) - 1
@@ -464,7 +464,10 @@ class Search:
         return state
 
     def _moves(self, number: int, state: _NodeMoves, left: int) -> tuple[list[SearchMove], list[SearchMove]]:
-        """Compute and cache the free and the budgeted moves for delivering each message in the bit set ``left``."""
+        """Return and cache a node state's transitions for delivering each message in the bit set ``left``.
+
+        The result is two lists: the plain deliveries, and the variants that use up an allowed crash or duplicate.
+        """
         moves: list[SearchMove] = []
         costly: list[SearchMove] = []
         rest = left
@@ -482,9 +485,9 @@ class Search:
         return moves, costly
 
     def _arriving(self, number: int, state: _NodeMoves, bit: int) -> list[SearchMove]:
-        """Return the moves for one message: normal delivery first, then the variants that use the budget.
+        """Return the transitions for delivering one message: the plain delivery, then crash and duplicate variants.
 
-        A message without any effect has no moves, and is marked as useless in this state.
+        A message without any effect has no transitions, and is marked as useless in this node state.
         """
         message = self.rules.nodes.original(bit.bit_length() - 1 - self._head)
         outcome = self._outcome(number, Event("message", message))
@@ -510,9 +513,9 @@ class Search:
         return SearchMove(outcome.state - number << node * NODE_BITS, self._sent(outcome), outcomes, gone, cost)
 
     def _cuts(self, number: int, node: int, outcome: Outcome, gone: int, cost: int = 0) -> list[SearchMove]:
-        """Return the moves in which the node crashes at one of the outcome's saves.
+        """Return the transitions in which a node crashes at one of the saves of the callback with this ``outcome``.
 
-        ``cost`` is the budget that the interrupted step itself uses.
+        ``cost`` holds the bits of the fault budget (timers, crashes, duplicates) that the interrupted step itself uses.
         """
         moves = []
         for code in self.rules.cuts(outcome, self.rules.budget.crashes) if outcome.cuts else ():
@@ -531,7 +534,10 @@ class Search:
         return sent
 
     def _put(self, mask: int, sent: int) -> int:
-        """Return ``mask`` with the messages ``sent`` added. One that is already in flight is added as another copy."""
+        """Return the bit set of in-flight messages ``mask`` with the messages ``sent`` added.
+
+        One that is already in flight is added as another copy.
+        """
         while sent:
             bit = sent & -sent
             sent ^= bit
@@ -542,7 +548,7 @@ class Search:
         return mask
 
     def _last_copy(self, mask: int, bit: int) -> int:
-        """Return the bit of the last copy in flight of a message.
+        """Return the bit that stands for the last copy of a message in the bit set of in-flight messages.
 
         Delivering that copy first makes states with the same messages compare equal.
         """
@@ -553,7 +559,7 @@ class Search:
     # violations
 
     def _update_clients(self, key: int, node: int, outcomes: tuple[Outcome, ...], ends: bool, index: int) -> int | None:
-        """Apply a step's replies, deliveries and crash to the clients, and return the change of the key.
+        """Apply a step's replies, deliveries and crash to the clients; return the change to the encoded state.
 
         If the step causes a violation, record the counterexample and return None.
         """
@@ -601,14 +607,14 @@ class Search:
         return steps + self._echoes(parents[0])
 
     def _echoes(self, index: int) -> list[Step]:
-        """Return the deliveries that were folded into the state ``index`` because they only cause more messages.
+        """Return the deliveries that were merged into the global state ``index`` because they only cause more messages.
 
-        This base class folds in none; the search for a duplicating network overrides the method.
+        This base class merges none; the search for a duplicating network overrides the method.
         """
         return []
 
     def _found_as(self, index: int) -> tuple[int, int]:
-        """Return the encoding (key, mask) of the global state ``index`` as it was first reached.
+        """Return the integers (node and client states, message bit set) that first encoded the state ``index``.
 
         A subclass may since have added the responses to deliveries that change no node's state.
         """
@@ -625,7 +631,7 @@ class Search:
         raise AssertionError("the search and its rules differ")
 
     def _last(self, world: GlobalState) -> tuple[Step, ViolationFound]:
-        """Return the first enabled step in ``world`` that causes a violation, together with its error."""
+        """Return the first step from the global state ``world`` that causes a violation, together with its error."""
         for step in self.rules.steps(world):
             try:
                 self.rules.after(world, step)
@@ -648,7 +654,7 @@ def _in_order(budget: Budget) -> dict[int, tuple[int, int]]:
 
 
 def is_externally_visible(outcome: Outcome) -> bool:
-    """Return whether an outcome is visible outside the nodes: it has a reply, a delivery or an exception."""
+    """Return whether a callback's outcome is visible outside the nodes: it has a reply, a delivery or an exception."""
     return bool(outcome.told.replies or outcome.told.delivered or outcome.failed)
 
 

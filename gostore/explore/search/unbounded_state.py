@@ -90,7 +90,7 @@ def _size(value: Any) -> tuple[float, str] | None:
 
 
 def _entries(value: Any, depth: int) -> int:
-    """Count the items in a container, including those of nested containers."""
+    """Count the items in a Python collection, including those of nested collections."""
     if depth < 4 and isinstance(value, dict | list | tuple | set | frozenset):
         return sum(1 + _entries(item, depth + 1) for item in (value.values() if isinstance(value, dict) else value))
     return len(value) if isinstance(value, Sized) and not isinstance(value, str | bytes) else 0

@@ -66,7 +66,7 @@ class Finding:
 
 @dataclass(frozen=True, slots=True)
 class Game:
-    """The "Break it" game of one lab, as loaded from its ``break_it.py``.
+    """A lab's "Break it" exercise (``break_it.py``), in which students write fault schedules to expose injected bugs.
 
     ``planted`` pairs each injected bug with a schedule that exposes it. ``promise`` states the property in words, and
     ``judge`` raises ``AssertionError`` for a run that violates it.
@@ -82,7 +82,7 @@ class Game:
     """
 
     def rules(self) -> MultilineText:
-        """Return the instructions for the student."""
+        """Return the instructions for the "Break it" exercise, in which a fault schedule must expose a bug."""
         return MultilineText(
             f"{len(self.planted)} classes for lab {self.lab.number}, each with one mistake. What they promise:\n"
             f"  {self.promise}\n"
@@ -119,9 +119,10 @@ class Game:
         return MultilineText("\n".join(text.splitlines()[about:]).strip("\n") + "\n")
 
     def run(self, number: int, schedule: Schedule) -> Finding:
-        """Run a schedule against buggy class ``number`` and, if that class fails, against all solutions.
+        """Run a schedule of requests and faults against buggy class ``number``, and return whether it exposed the bug.
 
-        Raises :class:`BadRequest` if ``schedule`` is malformed.
+        If that class fails, the schedule also runs against the lab's solutions, which must pass. The result is a
+        :class:`Finding`. Raises :class:`BadRequest` if ``schedule`` is malformed.
         """
         steps = read_schedule(schedule)
         wrong, cluster = self._play(self.source(number), steps)
@@ -201,7 +202,7 @@ def _abridged(right: list[str], wrong: list[str], shown: set[int]) -> str:
 
 
 def game_of(lab: Lab) -> Game:
-    """Load the "Break it" game of a lab.
+    """Load a lab's "Break it" exercise, in which students write fault schedules that expose injected bugs.
 
     Raises ``NotFound`` if the lab has no ``break_it.py``, and :class:`BadRequest` if that file is invalid.
     """
@@ -221,7 +222,10 @@ def game_of(lab: Lab) -> Game:
 
 
 def schedules_lab(lab: Lab) -> Lab:
-    """Return a variant of the lab that grades schedules (``SCHEDULE_1 = [...]`` and so on), with one check per bug."""
+    """Return a variant of the lab that grades fault schedules instead of code, with one check per injected bug.
+
+    A submission defines ``SCHEDULE_1 = [...]`` and so on.
+    """
     game = game_of(lab)
 
     def check(number: int, mistake: Mistake) -> Check:
@@ -237,7 +241,7 @@ def schedules_lab(lab: Lab) -> Lab:
 
 
 class ScheduleSubject(Subject):
-    """A submission of "Break it" schedules, from which the checks fetch each schedule by name."""
+    """A submission of fault schedules for the "Break it" exercise, from which the checks fetch each by name."""
 
     def __init__(self, submission: Submission) -> None:
         super().__init__(PolicySource("", ""))
@@ -264,7 +268,7 @@ class ScheduleSubject(Subject):
 
 
 def find_unexposed_bugs(lab: Lab) -> list[str]:
-    """Return a message for each injected bug that the lab's own schedule fails to expose."""
+    """Return a message for each injected bug that the lab's own sample fault schedule fails to expose."""
     game = game_of(lab)
     findings = [game.run(number, schedule) for number, (_, schedule) in enumerate(game.planted, 1)]
     return [f"{FILE}.py, node {number}: {finding}" for number, finding in enumerate(findings, 1) if not finding]

@@ -26,7 +26,10 @@ _CLASS_INTERNALS: Final = ("__dict__", "__weakref__", "__slotnames__", "_abc_imp
 
 
 class CheckStateSnapshot:
-    """The state of a lab's checks at one moment. Raises any error of ``pickle`` if that state cannot be serialized."""
+    """A snapshot of all variables that a lab's check functions can reach, to detect whether a run changes them.
+
+    Raises any error of ``pickle`` if that state cannot be serialized.
+    """
 
     def __init__(self, checks: Sequence[Check], subject: ProtocolSubject) -> None:
         self._checks, self._subject = checks, subject
@@ -34,7 +37,7 @@ class CheckStateSnapshot:
         self._state = _serialize(checks)
 
     def is_current(self) -> bool:
-        """Return whether the checks are still in this state, and have stored nothing on the class under test."""
+        """Return whether the lab's checks still match this snapshot, and have stored nothing on the submission."""
         try:
             return vars(self._subject).keys() == self._attributes and _serialize(self._checks) == self._state
         except Exception:  # the checks now hold a value that they did not hold before

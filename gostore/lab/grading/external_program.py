@@ -43,7 +43,7 @@ class ProgramSubject(ProtocolSubject):
     program_of_processes = program
 
     def student(self, hash_seed: int = 0, number: int = 0) -> Any:
-        """Return a stub, because a program has no sandbox process for a class."""
+        """Return a stub in place of the sandbox process, which an external program does not have."""
         return SimpleNamespace(missing=())
 
     def simulate(

@@ -207,7 +207,7 @@ def on_own_seeds(
     """Run the randomized checks with a student's individual seeds, and yield the first failure, if there is one.
 
     The seeds start at ``first``. Their number is a fifth of ``shared``, the number of seeds that all students get, and
-    at least one. The failed check loses only one point (:data:`OWN_POINTS`). What the runs cover is added to the
+    at least one. The failed check loses only one point (:data:`OWN_POINTS`). The coverage of the runs is added to the
     checks' entries in ``evidence``.
     """
     for seed in range(first, first + max(1, shared // OWN_PART)):
@@ -281,7 +281,11 @@ def run_check(
 
 
 def _judged(subject: Subject, wrong: Wrong | None, value: Any) -> tuple[Wrong | None, float | None]:
-    """Combine a check's failure or return value with any errors that the class raised, into (failure, metric)."""
+    """Return the final (failure, metric) of one run of a check; at least one of the two is None.
+
+    ``wrong`` and ``value`` are what the check raised or returned. An exception in the student's class, a vacuous pass
+    or a reason to withhold the points takes precedence where it explains the result better.
+    """
     if wrong is not None and (advice := subject.advice()):
         kind = Inconclusive if isinstance(wrong, Inconclusive) else Wrong
         wrong = kind(f"{wrong.text}; {advice}", time_s=wrong.time_s, hint=ERROR, about=wrong.about)
@@ -308,7 +312,7 @@ def _failed(subject: Subject, error: GoStoreError) -> list[Operation]:
 
 
 def _remarks(subject: Subject, seed: int) -> Iterator[str]:
-    """Yield a remark if the class depends on set order, found by running one scenario with two string hash seeds."""
+    """Yield a note for the student if their class depends on set order, found by running with two string hash seeds."""
     if IN_TAB or not isinstance(subject, ProtocolSubject) or subject.scenario is None:
         return
     traces = []

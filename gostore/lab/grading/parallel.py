@@ -51,7 +51,7 @@ class _PassedCheck(NamedTuple):
     """A worker's report of a passed check.
 
     ``value`` is the check's metric, ``evidence`` what it has covered, and ``spent_s`` the CPU time of the sandbox
-    process. ``scenario`` is true if the check ran a shared scenario.
+    process. ``scenario`` is true if the check ran a scenario whose cached result other checks share.
     """
 
     value: float | None

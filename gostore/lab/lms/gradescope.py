@@ -96,7 +96,10 @@ def _requirements() -> list[str]:
 
 
 def run(root: Path) -> None:
-    """Grade ``root/submission``. A placeholder result is written first, so a results file exists even after a crash."""
+    """Grade the files in ``root/submission`` for Gradescope, and write the best grade to ``results.json``.
+
+    A placeholder result is written first, so a results file exists even after a crash.
+    """
     results, source = root / "results" / "results.json", root / "source"
     about = json.loads((source / "autograder.json").read_text(encoding="utf-8"))
     lab = load_lab(source / "labs", about["lab"])

@@ -122,7 +122,10 @@ def read_moodle(file: Path) -> MoodleSheet:
 
 
 def _table(file: Path, text: str) -> MoodleSheet:
-    """Find the header and parse the rows below it. Raises :class:`BadRequest` if it is missing or a row is too long."""
+    """Find the column headings of a Moodle worksheet, and parse the rows below them.
+
+    Raises :class:`BadRequest` if the headings are missing or a row is too long.
+    """
     for separator in _SEPARATORS:
         table = csv.reader(io.StringIO(text, newline=""), delimiter=separator, skipinitialspace=True)
         for header in itertools.islice(table, _ROWS_ABOVE_MAX):
@@ -173,7 +176,10 @@ def _lock_folder(folder: Path) -> Iterator[None]:
 
 
 def _latest(sheet: MoodleSheet) -> tuple[MoodleSheet, list[str]]:
-    """Read the worksheet again. If that fails, return the earlier copy under a new file name, with an explanation."""
+    """Read Moodle's grading worksheet from disk again, to pick up changes.
+
+    If that fails, return the earlier copy under a new file name, with an explanation.
+    """
     try:
         return read_moodle(sheet.file), []
     except (BadRequest, OSError) as error:

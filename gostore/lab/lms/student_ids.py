@@ -1,4 +1,4 @@
-"""Identify the student who submitted a file, and derive that student's individual seeds."""
+"""Identify the student who submitted a file, and derive that student's individual random seeds for grading."""
 
 from __future__ import annotations
 
@@ -120,7 +120,7 @@ def student_of(file: Path, given: Sequence[Path]) -> str:
 
 
 def read_secret(file: Path) -> bytes:
-    """Read the teacher's secret for individual seeds.
+    """Read the teacher's secret, from which each student's individual grading seeds are derived.
 
     Raises :class:`BadRequest` if it is too short, and ``OSError`` if the file cannot be read.
     """

@@ -302,9 +302,9 @@ class RemoteMethod:
         self.kept(other.kept())
 
     def kept(self, *values: RemoteValue) -> RemoteValue:
-        """Call the method with values that are in the sandbox, and return a reference to its result.
+        """Call the method on arguments that are stored in the sandbox process, and return a reference to its result.
 
-        Nothing is copied.
+        The result stays in that process too, so nothing is copied.
         """
         numbers = [value.number for value in values]
         return RemoteValue(
@@ -314,8 +314,8 @@ class RemoteMethod:
     def __call__(self, *args: Any) -> Any:
         """Call the method and return a copy of its result.
 
-        The last arguments may be functions of one serializable value. The class can call them, and they run in the
-        grader.
+        The last arguments may be functions of one serializable value. The student's class can call them, and they run
+        in the grader.
         """
         functions = [arg for arg in args if callable(arg)]
         return self._ask([args[: len(args) - len(functions)]], functions)[0]
@@ -361,7 +361,7 @@ class RemoteMethod:
         return Members(members)
 
     def _serve(self, functions: list[Callable[[Any], Any]], call: list[Any]) -> bytes:
-        """Run the grader's function that the class has called, and return its packed result.
+        """Run the grader's function that the student's class has called, and return its serialized result.
 
         If the function raises, the waiting sandbox process is killed.
         """
@@ -395,8 +395,9 @@ class RemoteProgram:
         """The number of actions that all nodes have performed in this run."""
 
     def callbacks(self, answers: str, shared: set[tuple[str, str]], clock: bool) -> RemoteCallbacks:
-        """Return the callbacks that the model checker uses; see
-        :class:`gostore.explore.model.object_states.RemoteProgramHost`.
+        """Return the object through which the model checker runs the student's callbacks in the sandbox process.
+
+        See :class:`gostore.explore.model.object_states.RemoteProgramHost` for the arguments.
         """
         return RemoteCallbacks(self.student, answers, shared, clock)
 
@@ -407,7 +408,7 @@ class RemoteProgram:
 
 
 class RemoteCore:
-    """A proxy for the :class:`gostore.protocol.node.Core` of one incarnation of a node in the sandbox process.
+    """A proxy for the runtime (:class:`gostore.protocol.node.Core`) of one node incarnation in the sandbox.
 
     ``start`` holds the incarnation number, the random generator's state and the saved value, which that process needs.
     """

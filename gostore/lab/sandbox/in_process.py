@@ -1,4 +1,4 @@
-"""Run a class inside the grader's own process, without a sandbox, for a lab's own solutions and listed bugs.
+"""Run a class inside the grader's own process, without a sandbox, for a lab's own solutions and buggy variants.
 
 It serves the same requests as the sandbox process (:mod:`gostore.lab.sandbox.worker`), with the same serialization, so
 the grades are the same. Only the step limit constrains the class. The browser has no subprocesses, so students' classes

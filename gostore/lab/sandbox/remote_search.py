@@ -45,7 +45,7 @@ class SearchHost:
         self._apps: list[LocalCallbacks] = []
 
     def begin(self, answers: str, shared: list[list[str]], clock: bool) -> int:
-        """Start a new search and return its number."""
+        """Set up the sandbox's side of a new model-checking run, and return the number that identifies it."""
         names = {(owner, name) for owner, name in shared}
         self._apps.append(LocalCallbacks([self._program] * NODES_MAX, FixedRandom(answers), names, clock))
         return len(self._apps) - 1

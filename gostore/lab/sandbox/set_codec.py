@@ -15,7 +15,7 @@ _MARK: Final = "\0set"
 
 
 class Members(Sequence[Any]):
-    """The sorted members of a set that the class returned.
+    """The sorted members of a set that the student's class returned.
 
     It is neither a list nor a set, so :func:`pack` rejects it.
     """

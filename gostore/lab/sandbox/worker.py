@@ -59,7 +59,10 @@ TICK_S: Final = 1e-6
 
 
 class PlainClassEnvironment(ProtocolEnvironment):
-    """The environment of a class that is not a protocol. It allows all of Python; the sandbox enforces the limits."""
+    """The execution environment of a submitted class that is not a protocol, such as a data structure.
+
+    It allows all of Python; the sandbox enforces the limits.
+    """
 
     hashes = 0
     """A salt for ``hash()``. A non-zero value imitates another process's hash seed when there is only one process."""
@@ -99,7 +102,7 @@ class Clocks:
         return self._wall_s
 
     def sleep(self, seconds: float) -> None:
-        """Replace ``time.sleep`` by advancing virtual time.
+        """Advance the virtual clock; this is the sandbox's ``time.sleep``.
 
         A sleep longer than :data:`SLEEP_S_MAX` really blocks, so that the grader kills the process.
         """
@@ -109,9 +112,9 @@ class Clocks:
 
 
 def _seed_all(uses_numpy: bool) -> random.Random:
-    """Seed the process-wide generators that libraries use, and return a seeded generator for the class.
+    """Seed the process-wide generators that libraries use, and return a seeded generator for the student's class.
 
-    The seed is the hash seed, so processes with different hash seeds get different numbers.
+    The seed is ``PYTHONHASHSEED``, so processes with different hash seeds get different numbers.
     """
     seed = int(os.environ.get("PYTHONHASHSEED", "0"))
     random.seed(seed)
@@ -223,16 +226,22 @@ class Runner:
         return call
 
     def ask_keep(self, number: int, name: str, kept: list[int]) -> Any:
-        """Call a method with stored values, store its result without copying it, and return the result's number."""
+        """Call the method ``name`` of the stored object ``number``, and store the uncopied result in the sandbox.
+
+        ``kept`` lists the numbers of the stored values to pass as arguments. The reply holds the number of the result.
+        """
         values = [self._objects[other] for other in kept]
         return self._guarded(name, lambda: self._keep(getattr(self._objects[number], name)(*values)))
 
     def ask_kept(self, number: int) -> Any:
-        """Return a packed copy of a stored value in its current state."""
+        """Return a serialized copy of a value that the sandbox has stored for the grader, in its current state."""
         return self._guarded("the value", lambda: pack_with_sets(self._objects[number]))
 
     def _guarded(self, name: str, call: Callable[[], Any]) -> Any:
-        """Run ``call`` with a fresh step budget. Return ``[True, value]``, or ``[False, details]`` if it raises."""
+        """Run ``call`` with a fresh limit on loop iterations and calls.
+
+        Return ``[True, value]``, or ``[False, details]`` if it raises.
+        """
         self._desk.steps.allow()
         try:
             return [True, call()]
@@ -318,7 +327,7 @@ class Runner:
 
 
 def count_held_values(app: Any) -> int:
-    """Count the values in all collections reachable from ``app``, stopping at about :data:`HELD_MAX`."""
+    """Count the values in all collections reachable from the protocol object ``app``, up to about :data:`HELD_MAX`."""
     count, seen, waiting = 0, {id(app)}, [vars(app)] if hasattr(app, "__dict__") else []
     while waiting and count < HELD_MAX:
         value = waiting.pop()

@@ -28,8 +28,9 @@ Show = Callable[[CheckResult], Any]
 class NotebookGrade(Grade):
     """A grade that displays itself as a table in a notebook.
 
-    ``show`` draws the run of a failed check, and ``play`` opens that run as a game. ``call`` returns the source of the
-    corresponding ``show`` call, or an empty string if there is no run. ``more`` suggests what to do after a full score.
+    ``show`` draws the run of a failed check, and ``play`` opens that run as an interactive game. ``call`` returns the
+    source of the corresponding ``show`` call, or an empty string if there is no run. ``more`` suggests what to do after
+    a full score.
     """
 
     show: Show = field(compare=False)
@@ -48,7 +49,7 @@ class NotebookGrade(Grade):
         return "\n".join([*lines, *self.remarks, *([self.more] if self.is_full else [])])
 
     def way_to(self, check: CheckResult) -> str:
-        """Return the source of the call that shows a check's failure, or an empty string if no run has failed."""
+        """Return the ``show(...)`` call, as text, that draws a check's failed run, or "" if there is no such run."""
         return self.call(check) if check.has_run_to_show else ""
 
     def rows(self) -> list[list[str]]:

@@ -44,7 +44,10 @@ class Bar(NamedTuple):
 
 
 class Bars(FallbackWidget):
-    """The widget that :func:`bars` returns. ``history`` is the history as drawn now, and ``answer`` is its verdict."""
+    """The notebook widget that draws a register's operations as draggable bars, and checks them for linearizability.
+
+    ``history`` is the history as drawn now, and ``answer`` is its verdict.
+    """
 
     _esm = build_widget_module(Path(__file__).with_name("history_editor.js"))
     _css = "gostore-view .gs-bars svg, .gs-bars svg { max-width: 100%; touch-action: none; user-select: none; }"
@@ -96,7 +99,10 @@ class Bars(FallbackWidget):
 
     @property
     def _is_violated(self) -> bool:
-        """Whether no order explains the results. A drawing in which nothing returns has no result to explain."""
+        """Whether the drawn history is not linearizable.
+
+        A drawing in which nothing returns has no result to explain.
+        """
         return self.answer.outcome == VIOLATED
 
 

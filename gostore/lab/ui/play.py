@@ -32,7 +32,7 @@ BEYOND_PROPERTY: Final = "what the lab's graded checks require beyond that"
 
 
 class _SearchCaptured(Exception):
-    """Aborts a check and carries the arguments with which it called ``explore``."""
+    """Raised to abort a lab's check at its call of the model checker (``explore``); it carries the arguments."""
 
 
 class _SearchRecorder:
@@ -56,9 +56,12 @@ def find_search_arguments(lab: Lab) -> Search | None:
 
 
 def begin(lab: Lab, source: PolicySource) -> Any:
-    """Start a new game with the student's class and the lab's specification.
+    """Return an interactive game in which the student acts as the network for their class.
 
-    A lab that declares none gets the scenario and property of its first search, or else a game that says so.
+    The game uses the lab's specification.
+
+    If the lab declares no specification, the game uses the scenario and property of its first model-checking run. If
+    there is none either, the game tells the student so.
     """
     if lab.specification is not None:
         return play(lab.specification.replace(protocol=source), not_checked=_not_checked(lab))
@@ -99,7 +102,7 @@ def _not_checked(lab: Lab) -> str:
 
 
 def _specification_of(search: Specification | Search) -> Specification:
-    """Convert the arguments of a call of ``cls.explore`` to a specification."""
+    """Convert the arguments with which a lab's check calls the model checker to a :class:`Specification`."""
     if isinstance(search, Specification):
         return search
     given, options = search

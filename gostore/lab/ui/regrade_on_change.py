@@ -49,7 +49,7 @@ class GradeWatcher:
             self._shell.events.register("post_run_cell", self._look)
 
     def close(self) -> None:
-        """Stop watching the class, leaving the current output in place. Calling it again has no effect."""
+        """Stop regrading the student's class, leaving the current output in place. Calling it again has no effect."""
         shell, self._shell = self._shell, None
         if shell is not None:
             shell.events.unregister("post_run_cell", self._look)
@@ -60,7 +60,7 @@ class GradeWatcher:
             static_image.show(self._bundle, self._place, update=True)
 
     def _renew(self, cls: type) -> bool:
-        """Regrade the class if its source has changed, and return whether the output needs updating."""
+        """Regrade the student's class if its source has changed, and return whether the output needs updating."""
         try:
             source = policy_source(cls)
             if source == self._source:
