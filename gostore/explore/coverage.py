@@ -145,6 +145,11 @@ class SearchCoverage:
             return ""
         if len(self._observed.learners) == 1 < len(names := self._config.names):
             return f"only {names[min(self._observed.learners)]} ever delivers, so no two nodes were compared"
+        if silent := self._monitor.unexcused_nodes():
+            return (
+                f"{silent[0]} delivers in no execution, although other nodes do; if it need not deliver, "
+                "use check='consensus' or your own check of deliveries"
+            )
         if crashes and (difference := self._monitor.open_difference(())):
             return f"at times {difference}, and whether it catches up is not evaluated after a power cut"
         if difference := self._monitor.open_difference(self._observed.quiescent):

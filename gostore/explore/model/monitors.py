@@ -352,6 +352,17 @@ class AgreementMonitor(DeliveryMonitor):
             self._at_end[known] = violation.text if violation else ""
         return self._at_end[known]
 
+    def unexcused_nodes(self) -> list[str]:
+        """Return the nodes that deliver in no execution, unless the protocol decides among competing values.
+
+        In consensus, such nodes are acceptors. In a broadcast, they are correct nodes that miss every message.
+        """
+        sets = {values for known in self.observed.deliveries for values in _value_sets(known).values()}
+        if len(sets) > 1 and all(len(values) == 1 for values in sets):
+            return []
+        names = enumerate(self._names)
+        return [name for node, name in names if node not in self.observed.learners and name not in self.late_nodes]
+
     def open_difference(self, ends: Collection[DeliveryState]) -> str:
         """Describe a difference between delivering nodes that none of the final states ``ends`` resolves; else ""."""
         agreed = {frozenset(_value_sets(end).items()) for end in ends if not self._judge(end)}

@@ -41,8 +41,10 @@ def is_vacuous(explorer: ReferenceExplorer, states: Sequence[State]) -> bool:
     table = explorer.table
     if table.check == "register":
         return any(request[0] not in explorer.answered for requests in table.ask.values() for request in requests)
-    if table.check == "agreement":  # it compares two nodes
-        return len(learners_in(states)) < min(2, table.nodes)
+    if table.check == "agreement":  # it compares two nodes, and only consensus may have nodes that never deliver
+        sets = {frozenset(values) for state in states for values in values_by_node(state).values()}
+        is_consensus = len(sets) > 1 and all(len(values) == 1 for values in sets)
+        return len(learners_in(states)) < min(2 if is_consensus else table.nodes, table.nodes)
     if table.check is not None:
         return not any(state.delivered for state in states)
     return not explorer.answered if table.ask else len(states) == 1

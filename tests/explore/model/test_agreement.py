@@ -209,3 +209,27 @@ def test_a_replay_passes_a_conflict_that_the_search_has_tolerated():
     found = gs.explore(MissesOneValue, 2, ask={"n1": ["first", "second"]}, check="agreement")
     assert found.counterexample.kind == "waits"
     assert gs.replay(found.token, MissesOneValue).outcome == "violated"
+
+
+class LeavesOut:
+    """Wrong: a broadcast that never reaches n3."""
+
+    def on_start(self):
+        self.values = set()
+
+    def on_request(self, request):
+        self.on_message(self.me.name, request.args[0])
+        return True
+
+    def on_message(self, sender, message):
+        if message not in self.values:
+            self.values.add(message)
+            self.me.deliver(message)
+            self.me.send("n2" if self.me.name == "n1" else "n1", message)
+
+
+@pytest.mark.parametrize("ask", [{"n1": [("say", "a")]}, {"n1": [("say", "a")], "n2": [("say", "b")]}])
+def test_a_broadcast_that_never_reaches_a_node_does_not_hold(ask):
+    assert gs.explore(LeavesOut, 2, ask=ask, check="agreement").outcome == "holds"
+    result = gs.explore(LeavesOut, 3, ask=ask, check="agreement")
+    assert (result.outcome, result.reason[:27]) == ("inconclusive", "n3 delivers in no execution")
