@@ -287,7 +287,8 @@ def test_the_page_is_served(running: dict[str, Any]) -> None:
 )
 def test_mistakes_get_one_clear_error(arguments: list[str], parts: list[str]) -> None:
     result = invoke(*arguments)
-    assert result.exit_code == 1, result.output
+    is_checking = arguments[:2] == ["lab", "grade"]  # Its status 1 means that a check has failed.
+    assert result.exit_code == (2 if is_checking else 1), result.output
     for part in parts:
         assert part in result.output
     assert "Traceback" not in result.output

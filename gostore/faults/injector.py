@@ -252,21 +252,6 @@ class Faults(SyncTwins, ABC):
 
     heal_sync = sync_twin(heal)
 
-    async def cover_new_nodes(self) -> None:
-        """Extend the network faults that apply to all nodes to the nodes that joined since. The cluster calls this."""
-        missing = [
-            (covered, link, effect)
-            for links, effect, covered in self._rules.values()
-            for link in links()
-            if link not in covered
-        ]
-        before = self._effects({link: None for _, link, _ in missing})
-        for covered, link, effect in missing:
-            covered[link] = effect
-        await self._change(before)
-
-    cover_new_nodes_sync = sync_twin(cover_new_nodes)
-
     # processes
 
     async def kill(self, node: NodeLike) -> None:
@@ -430,3 +415,17 @@ class Faults(SyncTwins, ABC):
         if isinstance(group, str) or not isinstance(group, Iterable):
             return [self._node(group)]
         return [self._node(node) for node in group]
+
+
+async def cover_new_nodes(faults: Faults) -> None:
+    """Extend the network faults that apply to all nodes to the nodes that joined since. The cluster calls this."""
+    missing = [
+        (covered, link, effect)
+        for links, effect, covered in faults._rules.values()
+        for link in links()
+        if link not in covered
+    ]
+    before = faults._effects({link: None for _, link, _ in missing})
+    for covered, link, effect in missing:
+        covered[link] = effect
+    await faults._change(before)

@@ -27,6 +27,7 @@ from gostore.config import NodeConfig, merged
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, Timeout, Unavailable, error_from_wire
 from gostore.env import resolve
+from gostore.faults.injector import cover_new_nodes
 from gostore.launch.cleanup import ClusterResources
 from gostore.launch.cluster_dir import FILES, RECORD, ClusterDirectory, members_in
 from gostore.launch.copy_rekeying import choose_secret
@@ -424,7 +425,7 @@ class ProcessClusterBase(Cluster):
             await self._forget_if_ended(process)
             raise
         await self._tell_links(name)  # A removed node of the same name may have left faults behind.
-        await self.faults.cover_new_nodes()
+        await cover_new_nodes(self.faults)
         return name
 
     async def _forget_if_ended(self, process: Process) -> None:

@@ -22,6 +22,7 @@ from gostore.config import NodeConfig
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Timeout, Unavailable
 from gostore.core.events import Event
+from gostore.faults.injector import cover_new_nodes
 from gostore.node import Node
 from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
 from gostore.sim.client_runner import SimRunner
@@ -305,7 +306,7 @@ class SimCluster(SimulatedCluster, Testbed):
         while name is None or name in self._machines:
             name, number = f"n{number}", number + 1
         machine = self._add_machine(name, settings)
-        await self.faults.cover_new_nodes()
+        await cover_new_nodes(self.faults)
         self._power_on(machine, tuple(self._joinable(other) for other in self._machines if other != name))
         await self._wait_started(machine)
         return name

@@ -20,6 +20,7 @@ from gostore.check.api import invariant_violation
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, PolicyError, Unavailable
 from gostore.core.sync_wrappers import sync_twin
+from gostore.faults.injector import cover_new_nodes
 from gostore.faults.scripted_scenario import Schedule, perform, read_schedule
 from gostore.protocol import auxiliary_programs, names_of, open_programs
 from gostore.protocol.class_loading import Runnable
@@ -209,7 +210,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         while name is None or name in self.sim.nodes:
             name, number = f"n{number}", number + 1
         record = self._add_place(name, self._program)
-        await self.faults.cover_new_nodes()
+        await cover_new_nodes(self.faults)
         self._names = NodeNames(self._places)
         self._power_on(record)
         self._meet()

@@ -20,6 +20,7 @@ from gostore.core.errors import GoStoreError, NotSupported
 from gostore.core.events import Event
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.faults import Link, LinkFault
+from gostore.faults.injector import cover_new_nodes
 from gostore.testbed.base import STATUS_TIMEOUT_S
 from gostore.testbed.store_cluster import Testbed
 from gostore.testbed.transport_faults import TransportFaults, send_link_faults
@@ -132,7 +133,7 @@ class AttachedCluster(Testbed):
 
     async def _cover_new_nodes(self) -> None:
         try:
-            await self.faults.cover_new_nodes()
+            await cover_new_nodes(self.faults)
         except GoStoreError as error:
             self._connected().env.log.warning("the active faults may not affect a new node: %s", error)
 
