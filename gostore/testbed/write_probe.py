@@ -29,9 +29,11 @@ class WriteOutcome:
 
 
 def describe_failed_write(node: str, error: GoStoreError, seen: Mapping[str, Any]) -> WriteOutcome:
-    """Describe a failed test write: how many Raft voters ``node`` can reach, and whether it may have written the file.
+    """Return the :class:`WriteOutcome` of a test write through ``node`` that failed with ``error``.
 
-    ``seen`` is a snapshot of the cluster's status.
+    ``written`` is False if the error is definite, and None if the write may have taken effect. The summary counts the
+    nodes to which ``node`` has no blocked link, itself included, whether or not they vote or are running. ``seen`` is a
+    snapshot of the cluster's status.
     """
     voters = len(seen["nodes"])
     reached = voters - sum(link["blocked"] for link in seen["links"] if link["from"] == node)

@@ -124,10 +124,12 @@ class DuplicatingSearch(Search):
         self._position = position
 
     def _learn(self, state: _NodeMoves, mask: int) -> None:
-        """Classify the messages in the bit set ``mask`` that are new to this node state by their effect on it.
+        """Classify each message in the bit set ``mask`` that is addressed to this node and is new for ``state``.
 
-        A message is ``moving`` if it changes the state, has a visible effect or allows a crash during a save. It is
-        ``echoing`` if it only makes the node send messages.
+        A message is added to ``state.moving`` if its handler changes the node's state, is externally visible (it
+        replies to a client, delivers a value or raises), or writes to disk while the search injects crashes. An
+        externally visible message is also added to ``state.telling``. A message whose handler only sends messages is
+        added to ``state.echoing``.
         """
         new = mask & self._inbox[state.node] & ~state.known
         state.known |= new

@@ -119,9 +119,10 @@ def confine() -> list[str]:
 
 
 def _leave_root() -> list[str]:
-    """Drop root privileges, which are usual in the containers of learning platforms. Return the reason if that fails.
+    """Switch from root to the user ``nobody``. Return a list with the reason if the process remains root, else ``[]``.
 
-    Without Landlock, root could read and modify every file.
+    The process remains root if other users cannot read a path that the interpreter needs, or if the switch fails.
+    Containers of learning platforms usually run as root, which without Landlock could read and modify every file.
     """
     if not hasattr(os, "geteuid") or os.geteuid() != 0:
         return []
