@@ -11,14 +11,14 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from gostore.check.deliveries import CHECKS, Delivered, DeliveryViolation, agreement
-from gostore.check.evidence import (
+from gostore.check.history import History, failures_of
+from gostore.check.inconclusive_reasons import (
     correct_nodes,
     history_coverage,
     why_history_inconclusive,
     why_nodes_failed,
     why_unfinished,
 )
-from gostore.check.history import History, failures_of
 from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
 from gostore.check.io.list_append import REGISTERS
 from gostore.check.linearizability.checker import Linearizability, check_linearizable

@@ -13,8 +13,8 @@ from gostore.client.connection import TIMEOUT_S, Connection
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.client.watch import Watch
 from gostore.core.keyvalue import SCAN_LIMIT_MAX, CommitResult, Entry, Value, Write
+from gostore.core.optimistic_transaction import TRANSACTION_ATTEMPTS_MAX, Transaction, transact
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_iterator_twin, sync_twin
-from gostore.core.transaction import TRANSACTION_ATTEMPTS_MAX, Transaction, transact
 from gostore.core.transaction_blocks import Block
 
 T = TypeVar("T")

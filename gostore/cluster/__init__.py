@@ -3,7 +3,7 @@
 It performs no I/O.
 """
 
-from gostore.cluster.member_records import (
+from gostore.cluster.member_state import (
     GLOBAL_RING,
     LIVE,
     MASTERS_RING,

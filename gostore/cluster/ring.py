@@ -28,7 +28,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any, Final, Protocol, cast
 
-from gostore.cluster.member_records import WEIGHT_MAX
+from gostore.cluster.member_state import WEIGHT_MAX
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import PolicySource, Slot, declare_slot
 from gostore.core.ring_tokens import hash_key, token_of

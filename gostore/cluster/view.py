@@ -15,7 +15,7 @@ from typing import Any, Final, TypeVar
 
 from xxhash import xxh32_intdigest
 
-from gostore.cluster.member_records import (
+from gostore.cluster.member_state import (
     GLOBAL_RING,
     MASTERS_RING,
     Member,

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from gostore.cluster.member_records import MemberChange, NodeState
+from gostore.cluster.member_state import MemberChange, NodeState
 from gostore.cluster.view import View
 
 Watcher = Callable[[View, View, Sequence[MemberChange]], None]

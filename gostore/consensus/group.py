@@ -11,7 +11,7 @@
     group.on_change = ...                             # a callback; see Group
 
 This module identifies members by node name, and the Raft algorithm (:class:`Raft`) by replica name; see
-:mod:`gostore.consensus.replica_names`.
+:mod:`gostore.consensus.replica_identity`.
 
 Deadlines are loop times. ``NotOwner`` is a definite error, and its ``details["owner"]`` is the leader or None.
 ``Unavailable`` is definite unless marked otherwise. ``Timeout`` is indefinite: the proposal may still be applied.
@@ -25,7 +25,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from gostore.cluster.member_records import node_of
+from gostore.cluster.member_state import node_of
 from gostore.consensus.configuration import NOBODY, Configuration
 from gostore.consensus.future_deadlines import fail_future
 from gostore.consensus.messages import COMMAND, CONFIGURATION, NOOP, LogEntry, Message, Point, Vote

@@ -15,8 +15,8 @@ the speed of the disk, not on the number of groups.
 *One timer.* All deadlines are in one heap. The driver notices that a deadline was postponed only when the old one
 expires, which is much cheaper than rescheduling on every message. Quiescent groups have no deadline.
 
-*Addresses.* A message names its source and target replicas (:mod:`gostore.consensus.replica_names`). A node that lost
-its data directory has a new replica, which ignores messages addressed to the old one.
+*Addresses.* A message names its source and target replicas (:mod:`gostore.consensus.replica_identity`). A node that
+lost its data directory has a new replica, which ignores messages addressed to the old one.
 
 *Long logs.* After a restart, every group may have many entries to apply. A turn therefore applies a bounded number of
 them, and the loop's other callbacks run before the next turn.
@@ -40,7 +40,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any, Final
 
-from gostore.cluster.member_records import node_of
+from gostore.cluster.member_state import node_of
 from gostore.comm.endpoint import Endpoint
 from gostore.comm.service_decorators import Call, current_call, remote, service
 from gostore.consensus.future_deadlines import Deadlines
@@ -48,7 +48,7 @@ from gostore.consensus.group import Compaction, Group, StateMachine
 from gostore.consensus.messages import OF_LEADERS, Append, Chunk, Message, message_from_wire, size_of
 from gostore.consensus.raft import Raft
 from gostore.consensus.ready import LEADER, Ready
-from gostore.consensus.replica_names import Replicas
+from gostore.consensus.replica_identity import Replicas
 from gostore.consensus.tunables import RaftTunables
 from gostore.core.adaptive_timeouts import DISK
 from gostore.core.errors import Corrupt, GoStoreError, Timeout, Unavailable

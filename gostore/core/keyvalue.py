@@ -9,7 +9,7 @@ Every object has a *version*: the index, in the log of its shard, of the commit 
 therefore only increase. Version 0 means that the object does not exist. Transactions are optimistic. The caller passes
 to :meth:`KeyValue.commit` what it has read (points and ranges with their versions) and what it wants to write. If
 nothing that was read has changed or is locked, all writes are performed; otherwise ``commit`` raises ``Conflict`` and
-changes nothing. :mod:`gostore.core.transaction` keeps these lists for you.
+changes nothing. :mod:`gostore.core.optimistic_transaction` keeps these lists for you.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ from typing import Any, Self
 from gostore.core.errors import BadRequest
 from gostore.core.keyvalue import Value, path_from_wire
 from gostore.core.limits import WIDEST
-from gostore.core.transaction import Transaction
+from gostore.core.optimistic_transaction import Transaction
 from gostore.core.values import MISSING, check_path, get_at
 
 BLOCK_STEPS_MAX = 1024

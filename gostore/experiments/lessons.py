@@ -22,7 +22,7 @@ from gostore.sim import SimCluster, simulate
 from gostore.sim.world import CLIENT
 from gostore.trace import Journal
 from gostore.viz.spacetime.model import SpaceTime, space_time
-from gostore.viz.spacetime.stale_read import Mistake, mistake
+from gostore.viz.spacetime.stale_read_diagram import Mistake, mistake
 
 KEYS: Final = ("w", "x", "y", "z")
 WRITES: Final = 0.4

@@ -25,9 +25,9 @@ from gostore.explore.model.transitions import CallbackLimitReached
 from gostore.explore.report import DOUBLES, INTERRUPTED, AnySearch, SearchReport
 from gostore.explore.result import Exploration
 from gostore.explore.search.deadlock import always_retries, early_messages, find_livelock
-from gostore.explore.search.duplicate_independence import is_duplicate_independent
-from gostore.explore.search.duplicating_network import DuplicatingSearch
-from gostore.explore.search.exactly_once_network import ExactlyOnceSearch
+from gostore.explore.search.duplicating_search import DuplicatingSearch
+from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
+from gostore.explore.search.message_idempotence import is_duplicate_independent
 from gostore.explore.search.random_independence import is_random_independent
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import Failure, Invariant, Search

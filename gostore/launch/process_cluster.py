@@ -20,8 +20,8 @@ from typing import Any, Final
 
 from gostore.client.cluster_file import read_record, write_record
 from gostore.client.connection import Connection, client_env
-from gostore.client.event_receiver import JournalReceiver
 from gostore.client.io_thread import client_thread
+from gostore.client.journal_receiver import JournalReceiver
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.config import NodeConfig, merged
 from gostore.core.address import Address

@@ -8,7 +8,7 @@ from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
 from gostore.explore.counterexample_token import Token
 from gostore.explore.search_config import parse_client_requests
-from gostore.play.checked_properties import has_property
+from gostore.play.property_status import has_property
 from gostore.play.request_discovery import ROUNDS, find_request_kinds, infer_check
 from gostore.protocol import prepare
 

@@ -22,7 +22,6 @@ from gostore.explore.replay.to_schedule import schedule_of
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup, setup_for
 from gostore.explore.token_properties import describe_missing
-from gostore.play.checked_properties import describe_checked, has_property, lights_of
 from gostore.play.from_run import asks_of_recording, asks_of_run, steps_of_run, take_recorded
 from gostore.play.game import POSITIONS_MAX, Game, GameTokenStep, Option
 from gostore.play.game_events import GameJournal
@@ -33,6 +32,7 @@ from gostore.play.game_specification import (
     with_defaults,
     with_token,
 )
+from gostore.play.property_status import describe_checked, has_property, lights_of
 from gostore.play.request_discovery import infer_check
 from gostore.play.violation_search import find_violation
 from gostore.recordings.recorder import BEGUN, MET

@@ -21,8 +21,8 @@ from gostore.explore.result import Exploration
 from gostore.explore.run import search
 from gostore.explore.search.subsumption_search import Failure, Invariant, violation_in
 from gostore.explore.search_config import Setup
-from gostore.play.checked_properties import has_property
 from gostore.play.game import NETWORKS
+from gostore.play.property_status import has_property
 from gostore.viz.cluster.view_model import plural
 
 SEARCHED: Final = 3

@@ -23,8 +23,8 @@ again, but keeps references to everything that it had (``_held``).
 *A crash runs no finally block.* A suspended coroutine that is garbage collected receives ``GeneratorExit`` and runs its
 ``finally`` blocks, so a dead node would still act. A loop therefore holds strong references to its unfinished tasks
 and, after a crash, to all its pending callbacks. (asyncio itself holds tasks only weakly, so on a real loop
-unreferenced tasks vanish unpredictably.) When the simulation is closed, :mod:`gostore.sim.teardown` frees them without
-running them.
+unreferenced tasks vanish unpredictably.) When the simulation is closed, :mod:`gostore.sim.finalizer_suppression` frees
+them without running them.
 
 *Order.* asyncio keeps tasks in sets (``asyncio.wait``, task groups), whose iteration order depends on hashes. Here,
 tasks and futures hash by order of creation instead of by address. Default task names are numbered per simulation, not
@@ -418,7 +418,7 @@ class SimLoop(asyncio.AbstractEventLoop):
     def dispose(self) -> None:
         """Release all tasks and callbacks when the simulation closes.
 
-        None of their code runs, because :mod:`gostore.sim.teardown` has disabled their finalizers.
+        None of their code runs, because :mod:`gostore.sim.finalizer_suppression` has disabled their finalizers.
         """
         self.dead = self._armed = True
         for task in self._tasks:

@@ -22,7 +22,7 @@ from typing import Any, Self, TypeVar
 
 from gostore.core.errors import ConfigError
 from gostore.env import LOG_FORMAT, Env
-from gostore.sim import determinism_guard, teardown
+from gostore.sim import determinism_guard, finalizer_suppression
 from gostore.sim.clock import SimClock, SimStamps
 from gostore.sim.disk import SimDisk
 from gostore.sim.errors import LimitError, SimulationError
@@ -417,10 +417,12 @@ class World:
 
 
 def _dispose(scheduler: Scheduler) -> None:
-    """Free everything that a simulation holds without running any of its code (see :mod:`gostore.sim.teardown`)."""
+    """Free everything that a simulation holds without running any of its code (see
+    :mod:`gostore.sim.finalizer_suppression`).
+    """
     scheduler.dead = True
     if any(loop.unfinished for loop in scheduler.loops):
-        teardown.silence(scheduler.loops)
+        finalizer_suppression.silence(scheduler.loops)
     for loop in scheduler.loops:
         loop.dispose()
     scheduler.clear()

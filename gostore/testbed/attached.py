@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from gostore.client.connection import Connection
-from gostore.client.event_receiver import JournalReceiver
+from gostore.client.journal_receiver import JournalReceiver
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.client.status.wait_conditions import successful_statuses
 from gostore.core.errors import GoStoreError, NotSupported

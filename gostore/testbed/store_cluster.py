@@ -29,7 +29,7 @@ from gostore.usercode.runtime.error_reports import note_failure
 SETTLED_TIMEOUT_S: Final = 120.0
 
 STATES: Final = ("joining", "connecting", "online", "disconnecting", "offline", "leaving", "left")
-"""The membership states of a node. They repeat :class:`gostore.cluster.member_records.NodeState`, which a client does
+"""The membership states of a node. They repeat :class:`gostore.cluster.member_state.NodeState`, which a client does
 not import.
 """
 

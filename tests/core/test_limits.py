@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from gostore.core.errors import TooLarge
 from gostore.core.limits import WIDEST, Limits, size_at_least
-from gostore.core.transaction import Transaction
+from gostore.core.optimistic_transaction import Transaction
 
 LIMITS = Limits(value_size_bytes_max=1000, transaction_operations_max=10, transaction_size_bytes_max=3000)
 

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 import gostore as gs
 from gostore.core.errors import GoStoreError
 from gostore.explore.model.global_state import Budget
-from gostore.explore.search.duplicating_network import DuplicatingSearch
+from gostore.explore.search.duplicating_search import DuplicatingSearch
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search_config import setup
 from gostore.protocol.driver import Driver, attributes_of

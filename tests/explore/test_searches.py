@@ -7,9 +7,9 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from gostore.explore.model.global_state import Budget
-from gostore.explore.search.duplicate_independence import is_duplicate_independent
-from gostore.explore.search.duplicating_network import DuplicatingSearch
-from gostore.explore.search.exactly_once_network import ExactlyOnceSearch
+from gostore.explore.search.duplicating_search import DuplicatingSearch
+from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
+from gostore.explore.search.message_idempotence import is_duplicate_independent
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import COVERS_MAX, Search
 from gostore.explore.search_config import setup
@@ -38,7 +38,7 @@ def test_fast_and_plain_searches_agree(kind, table, budget, asked, nodes, compar
         return
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("gostore.explore.search.subsumption_search.COVERS_MAX", compared)
-        patch.setattr("gostore.explore.search.duplicating_network.COVERS_MAX", compared)
+        patch.setattr("gostore.explore.search.duplicating_search.COVERS_MAX", compared)
         fast.advance(100_000)
     assert fast.complete
     if kind is ExactlyOnceSearch:  # in which no message arrives that changes nothing

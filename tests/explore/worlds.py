@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from gostore.explore.search.exactly_once_network import ExactlyOnceSearch
+from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import NODE_BITS
 

@@ -21,7 +21,7 @@ from typing import Any
 import gostore as gs
 from gostore.client.backup_file import Writer
 from gostore.cluster import RingSpec, View
-from gostore.cluster.member_records import Member, NodeState
+from gostore.cluster.member_state import Member, NodeState
 from gostore.comm.wire import pack
 from gostore.config import StorageConfig
 from gostore.consensus.configuration import Configuration

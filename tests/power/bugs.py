@@ -43,7 +43,7 @@ from gostore.consensus.persistent_state import BEGIN, ReplicaJournal
 from gostore.consensus.raft import Raft
 from gostore.core.errors import GoStoreError, Timeout
 from gostore.core.keyvalue import CommitResult, PointRead, RangeRead
-from gostore.core.transaction import Transaction
+from gostore.core.optimistic_transaction import Transaction
 from gostore.experiments import mixed_workload, simulation
 from gostore.services.db import coordinator, mvcc, state_machine, transaction_validation
 from gostore.services.db import service as db_service

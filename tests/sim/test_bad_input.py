@@ -11,7 +11,7 @@ import re
 
 import pytest
 
-from gostore.cluster.member_records import NodeState
+from gostore.cluster.member_state import NodeState
 from gostore.core.errors import BadRequest, ConfigError, PolicyError, Timeout
 from gostore.experiments.simulation import run_seed
 from gostore.faults import WORDS, Faults, Nemesis, Step, UnknownFault, draw

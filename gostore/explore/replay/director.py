@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Any, Final, cast
 
 from gostore.check.deliveries import agreement
-from gostore.check.evidence import correct_nodes
+from gostore.check.inconclusive_reasons import correct_nodes
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, Walk, budget_of, follow
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset

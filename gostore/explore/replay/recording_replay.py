@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from operator import attrgetter
 from typing import Any
 
-from gostore.check.evidence import why_nodes_failed
 from gostore.check.history import Operation
+from gostore.check.inconclusive_reasons import why_nodes_failed
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, Corrupt
 from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome

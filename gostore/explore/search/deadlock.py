@@ -19,7 +19,7 @@ from collections import defaultdict
 
 from gostore.explore.model.global_state import PEEK
 from gostore.explore.model.transitions import NodeTransitions
-from gostore.explore.search.exactly_once_network import ExactlyOnceSearch
+from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import Failure, Search
 

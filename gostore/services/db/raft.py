@@ -30,7 +30,7 @@ from collections.abc import Sequence
 from contextvars import ContextVar
 from typing import Any, Final
 
-from gostore.cluster.member_records import NodeState
+from gostore.cluster.member_state import NodeState
 from gostore.cluster.view import View
 from gostore.comm import Call, Reply, current_call
 from gostore.consensus.ready import LEADER

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
-from gostore.cluster.member_records import GLOBAL_RING, NodeState
+from gostore.cluster.member_state import GLOBAL_RING, NodeState
 from gostore.cluster.view import View
 from gostore.consensus.configuration import Configuration
 

@@ -14,8 +14,8 @@ from gostore.config import NodeConfig
 from gostore.consensus.multi_raft import Compaction, Groups
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, PolicyError, Unavailable
 from gostore.core.keyvalue import CommitResult, RequestId, Value, VersionedValue, Write, path_from_wire, read_from_wire
+from gostore.core.optimistic_transaction import Transaction, transact
 from gostore.core.policy_slots import PolicySource
-from gostore.core.transaction import Transaction, transact
 from gostore.core.transaction_blocks import run_block
 from gostore.core.values import unpack
 from gostore.env import Env

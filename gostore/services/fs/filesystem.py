@@ -28,7 +28,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from gostore.cluster.member_records import GLOBAL_RING, WAITING, MemberChange
+from gostore.cluster.member_state import GLOBAL_RING, WAITING, MemberChange
 from gostore.cluster.view import View
 from gostore.comm import Endpoint, current_call
 from gostore.config import NodeConfig

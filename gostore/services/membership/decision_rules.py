@@ -41,7 +41,7 @@ from typing import Any, Final
 import msgpack
 from xxhash import xxh3_64_intdigest
 
-from gostore.cluster.member_records import GLOBAL_RING, MASTERS_RING, WAITING, Member, MemberChange, NodeState, is_legal
+from gostore.cluster.member_state import GLOBAL_RING, MASTERS_RING, WAITING, Member, MemberChange, NodeState, is_legal
 from gostore.cluster.view import Founders, RingSpec, View, founders_from_wire, founders_to_wire
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, Fenced, GoStoreError, NotFound, NotSupported

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import msgpack
 
-from gostore.cluster.member_records import MARKED
+from gostore.cluster.member_state import MARKED
 from gostore.cluster.view import RingCache, View
 from gostore.core.errors import Corrupt, Fenced, NotSupported, Unavailable
 from gostore.env import Env

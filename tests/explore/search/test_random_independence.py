@@ -9,7 +9,7 @@ import pytest
 
 import gostore as gs
 from gostore.explore.model.global_state import Budget
-from gostore.explore.search.duplicating_network import DuplicatingSearch
+from gostore.explore.search.duplicating_search import DuplicatingSearch
 from gostore.explore.search.random_independence import is_random_independent
 from gostore.explore.search_config import setup
 from gostore.protocol import prepare

@@ -7,7 +7,7 @@ from collections.abc import Callable, Coroutine
 from dataclasses import replace
 from typing import Any
 
-from gostore.cluster.member_records import MASTERS_RING, Member, NodeState
+from gostore.cluster.member_state import MASTERS_RING, Member, NodeState
 from gostore.cluster.view import RingSpec, View, changes_between, initial_shard_members
 from gostore.cluster.watchers import Watchers
 from gostore.comm import Endpoint

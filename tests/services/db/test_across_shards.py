@@ -14,7 +14,7 @@ from gostore.core.errors import (
 )
 from gostore.core.events import Event
 from gostore.core.keyvalue import Write
-from gostore.core.transaction import Transaction, transact
+from gostore.core.optimistic_transaction import Transaction, transact
 from gostore.core.values import pack
 from gostore.services.db import coordinator
 from tests.support import seeds

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from gostore.core.errors import BadRequest, WrongType
-from gostore.core.transaction import Transaction
+from gostore.core.optimistic_transaction import Transaction
 from gostore.core.transaction_blocks import BLOCK_STEPS_MAX, Block, run_block, var
 
 

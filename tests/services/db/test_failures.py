@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from gostore.cluster.member_records import NodeState
+from gostore.cluster.member_state import NodeState
 from gostore.core.errors import (
     GoStoreError,
 )

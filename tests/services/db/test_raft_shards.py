@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from gostore.cluster.member_records import NodeState
+from gostore.cluster.member_state import NodeState
 from gostore.consensus.group import Group
 from gostore.core.errors import (
     BadRequest,

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from gostore.cluster.member_records import Member, NodeState
+from gostore.cluster.member_state import Member, NodeState
 from gostore.cluster.view import RingSpec, View
 from gostore.consensus import Configuration
 from gostore.core.address import Address

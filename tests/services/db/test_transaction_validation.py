@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from gostore.core.errors import BadRequest, Conflict
 from gostore.core.keyvalue import PointRead, RangeRead, Read, RequestId, Write
-from gostore.core.transaction import Transaction, transact
+from gostore.core.optimistic_transaction import Transaction, transact
 from gostore.services.db.mvcc import Store
 from gostore.services.db.transaction_validation import LockTable, find_validation_conflict
 

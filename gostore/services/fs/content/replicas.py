@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Final
 
-from gostore.cluster.member_records import NodeState
+from gostore.cluster.member_state import NodeState
 from gostore.core.errors import Corrupt, GoStoreError, NotFound, Unavailable, UnknownFunction
 from gostore.env import Env
 from gostore.services.fs.cluster_interfaces import Peers, ViewSource, gather_bounded, owners_of

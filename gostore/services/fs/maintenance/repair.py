@@ -42,7 +42,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from gostore.cluster.member_records import GLOBAL_RING, NodeState
+from gostore.cluster.member_state import GLOBAL_RING, NodeState
 from gostore.cluster.view import View
 from gostore.core.errors import GoStoreError
 from gostore.env import Env

@@ -10,7 +10,7 @@ import pytest
 
 from gostore.check.history import Operation, Outcome
 from gostore.core.errors import BadRequest
-from gostore.viz.spacetime.stale_read import Mistake, mistake
+from gostore.viz.spacetime.stale_read_diagram import Mistake, mistake
 
 
 def operation(number: int, node: str, kind: str, value: Any, at_s: float, outcome: Outcome = Outcome.OK) -> Operation:

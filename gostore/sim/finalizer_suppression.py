@@ -22,7 +22,7 @@ Setting the bit has no effect on that generator unless it, too, is dropped befor
 blocks still run: they print, append to lists of the surrounding program, and use the interpreter while the next
 simulation is running. If :func:`silencing_works` returns False, the same seed gives a different trace in the second
 simulation of a process, and memory grows with each simulation (``tests/sim/test_determinism.py`` and
-``tests/sim/test_teardown.py`` fail).
+``tests/sim/test_finalizer_suppression.py`` fail).
 """
 
 from __future__ import annotations

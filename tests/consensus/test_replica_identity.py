@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from gostore.consensus.configuration import Configuration
-from gostore.consensus.replica_names import Replicas
+from gostore.consensus.replica_identity import Replicas
 
 
 @pytest.mark.parametrize("former", ["n2", "n2#1"], ids=["of before the marks", "marked"])

@@ -10,13 +10,13 @@ import weakref
 
 import pytest
 
-from gostore.sim import teardown
+from gostore.sim import finalizer_suppression
 from gostore.sim.errors import SimulationError
 from gostore.sim.world import World
 
 
 def test_silencing_works_here():
-    assert teardown.silencing_works()
+    assert finalizer_suppression.silencing_works()
 
 
 def test_silenced_generators_do_not_run_when_they_are_freed():
@@ -34,7 +34,7 @@ def test_silenced_generators_do_not_run_when_they_are_freed():
         return made
 
     one, two, three = started("one"), started("two"), started("three")
-    assert teardown.silence([{"deep": [(one,)]}, lambda held=two: held]) == 2
+    assert finalizer_suppression.silence([{"deep": [(one,)]}, lambda held=two: held]) == 2
     del one, two
     assert ran == []
     del three
@@ -44,7 +44,7 @@ def test_silenced_generators_do_not_run_when_they_are_freed():
 def test_running_generators_and_the_program_around_are_not_touched():
     def generator():
         # It is being run: silencing it would do harm.
-        yield teardown.silence([holder])
+        yield finalizer_suppression.silence([holder])
 
     holder = {}
     holder["running"] = generator()
@@ -56,7 +56,7 @@ def test_running_generators_and_the_program_around_are_not_touched():
 def test_without_silencing_the_nodes_of_a_closed_world_would_run(monkeypatch, silenced, expected):
     """This is why the graveyard exists: also the node that crashed long ago would run its ``finally``."""
     if not silenced:
-        monkeypatch.setattr(teardown, "silencing_works", lambda: False)
+        monkeypatch.setattr(finalizer_suppression, "silencing_works", lambda: False)
     ran = []
 
     async def main(node):
@@ -118,7 +118,7 @@ def test_a_closed_world_does_nothing_more():
 @pytest.mark.filterwarnings("ignore:unclosed:ResourceWarning")  # StreamWriter.__del__, from Python 3.13 on
 def test_even_what_the_walk_does_not_find_cannot_act(monkeypatch):
     """The second line: a closed world ignores its loops' calls."""
-    monkeypatch.setattr(teardown, "silencing_works", lambda: False)
+    monkeypatch.setattr(finalizer_suppression, "silencing_works", lambda: False)
     acted = []
 
     async def main(node):

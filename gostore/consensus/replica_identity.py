@@ -1,7 +1,7 @@
 """The mapping between node names and replica names. Pure.
 
 The members of a Raft group are *replicas*. A replica is a node together with the data directory that stores its votes
-and its log (:func:`gostore.cluster.member_records.replica_of`). A node whose directory was lost or replaced is a new
+and its log (:func:`gostore.cluster.member_state.replica_of`). A node whose directory was lost or replaced is a new
 replica with the same node name. It never votes or counts in place of the old replica, even if old messages are still in
 flight. Instead the group adds it as a learner, lets it catch up, and swaps it for the old replica in a single
 membership change.
@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from gostore.cluster.member_records import MARKED, node_of
+from gostore.cluster.member_state import MARKED, node_of
 from gostore.consensus.configuration import Configuration
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from gostore.core.errors import BadRequest
 from gostore.core.keyvalue import Page, VersionedValue
-from gostore.core.transaction import Transaction
+from gostore.core.optimistic_transaction import Transaction
 
 
 def nested(depth: int) -> Any:

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.cluster.member_records import (
+from gostore.cluster.member_state import (
     ENTRY,
     LIVE,
     PRECEDENCE,
