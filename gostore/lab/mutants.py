@@ -336,9 +336,9 @@ class Results:
 
     @classmethod
     def of(cls, lab: Lab) -> Results:
-        """Load the lab's stored results, or empty ones if there is no file.
+        """Load the lab's stored mutation-testing results: which check caught each mutant, and which mutants survived.
 
-        Raises :class:`BadRequest` if it is malformed.
+        Return empty results if the file does not exist. Raises :class:`BadRequest` if it is malformed.
         """
         file = lab.folder / FILE
         if not file.exists():

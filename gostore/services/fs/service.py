@@ -144,8 +144,9 @@ class FsService(FileSystem):
     ) -> str:
         """Start an upload session for a file that is too large for one message, and return the session's ID.
 
-        The ID is valid only on this node. ``place`` is ``[offset, cut]`` as in :meth:`patch`, or null to replace the
-        whole file.
+        The ID is valid only on this node. If ``place`` is null, the upload replaces the whole file. Otherwise it is
+        ``[offset, cut]``, as in :meth:`patch`: the data is written at byte ``offset`` (null appends), and if ``cut`` is
+        true, the file is truncated after it.
         """
         return self.sessions.begin(self._writer(path, type, options, place))
 

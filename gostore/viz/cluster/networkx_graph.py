@@ -1,4 +1,7 @@
-"""Converts a cluster snapshot to a networkx graph. ``cluster.graph()`` returns it, and all views are drawn from it.
+"""Converts a cluster snapshot to a graph of its nodes and links.
+
+The views are drawn from :class:`ClusterGraph`, which does not need networkx. :func:`graph_of` converts it to the
+``networkx.DiGraph`` that ``cluster.graph()`` returns.
 
 The snapshot (``testbed.snapshot()``) is a dictionary of JSON values:
 

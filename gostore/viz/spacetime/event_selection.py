@@ -161,7 +161,11 @@ class NovelSteps:
             seen[signature] = number
 
     def before(self, causality: Causality, event: Event) -> Event | None:
-        """Return the last event of the node's previous callback, skipping callbacks that are repetitions; or None."""
+        """Return the last event of the node's most recent callback before the one that contains ``event``, or None.
+
+        Two kinds of callbacks are skipped: those that repeat an earlier one with nothing new in between, such as
+        heartbeats, and those that only answer a client's request locally.
+        """
         position = self._before[causality.position(event)]
         return None if position < 0 else causality.events[position]
 

@@ -84,8 +84,11 @@ class Steps(FallbackWidget):
 def frames_of(causality: Causality, changes: list[AttributeChange]) -> Iterator[dict[str, Any]]:
     """Yield the step player's display data for each callback or injected fault of a run, in order of time.
 
-    Each item is ``{"time_s", "node", "from", "text", "words", "kind", "nodes"}``. ``from`` and ``text`` describe the
-    incoming message. ``nodes`` maps node names to their changed state and attributes.
+    Each item is a dictionary. ``time_s`` and ``node`` say when and where the step happened; ``node`` is None for a
+    fault that names no node. ``kind`` is the kind of the step's first event, such as ``recv`` or ``request``, or
+    ``timer`` if the step recorded no event. ``words`` is a sentence that describes the step. ``from`` is the sender of
+    the incoming message, or None. ``text`` is the label of that message or of the client's request, or "". ``nodes``
+    maps node names to their changed ``attributes`` and status label (``state``).
     """
     steps = _steps(causality)
     by_last_event = {(step[-1].node, step[-1].seq, step[-1].time_s): step for step in steps}
