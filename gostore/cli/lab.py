@@ -136,8 +136,8 @@ def lab_grade(
     from gostore.lab.labs import find_lab
     from gostore.lab.lms.moodle import read_moodle
     from gostore.lab.lms.nbgrader_gradebook import open_gradebook
-    from gostore.lab.lms.student_ids import read_secret, seed_of, student_of
     from gostore.lab.lms.submission_folders import left_out, submissions_in
+    from gostore.lab.lms.submitter_identity import read_secret, seed_of, student_of
 
     entry = find_lab(folder, name)
     if schedules:

@@ -23,15 +23,15 @@ from typing import Any, Final, cast
 from gostore.comm import wire
 from gostore.comm.asyncio_protocols import Datagrams, Stream
 from gostore.comm.calls import CallLimits
-from gostore.comm.client import RpcClient
 from gostore.comm.dispatch import Dispatcher
 from gostore.comm.link_faults import Links
 from gostore.comm.packet_encryption import AES_256_GCM, CHACHA20_POLY1305, Codec, make_salt
 from gostore.comm.peer_directory import Directory, Resolver
 from gostore.comm.peers import Peer
 from gostore.comm.receive_path import Receiver
+from gostore.comm.rpc_client import RpcClient
+from gostore.comm.rpc_server import RpcServer
 from gostore.comm.send_path import RECONNECT_WAIT_S, Outbox, look_up
-from gostore.comm.server import RpcServer
 from gostore.comm.service_decorators import Reply, current_call
 from gostore.comm.wire import (
     BACK,

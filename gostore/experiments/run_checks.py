@@ -27,7 +27,7 @@ from gostore.check import (
 from gostore.client.nodes import ProcessState
 from gostore.core.errors import Corrupt, Unavailable
 from gostore.core.events import Event
-from gostore.experiments.mixed_workload import Workload, describe
+from gostore.experiments.consistency_workload import Workload, describe
 from gostore.faults import Nemesis, Step
 from gostore.node import Node
 from gostore.services.db.shard import Shard

@@ -13,7 +13,7 @@ from typing import Any, Final, Self
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import CATEGORIES, Event
 from gostore.core.verdict import CheckCoverage
-from gostore.experiments.mixed_workload import Workload
+from gostore.experiments.consistency_workload import Workload
 from gostore.experiments.run_checks import converge, coverage, judge
 from gostore.faults import Nemesis, Step, draw
 from gostore.sim import SimCluster, simulate

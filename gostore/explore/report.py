@@ -12,7 +12,6 @@ from gostore.explore.counterexample_token import (
     Token,
     describe_steps,
 )
-from gostore.explore.coverage import NO_EXCEPTION, SearchCoverage
 from gostore.explore.diagnosis.trace_events import JournalContinuation
 from gostore.explore.inherited_history import history_after
 from gostore.explore.model.fixed_random import KINDS
@@ -23,6 +22,7 @@ from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import Failure, Search
 from gostore.explore.search.unbounded_state import growing_attribute
 from gostore.explore.search_config import Setup
+from gostore.explore.vacuity import NO_EXCEPTION, SearchCoverage
 from gostore.usercode.runtime.resource_limits import lift
 from gostore.viz.cluster.view_model import plural
 

@@ -33,7 +33,7 @@ from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import Failure, Invariant, Search
 from gostore.explore.search_config import Setup, setup_for
 from gostore.system.gc_tuning import fewer_collections
-from gostore.system.status_line import StatusLine, is_interactive
+from gostore.system.progress_line import StatusLine, is_interactive
 from gostore.usercode.runtime.resource_limits import MEMORY_BYTES_MAX, ResourceLimits, data_bytes, lift
 
 FIRST_WORLDS: Final = 50_000

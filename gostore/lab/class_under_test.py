@@ -14,8 +14,8 @@ from gostore.check.history import Outcome
 from gostore.check.specification import Specification
 from gostore.core.errors import GoStoreError
 from gostore.core.policy_slots import PolicySource
+from gostore.lab.check_coverage import CheckEvidence
 from gostore.lab.checks import UNANSWERED, Draws, Inconclusive, Wrong
-from gostore.lab.evidence import CheckEvidence
 from gostore.lab.sandbox import client as remote
 from gostore.lab.sandbox.client import RemoteObject, RemoteProgram, SandboxProcess
 from gostore.lab.sandbox.node_proxy import source_for_nodes

@@ -26,8 +26,8 @@ from gostore.explore.report import INTERRUPTED
 from gostore.explore.result import Exploration
 from gostore.explore.run import search
 from gostore.explore.search_config import parse_client_requests
+from gostore.lab.check_coverage import CheckEvidence, CutOffSearch
 from gostore.lab.checks import UNANSWERED, Inconclusive, Wrong
-from gostore.lab.evidence import CheckEvidence, CutOffSearch
 from gostore.lab.random_orders import random_orders
 from gostore.viz.cluster.view_model import plural
 

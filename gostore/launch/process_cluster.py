@@ -36,8 +36,8 @@ from gostore.launch.zygote_client import ZygoteClient, tail
 from gostore.recovery.copy_detection import read_anchor_identity
 from gostore.recovery.removed_marker import has_left
 from gostore.testbed import Cluster, Testbed
-from gostore.testbed.policy_validation import checked_policies
 from gostore.testbed.transport_faults import send_link_faults
+from gostore.testbed.user_class_validation import checked_policies
 
 NODES_DEFAULT: Final = 5
 NODES_MAX: Final = 64

@@ -24,7 +24,6 @@ from gostore.explore.search_config import Setup, setup_for
 from gostore.explore.token_properties import describe_missing
 from gostore.play.from_run import asks_of_recording, asks_of_run, steps_of_run, take_recorded
 from gostore.play.game import POSITIONS_MAX, Game, GameTokenStep, Option
-from gostore.play.game_events import GameJournal
 from gostore.play.game_specification import (
     completed_by_replay,
     fault_limit,
@@ -34,6 +33,7 @@ from gostore.play.game_specification import (
 )
 from gostore.play.property_status import describe_checked, has_property, lights_of
 from gostore.play.request_discovery import infer_check
+from gostore.play.steps_to_events import GameJournal
 from gostore.play.violation_search import find_violation
 from gostore.recordings.recorder import BEGUN, MET
 from gostore.recordings.recording import RecordedStep, Recording, as_recording

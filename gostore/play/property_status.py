@@ -10,7 +10,7 @@ from gostore.check.deliveries import CHECKS, Delivered
 from gostore.check.history import Outcome
 from gostore.check.specification import Specification
 from gostore.play.game import Game
-from gostore.play.game_events import GameJournal
+from gostore.play.steps_to_events import GameJournal
 
 NO_EXCEPTION: Final = "no exception"
 NO_PROPERTY: Final = "No property is checked: the game notices only an exception in the class."

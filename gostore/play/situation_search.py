@@ -13,9 +13,9 @@ from gostore.core.errors import BadRequest
 from gostore.explore.model.global_state import Budget, Step
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
+from gostore.play.fault_coverage import UNSAVED, Facts
 from gostore.play.game import Game, GameTokenStep, Position
-from gostore.play.game_events import GameJournal
-from gostore.play.situations import UNSAVED, Facts
+from gostore.play.steps_to_events import GameJournal
 
 STEPS: Final = 24
 """The maximum number of steps in a random execution."""

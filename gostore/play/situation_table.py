@@ -19,11 +19,11 @@ from gostore.core.errors import BadRequest, GoStoreError
 from gostore.explore.model.global_state import Budget
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup, setup_for
+from gostore.play.fault_coverage import SITUATIONS, UNSAVED, Facts
 from gostore.play.from_run import asks_of_run
 from gostore.play.game import with_invariant
 from gostore.play.player import Player, make_player
 from gostore.play.situation_search import count_situations, find_situation_steps, random_game
-from gostore.play.situations import SITUATIONS, UNSAVED, Facts
 from gostore.viz.assets import build_widget_module
 from gostore.viz.cluster.view_model import plural
 from gostore.viz.static_image import live

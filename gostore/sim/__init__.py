@@ -121,7 +121,7 @@ def _as_classes(own: dict[str, type], names: list[str]) -> tuple[dict[str, type]
     from gostore.core.errors import PolicyError
     from gostore.services.user.decorators import as_policies
     from gostore.services.user.service import import_service_class
-    from gostore.testbed.policy_validation import checked_policy
+    from gostore.testbed.user_class_validation import checked_policy
 
     imported: list[str] = []
     for name in names:

@@ -32,7 +32,7 @@ from gostore.sim.faults import SimFaults
 from gostore.sim.packet_codec import SharedCodec
 from gostore.sim.world import SimNode
 from gostore.testbed import Testbed
-from gostore.testbed.policy_validation import checked_policies
+from gostore.testbed.user_class_validation import checked_policies
 from gostore.usercode.runtime.error_reports import note_failure
 
 NODES_DEFAULT: Final = 5

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, Final
 
 from gostore.check.history import History
-from gostore.check.io.history_lines import HistoryLine, HistoryReadOptions
+from gostore.check.io.invocation_pairing import HistoryLine, HistoryReadOptions
 from gostore.check.io.list_append import transactions_history
 from gostore.check.models import freeze
 from gostore.check.txn.checker import Anomaly, check_serializable, cycles

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from gostore.comm.server import REDIRECTS_MAX
+from gostore.comm.rpc_server import REDIRECTS_MAX
 from gostore.core.address import Address
 from gostore.core.errors import (
     Forgotten,

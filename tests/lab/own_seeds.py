@@ -15,7 +15,7 @@ from gostore.lab import labs_folder, load_lab
 from gostore.lab.class_under_test import subject_of
 from gostore.lab.grading.grader import on_own_seeds, run_checks
 from gostore.lab.labs import Lab
-from gostore.lab.lms.student_ids import seed_of
+from gostore.lab.lms.submitter_identity import seed_of
 from gostore.lab.proof import mistakes_of, solutions_of
 from gostore.lab.results import quiet
 from gostore.lab.submissions import extract_class_source

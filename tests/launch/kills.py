@@ -28,7 +28,7 @@ from pathlib import Path
 import gostore as gs
 from gostore.check import Outcome
 from gostore.core.events import Event
-from gostore.experiments.mixed_workload import Workload
+from gostore.experiments.consistency_workload import Workload
 from gostore.experiments.run_checks import judge_clients, published_defects
 
 NODES = 5

@@ -14,7 +14,7 @@ import pytest
 
 from gostore.check import History
 from gostore.core.errors import Unavailable
-from gostore.experiments.mixed_workload import Workload
+from gostore.experiments.consistency_workload import Workload
 
 sys.path.insert(0, str(Path(__file__).parent))
 

@@ -8,9 +8,9 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest, PolicyError
+from gostore.play.fault_coverage import OVERLAP
 from gostore.play.player import Player
 from gostore.play.situation_search import count_situations
-from gostore.play.situations import OVERLAP
 from tests.play.test_play import Clock, Turn, act
 
 

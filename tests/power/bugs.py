@@ -44,7 +44,7 @@ from gostore.consensus.raft import Raft
 from gostore.core.errors import GoStoreError, Timeout
 from gostore.core.keyvalue import CommitResult, PointRead, RangeRead
 from gostore.core.optimistic_transaction import Transaction
-from gostore.experiments import mixed_workload, simulation
+from gostore.experiments import consistency_workload, simulation
 from gostore.services.db import coordinator, mvcc, state_machine, transaction_validation
 from gostore.services.db import service as db_service
 from gostore.services.fs.content import chunks
@@ -120,7 +120,7 @@ def short_settling() -> AbstractContextManager[Any]:
 
 def in_a_hurry() -> AbstractContextManager[Any]:
     """Clients hardly pause, and think long between the reads and the writes of a transaction, so that more overlap."""
-    return patch.multiple(mixed_workload, PAUSE_S=(0.0, 0.05), THINK_S=(0.05, 0.3))
+    return patch.multiple(consistency_workload, PAUSE_S=(0.0, 0.05), THINK_S=(0.05, 0.3))
 
 
 # storage

@@ -15,7 +15,7 @@ import pytest
 
 from gostore import node
 from gostore.client.nodes import ProcessState
-from gostore.comm.server import RpcServer
+from gostore.comm.rpc_server import RpcServer
 from gostore.core.errors import GoStoreError
 from gostore.experiments.simulation import run_seed
 from gostore.services.membership import persistence

@@ -21,7 +21,7 @@ from typing import Any, Final
 import gostore.check.builtin_models  # noqa: F401 - adds its models
 from gostore.check.custom_model import CustomModel
 from gostore.check.history import History, line_error
-from gostore.check.io.history_lines import HistoryReadOptions
+from gostore.check.io.invocation_pairing import HistoryReadOptions
 from gostore.check.io.jepsen import (
     LOG_LINE,
     MAP_LINE,

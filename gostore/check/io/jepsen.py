@@ -25,7 +25,7 @@ from typing import Any, Final
 from gostore.check.custom_model import CustomModel
 from gostore.check.history import NOTES, History, Operation, line_error
 from gostore.check.io.edn import EdnSyntaxError, Keyword, Reader, Symbol
-from gostore.check.io.history_lines import ONE_CLIENT, HistoryLine, HistoryReadOptions, finish, pair_completions
+from gostore.check.io.invocation_pairing import ONE_CLIENT, HistoryLine, HistoryReadOptions, finish, pair_completions
 from gostore.check.io.list_append import REGISTERS, transactions_history
 
 LOG_LINE: Final = "INFO jepsen.util - PROCESS :invoke|:ok|:fail|:info :read|:write|:cas VALUE"

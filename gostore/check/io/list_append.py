@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from gostore.check.history import History, Operation, Outcome, line_error
 from gostore.check.io.edn import Keyword
-from gostore.check.io.history_lines import HistoryLine, HistoryReadOptions, finish, pair_completions
+from gostore.check.io.invocation_pairing import HistoryLine, HistoryReadOptions, finish, pair_completions
 from gostore.check.models import FrozenValue, freeze, show_value
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 

@@ -7,7 +7,7 @@ Two nodes *conflict* if each has delivered a value that the other has not. In co
 and it can be detected in every state. In a broadcast with two senders, it is normal and disappears when the messages
 arrive. The first conflict tells the two apart: the execution is continued without further faults. If the conflict
 lasts, it is a violation, and so is every other one. If it disappears, the search starts again and tolerates conflicts;
-:mod:`gostore.explore.coverage` then decides whether the executions that ended are enough for a verdict.
+:mod:`gostore.explore.vacuity` then decides whether the executions that ended are enough for a verdict.
 """
 
 from __future__ import annotations

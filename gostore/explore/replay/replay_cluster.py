@@ -60,7 +60,7 @@ from gostore.testbed.protocol_cluster import PRINTED_MAX
 from gostore.usercode.runtime.virtual_time import EPOCH_S, Clock
 
 if TYPE_CHECKING:
-    from gostore.explore.replay.recorded_invariant import RecordedInvariant
+    from gostore.explore.replay.invariant_monitor import RecordedInvariant
 
 VIRTUAL_S_MAX: Final = 1e9
 MOMENT_S: Final = 1e-7

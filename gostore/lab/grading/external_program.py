@@ -14,9 +14,9 @@ from typing import Any, Final
 
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest
+from gostore.lab.check_coverage import CheckEvidence
 from gostore.lab.checks import Draws
 from gostore.lab.class_under_test import ProtocolSubject
-from gostore.lab.evidence import CheckEvidence
 from gostore.lab.random_orders import ORDERS, random_orders
 from gostore.programs.program import Program
 

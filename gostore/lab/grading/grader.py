@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.check.history import Operation, error_text
 from gostore.core.errors import BadRequest, GoStoreError, PolicyError, Timeout
 from gostore.core.policy_slots import PolicySource
+from gostore.lab.check_coverage import CheckEvidence
 from gostore.lab.checks import UNANSWERED, Check, Draws, Inconclusive, Wrong, place_in
 from gostore.lab.class_under_test import ProtocolSubject, Subject, subject_of
-from gostore.lab.evidence import CheckEvidence
 from gostore.lab.grading.break_it import SEED, ScheduleSubject
 from gostore.lab.labs import SCHEDULES, Lab
 from gostore.lab.results import NOT_RUN, ON_A_COMPUTER, CheckResult, Grade, quiet

@@ -18,9 +18,9 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, Self
 
 from gostore.core.errors import NotSupported
 from gostore.core.policy_slots import PolicySource
+from gostore.lab.check_coverage import CheckEvidence
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import ProtocolSubject
-from gostore.lab.evidence import CheckEvidence
 from gostore.lab.results import quiet
 from gostore.system.process_pool import LostJob, Pool
 from gostore.system.procfs import free_processors

@@ -21,8 +21,8 @@ import gostore
 from gostore.core.errors import BadRequest, NotFound
 from gostore.lab.grading.grader import zero_grade
 from gostore.lab.labs import Lab, load_lab
-from gostore.lab.lms.student_ids import read_secret, seed_of
 from gostore.lab.lms.submission_folders import submissions_in
+from gostore.lab.lms.submitter_identity import read_secret, seed_of
 from gostore.lab.reports import Row, grade_files, write_gradescope
 from gostore.system.extras import how_to_install
 

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from gostore.core.errors import BadRequest
-from gostore.lab.lms.student_ids import in_file_names, moodle_folder
+from gostore.lab.lms.submitter_identity import in_file_names, moodle_folder
 from gostore.lab.reports import Row, feedback, glossary_pointer, replace_table
 from gostore.lab.submissions import decoded
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from gostore.core.errors import BadRequest, NotSupported
-from gostore.lab.lms.student_ids import nbgrader_place
+from gostore.lab.lms.submitter_identity import nbgrader_place
 from gostore.lab.reports import Row
 
 

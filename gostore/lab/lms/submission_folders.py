@@ -6,7 +6,14 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from gostore.core.errors import BadRequest, NotFound
-from gostore.lab.lms.student_ids import SUBMITTED, exported_folder, is_course, moodle_folder, nbgrader_place, student_of
+from gostore.lab.lms.submitter_identity import (
+    SUBMITTED,
+    exported_folder,
+    is_course,
+    moodle_folder,
+    nbgrader_place,
+    student_of,
+)
 from gostore.lab.submissions import is_code, is_hidden, is_packed, is_typed
 
 

@@ -18,7 +18,7 @@ from gostore.lab.grading.grader import grade, run_check, run_checks, seed_range
 from gostore.lab.labs import Lab
 from gostore.lab.results import POINTS_KEPT, CheckResult, quiet
 from gostore.lab.sandbox.client import ALONE
-from gostore.system.status_line import StatusLine, is_notebook
+from gostore.system.progress_line import StatusLine, is_notebook
 from gostore.usercode.module_bundle import read
 from gostore.viz.cluster.view_model import plural
 

@@ -16,7 +16,7 @@ import pytest
 
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import SLOTS, PolicySource, Slot, declare_slot
-from gostore.testbed.policy_validation import checked_policy
+from gostore.testbed.user_class_validation import checked_policy
 from gostore.usercode.capture.from_object import policy_source
 from gostore.usercode.runtime.loader import load_policy
 

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.comm import calls
 from gostore.comm.calls import Callee, CallLimits, OutCall
-from gostore.comm.client import RpcClient
 from gostore.comm.dispatch import Answer, Dispatcher, Job, error_answer
 from gostore.comm.peer_directory import Directory
 from gostore.comm.peers import NOWHERE, Peer
+from gostore.comm.rpc_client import RpcClient
 from gostore.comm.send_path import Outbox
 from gostore.comm.service_decorators import Call
 from gostore.comm.wire import HELLO_ACK, POKE, REFUSED, REQUEST, UNSEEN, WORKING, Frame, Identity, Origin, Packet

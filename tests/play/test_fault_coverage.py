@@ -6,9 +6,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest
-from gostore.play.situation_search import count_situations
-from gostore.play.situation_table import SituationTable
-from gostore.play.situations import (
+from gostore.play.fault_coverage import (
     CROSSED,
     INSIDE,
     LOST,
@@ -21,6 +19,8 @@ from gostore.play.situations import (
     UNSAVED,
     Facts,
 )  # fmt: skip
+from gostore.play.situation_search import count_situations
+from gostore.play.situation_table import SituationTable
 from tests.support import seeds
 from tests.support.references import reference
 
