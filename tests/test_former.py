@@ -51,7 +51,7 @@ def test_a_node_that_is_started_alone_says_what_to_do(stored: Path, monkeypatch:
         return 0
 
     monkeypatch.setattr(migrate_primary_backup, "convert", nothing)
-    with pytest.raises(ConfigError, match=r"python -m gostore\.recovery\.former"), gs.launch(path=stored):
+    with pytest.raises(ConfigError, match=r"-m gostore\.recovery\.migrate_primary_backup"), gs.launch(path=stored):
         pass
 
 
