@@ -142,6 +142,7 @@ class BuiltinModel:
         return operations
 
     def step(self, state: State, call: Call) -> State | RefusedType:
+        """Return the state after ``call``, or :data:`REFUSED`. Every built-in model overrides this."""
         raise NotImplementedError
 
     def starting(self, value: Any) -> Self:
