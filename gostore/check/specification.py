@@ -16,6 +16,7 @@ from typing import Any, Final, ParamSpec, Self, TypeVar
 from gostore.check.custom_model import CustomModel, is_custom_model
 from gostore.check.deliveries import CHECKS, Delivered
 from gostore.check.initial_value import FROM_HISTORY
+from gostore.check.predicates import Predicate, name_of
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
 
@@ -24,6 +25,16 @@ BUDGET_MAX: Final = 50
 
 NODES_MAX: Final = 10_000
 """The largest number of nodes in a specification. An engine may have a lower limit, which it then reports."""
+
+
+class _DefaultBudget(int):
+    """A budget that the user has not chosen, so that a search mode may replace it."""
+
+    __slots__ = ()
+
+
+DEFAULT_TIMERS: Final = _DefaultBudget(2)
+"""The default of ``timers``. The random mode of the model checker allows :data:`BUDGET_MAX` expiries instead."""
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -41,6 +52,9 @@ class Specification:
     * ``ask`` lists the requests of each client, in order: ``{"n1": ["enter", ("add", 5)], "n1/2": [...]}``.
     * ``timers`` and ``crashes`` are the fault budget: how many timers may expire, and how many power cuts may occur, on
       all nodes together. ``channels`` is ``"lossy"`` or ``"fifo"``.
+    * ``timers={"n1": 2, "n3": 1}`` gives each node a budget of its own; the timers of the other nodes do not expire.
+    * ``partition`` lists groups of nodes between which no message arrives, as for ``cluster.faults.partition``.
+    * ``prune`` is a predicate over the nodes. A search checks a state in which it is true, but does not continue there.
 
     The properties:
 
@@ -48,6 +62,9 @@ class Specification:
     * ``always`` is an invariant: a function that receives the nodes' objects by name, and describes a violation or
       returns None. With ``peek``, it receives each node's reply to that request instead. A function that is given as
       ``check`` becomes ``always``.
+    * ``sometimes`` and ``eventually`` are predicates: they receive the same argument as ``always``, but return True if
+      their condition holds. ``sometimes`` must be true in some reachable state. ``eventually`` must become true once
+      faults stop.
 
     Raises :class:`ConfigError` for an invalid argument.
     """
@@ -58,13 +75,17 @@ class Specification:
     others: Mapping[str, Any] | None = None
     channels: str = "lossy"
     ask: Mapping[str, Sequence[Any]] | None = None
-    timers: int = 2
+    timers: int | Mapping[str, int] = DEFAULT_TIMERS
     crashes: int = 0
     check: Any = None
     initial: Any = FROM_HISTORY
     kinds: Mapping[str, str | None] | None = None
     always: Callable[[Mapping[str, Any]], object] | None = None
     peek: str | None = None
+    sometimes: Predicate | None = None
+    eventually: Predicate | None = None
+    partition: Sequence[Sequence[str]] | None = None
+    prune: Predicate | None = None
 
     def __post_init__(self) -> None:
         check, always = normalize_checks(self.check, self.always)
@@ -72,6 +93,7 @@ class Specification:
         for name, value in {"check": check, "always": always, **numbers}.items():
             object.__setattr__(self, name, value)
         self._validate_scenario()
+        self._validate_steering()
         self._validate_properties()
 
     def _validate_scenario(self) -> None:
@@ -80,19 +102,43 @@ class Specification:
         is_names = isinstance(nodes, list | tuple) and all(isinstance(name, str) and name for name in nodes)
         if not (is_count or (is_names and 1 <= len(set(self.names)) == len(self.names) <= NODES_MAX)):
             raise ConfigError(f"nodes = {nodes!r:.100}: expected a number of nodes, or a list of distinct names")
-        for name, value in (("timers", self.timers), ("crashes", self.crashes)):
-            if type(value) is not int or not 0 <= value <= BUDGET_MAX:
-                raise ConfigError(f"{name} = {value!r}: allowed are 0 to {BUDGET_MAX}")
+        _validate_budget("crashes", self.crashes)
+
+    def _validate_steering(self) -> None:
+        """Check the form of ``timers`` and ``partition``. Their names are checked on use: the nodes may be replaced."""
+        if isinstance(self.timers, Mapping):
+            object.__setattr__(self, "timers", {node: from_numpy_scalar(most) for node, most in self.timers.items()})
+            for node, most in self.timers.items():
+                _validate_budget(f"timers[{node!r}]", most)
+        _validate_budget("the sum of timers" if isinstance(self.timers, Mapping) else "timers", self.timer_budget)
+        if self.partition is None:
+            return
+        groups = self.partition if isinstance(self.partition, list | tuple) else ()
+        if not groups or not all(
+            isinstance(group, list | tuple | set | frozenset) and group and all(isinstance(one, str) for one in group)
+            for group in groups
+        ):
+            raise ConfigError(
+                f"partition = {self.partition!r:.100}: expected a list of groups of nodes, as in [['n1'], ['n2', 'n3']]"
+            )
 
     def _validate_properties(self) -> None:
         if self.always is not None and not callable(self.always):
             raise ConfigError(
                 f"always = {self.always!r}: expected a function of the nodes' objects, which returns what is wrong"
             )
+        for name in ("sometimes", "eventually", "prune"):
+            if (value := getattr(self, name)) is not None and not callable(value):
+                raise ConfigError(
+                    f"{name} = {value!r:.100}: expected a function of the nodes' objects, which returns True or False"
+                )
         if self.peek is not None and not isinstance(self.peek, str):
             raise ConfigError(f"peek = {self.peek!r}: expected the name of a request, such as 'leader'")
-        if self.peek is not None and self.always is None:
-            raise ConfigError(f"peek = {self.peek!r}: the answers are for `always`, which is missing")
+        if self.peek is not None and not self.reads_nodes:
+            raise ConfigError(
+                f"peek = {self.peek!r}: the answers are for `always`, which is missing, as are `sometimes`, "
+                "`eventually` and `prune`"
+            )
         if self.kinds is not None and not (
             isinstance(self.kinds, Mapping) and all(isinstance(kind, str | None) for kind in self.kinds.values())
         ):
@@ -109,16 +155,70 @@ class Specification:
         return tuple(self.nodes)
 
     @property
+    def timer_budget(self) -> int:
+        """The number of timer expiries that all nodes together may have."""
+        if isinstance(self.timers, Mapping):
+            return sum(self.timers.values())
+        return int(self.timers) if self.has_default_timers else self.timers
+
+    @property
+    def has_default_timers(self) -> bool:
+        """Whether ``timers`` was left out."""
+        return isinstance(self.timers, _DefaultBudget)
+
+    @property
+    def timers_by_node(self) -> dict[str, int] | None:
+        """The timer budget of every node, or None if they share one. Raises :class:`ConfigError` for unknown names."""
+        if not isinstance(self.timers, Mapping):
+            return None
+        budgets = dict.fromkeys(self.names, 0)
+        for key, most in self.timers.items():
+            budgets |= dict.fromkeys(self._nodes_called("timers", key), most)
+        return budgets
+
+    @property
+    def sides(self) -> tuple[tuple[str, ...], ...]:
+        """The groups of ``partition``, with the remaining nodes as the second group if only one is given.
+
+        Raises :class:`ConfigError` for unknown names, and unless these are at least two disjoint groups.
+        """
+        if self.partition is None:
+            return ()
+        groups = [{name for key in group for name in self._nodes_called("partition", key)} for group in self.partition]
+        if twice := [name for name in self.names if sum(name in group for group in groups) > 1]:
+            raise ConfigError(f"partition: {twice[0]} is in two groups; a node can only be in one group")
+        if len(groups) == 1:
+            groups.append(set(self.names) - groups[0])
+        if not all(groups):
+            raise ConfigError("partition: its only group has all nodes; name those that are cut off from the others")
+        return tuple(tuple(name for name in self.names if name in group) for group in groups)
+
+    def _nodes_called(self, argument: str, key: str) -> tuple[str, ...]:
+        if key not in self.names:
+            raise ConfigError(f"{argument}: there is no node {key!r}; there are {', '.join(self.names)}")
+        return (key,)
+
+    @property
+    def reads_nodes(self) -> bool:
+        """Whether a user's function receives the nodes' objects, or their replies to ``peek``."""
+        return any(one is not None for one in (self.always, self.sometimes, self.eventually, self.prune))
+
+    @property
+    def has_property(self) -> bool:
+        """Whether there is anything to check."""
+        return any(one is not None for one in (self.check, self.always, self.sometimes, self.eventually))
+
+    @property
     def check_name(self) -> str:
         """The name of the property to check (the field ``check``), such as "lock", or "" if there is none."""
         if isinstance(self.check, Delivered):
-            return _name_of(self.check.function)
+            return name_of(self.check.function)
         return "" if self.check is None else str(getattr(self.check, "name", self.check))
 
     @property
     def invariant_name(self) -> str:
         """The name of the invariant function (the field ``always``), or "" if there is none."""
-        return "" if self.always is None else _name_of(self.always)
+        return "" if self.always is None else name_of(self.always)
 
     def replace(self, **changes: Any) -> Self:
         """Return a copy in which the given fields are changed."""
@@ -147,8 +247,9 @@ def accepts_specification(engine: Callable[P, R]) -> Callable[P, R]:
     return call
 
 
-def _name_of(function: Callable[..., object]) -> str:
-    return str(getattr(function, "__name__", type(function).__name__))
+def _validate_budget(name: str, value: Any) -> None:
+    if type(value) is not int or not 0 <= value <= BUDGET_MAX:
+        raise ConfigError(f"{name} = {value!r}: allowed are 0 to {BUDGET_MAX}")
 
 
 def normalize_checks(check: Any, always: Any) -> tuple[Any, Any]:

@@ -93,7 +93,9 @@ def search(
     started_s = time.monotonic()
     start = getattr(start, "cluster", start)  # a replay is accepted in place of its cluster
     config = setup_for(spec, start)
-    session = _SearchSession(config, Budget(spec.timers, spec.crashes), spec.always, started_s + limit_s, worlds_max)
+    session = _SearchSession(
+        config, Budget(spec.timer_budget, spec.crashes), spec.always, started_s + limit_s, worlds_max
+    )
     with ResourceLimits(len(spec.names)).applied(), fewer_collections():
         result = config.settled(session.run)
     result.wall_s = time.monotonic() - started_s

@@ -109,7 +109,7 @@ def _account_for_gaps(subject: ProtocolSubject, spec: Specification, result: Exp
         hint = (
             TOO_MANY_STATES
             if result.stopped
-            else f"{UNANSWERED} The search lets {plural(spec.timers, 'timer')} expire."
+            else f"{UNANSWERED} The search lets {plural(spec.timer_budget, 'timer')} expire."
         )
         subject.withhold_points(f"{NOT_JUDGED}: {gap}", hint)
 

@@ -393,7 +393,7 @@ def play(
     if is_recording:
         return play_recording(protocol, spec, step=step)
     is_given = isinstance(protocol, Specification)
-    timers = fault_limit("timers", timers, spec.timers if is_given else TIMERS)
+    timers = fault_limit("timers", timers, spec.timer_budget if is_given else TIMERS)
     crashes = fault_limit("crashes", crashes, spec.crashes if is_given else CRASHES)
     parsed = None if token is None else Token.parse(token)
     if parsed is not None:

@@ -104,8 +104,8 @@ def _small_part(spec: Specification) -> Specification:
     ask = {client: requests[:SEARCHED] for client, requests in kept}
     if spec.check is None:  # the invariant already sees the reply to ``peek`` in every state
         ask |= {client: [] for client, requests in kept if all(request == spec.peek for request in requests)}
-    timers, crashes = min(spec.timers, SEARCHED), min(spec.crashes, 1)
-    if (ask, timers, crashes) == (dict(clients), spec.timers, spec.crashes):
+    timers, crashes = min(spec.timer_budget, SEARCHED), min(spec.crashes, 1)
+    if (ask, timers, crashes) == (dict(clients), spec.timer_budget, spec.crashes):
         return spec
     return spec.replace(ask=ask, timers=timers, crashes=crashes)
 

@@ -1,0 +1,50 @@
+"""Evaluates a user's predicate over the nodes: the functions ``sometimes``, ``eventually`` and ``prune``.
+
+A predicate returns true when its condition holds. An invariant (``always``) returns what is wrong instead, so a
+function of one kind means the opposite in the place of the other. A result that only an invariant would give is
+therefore refused.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping, Sized
+from numbers import Number
+from typing import Any
+
+from gostore.core.errors import ConfigError
+
+Predicate = Callable[[Mapping[str, Any]], object]
+
+
+def name_of(function: Callable[..., object]) -> str:
+    """Return the name by which results and replay tokens refer to a user's function."""
+    return str(getattr(function, "__name__", type(function).__name__))
+
+
+def satisfies(argument: str, predicate: Predicate, nodes: Mapping[str, Any], names: Collection[str] = ()) -> bool:
+    """Return whether ``predicate`` is true of ``nodes``, which maps the name of each running node to its object.
+
+    ``argument`` is the name under which the user has passed the function. The predicate is false if it looks up one of
+    ``names`` that is not running. Raises :class:`ConfigError` if it behaves like an invariant; its other exceptions
+    propagate.
+    """
+    try:
+        result: Any = predicate(nodes)
+    except KeyError as error:
+        if any(error.args == (name,) and name not in nodes for name in names):
+            return False
+        raise
+    except AssertionError as error:
+        raise _misuse(argument, predicate, f"failed an assertion ({error})") from error
+    if str(getattr(result, "dtype", "")) == "bool":
+        return bool(result.all())  # a NumPy boolean or boolean array
+    if result is None or isinstance(result, Number) or (isinstance(result, Sized) and not len(result)):
+        return bool(result)
+    raise _misuse(argument, predicate, f"returned {result!r:.100}")
+
+
+def _misuse(argument: str, predicate: Predicate, what: str) -> ConfigError:
+    return ConfigError(
+        f"{argument} = {name_of(predicate)} {what}: it must return True if its condition holds and False otherwise, "
+        "whereas a function for always= returns what is wrong. Use a comparison, any(...), all(...) or bool(...)"
+    )

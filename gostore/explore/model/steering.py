@@ -1,0 +1,41 @@
+"""The user's restrictions on the executions that a search covers: timers per node, a fixed partition, and pruning."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Self
+
+from gostore.check.predicates import satisfies
+from gostore.check.specification import Specification
+
+
+@dataclass(frozen=True, slots=True)
+class Steering:
+    """The fields ``timers``, ``partition`` and ``prune`` of a specification, with nodes given by index.
+
+    ``timers`` holds the number of expiries that each node may have. ``groups`` holds the number of each node's side of
+    the partition, or -1 for a node that keeps all its links. ``prune`` receives the same argument as the invariant; a
+    state for which it is true is checked, but has no successors. None means no restriction.
+    """
+
+    timers: tuple[int, ...] | None = None
+    groups: tuple[int, ...] | None = None
+    prune: Callable[[Mapping[str, Any]], bool] | None = None
+
+    @classmethod
+    def of(cls, spec: Specification) -> Self:
+        """Return the restrictions of a specification. Raises :class:`ConfigError` if they name an unknown node."""
+        budgets, sides = spec.timers_by_node, spec.sides
+        side_of = {name: number for number, side in enumerate(sides) for name in side}
+        return cls(
+            None if budgets is None else tuple(budgets.values()),
+            tuple(side_of.get(name, -1) for name in spec.names) if sides else None,
+            None if spec.prune is None else partial(satisfies, "prune", spec.prune, names=spec.names),
+        )
+
+    def connects(self, sender: int, to: int) -> bool:
+        """Return whether a message from the node ``sender`` can reach the node ``to``."""
+        groups = self.groups
+        return groups is None or groups[sender] == groups[to] or groups[sender] < 0 or groups[to] < 0
