@@ -99,6 +99,8 @@ class Outcome:
     """In a cut, the number of the write at which the node crashes, counted from 1."""
     withheld: tuple[Action, ...] = ()
     """In a cut after a write, the actions that were waiting for that write. It is empty if the write is lost."""
+    timers_set: tuple[tuple[Hashable, float], ...] = ()
+    """The name and duration of each timer that the callback has set. Restarting one may leave the state unchanged."""
 
     def is_idle_in(self, state: int) -> bool:
         """Return whether this outcome of an event in ``state`` has no effect at all."""
@@ -391,6 +393,7 @@ class _EffectCollector:
         self.node, self.disk, self.life, self.clock_s = node, disk, life, clock_s
         self.timers: list[tuple[Hashable, float]] = []
         self.bounds: TimerBounds = ()
+        self.timers_set: list[tuple[Hashable, float]] = []
         self.sent: list[int] = []
         self.replies: list[tuple[int, bool, bytes]] = []
         self.delivered: list[bytes] = []
@@ -420,6 +423,7 @@ class _EffectCollector:
                     self.bounds = without_timer(self.bounds, names.index(name))
                 if isinstance(action, SetTimer):
                     self.timers.append((name, action.seconds))
+                    self.timers_set.append((name, action.seconds))
                     self.bounds = with_timer(self.bounds, action.seconds)
             case Reply(request, ok, data):
                 self.replies.append((request, ok, data))
@@ -434,4 +438,6 @@ class _EffectCollector:
         visible = (
             VisibleEffects(tuple(self.replies), tuple(self.delivered)) if self.replies or self.delivered else NOTHING
         )
-        return Outcome(state, tuple(self.sent), visible, tuple(self.notes), self.failed, cuts)
+        return Outcome(
+            state, tuple(self.sent), visible, tuple(self.notes), self.failed, cuts, timers_set=tuple(self.timers_set)
+        )
