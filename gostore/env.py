@@ -13,6 +13,7 @@ import errno
 import logging
 import os
 import random
+import shutil
 import socket
 import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
@@ -29,8 +30,12 @@ from gostore.core.events import Events
 from gostore.core.hlc import NodeHybridClock
 from gostore.system.available_memory import free_bytes
 from gostore.system.descriptors import CONNECTIONS_MAX, DescriptorReserve, connections_max
+from gostore.system.files import durability, locks
+from gostore.system.files.binary_io import append, open_directory, open_file, read_at
+from gostore.system.files.durability import sync_and_close_directory, sync_directory, sync_file
 from gostore.system.net_interfaces import own_address
 from gostore.system.private_dirs import make_private
+from gostore.system.process.usage import memory_bytes
 
 LOG_FORMAT: Final = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 """The format of a line in the log of a real or simulated node."""
@@ -215,13 +220,13 @@ class RealFile:
         rest = memoryview(data).cast("B")
         while rest:
             # A full disk may accept only part of a write. Count the bytes written, even if the next write raises.
-            written = os.write(descriptor, rest)
+            written = append(descriptor, rest)
             self._size += written
             rest = rest[written:]
 
     def read(self, offset: int, size: int) -> bytes:
-        data = os.pread(self._open(), size, offset)
-        while 0 < len(data) < size and (more := os.pread(self._open(), size - len(data), offset + len(data))):
+        data = read_at(self._open(), size, offset)
+        while 0 < len(data) < size and (more := read_at(self._open(), size - len(data), offset + len(data))):
             data += more
         return data
 
@@ -308,7 +313,7 @@ class Worker:
     def sync(self, descriptor: int) -> None:
         """Sync an open file and update the average sync duration. Any thread may call this."""
         start_s = time.monotonic()
-        _sync_descriptor(descriptor)
+        sync_file(descriptor)
         self._sync_s += _SHARE * (time.monotonic() - start_s - self._sync_s)
 
     def shutdown(self) -> None:
@@ -373,8 +378,8 @@ class RealDisk:
         self._reserve = DescriptorReserve()
 
     def open(self, name: str, *, create: bool = False) -> File:
-        flags = os.O_RDWR | os.O_APPEND | os.O_CLOEXEC | (os.O_CREAT if create else 0)
-        file = RealFile(self, name, self._reserve.open(lambda: os.open(self._path(name), flags, 0o600)))
+        flags = os.O_RDWR | os.O_APPEND | (os.O_CREAT if create else 0)
+        file = RealFile(self, name, self._reserve.open(lambda: open_file(self._path(name), flags)))
         self._files[file] = None
         return file
 
@@ -400,24 +405,24 @@ class RealDisk:
         os.makedirs(self._path(name), 0o700, exist_ok=True)
 
     def rename(self, old: str, new: str) -> None:
-        os.replace(self._path(old), self._path(new))
+        durability.replace(self._path(old), self._path(new))
 
     def remove(self, name: str) -> None:
-        os.unlink(self._path(name))
+        durability.remove(self._path(name))
 
     def spare_bytes(self) -> int | None:
         try:
-            space = os.statvfs(self.root)
+            space = shutil.disk_usage(self.root)
         except OSError:
             return None
         # Some file systems have no limit or do not report one. They report a total of zero blocks.
-        return space.f_bavail * space.f_frsize if space.f_blocks else None
+        return space.free if space.total else None
 
     async def sync_dir(self, name: str) -> None:
         path = self._path(name)
         worker = self.worker(name)  # raises before anything is opened if the disk is closed
-        descriptor = self._reserve.open(lambda: os.open(path, os.O_RDONLY | os.O_CLOEXEC))
-        await on_worker(worker, _sync_open_directory, descriptor)
+        descriptor = self._reserve.open(lambda: open_directory(path))
+        await on_worker(worker, sync_and_close_directory, descriptor)
 
     def close(self) -> None:
         """Close all files, wait for running syncs and release the directory. Calling it again has no effect."""
@@ -428,7 +433,7 @@ class RealDisk:
         for worker in self._workers.values():
             worker.shutdown()
         self._reserve.close()
-        os.close(self._lock)
+        locks.release(self._lock)
         self._lock = -1
 
     def release(self, file: RealFile, descriptor: int, *, busy: bool) -> None:
@@ -467,41 +472,6 @@ class RealDisk:
         return f"{self._top}/{name}" if name else self._top
 
 
-_UNSUPPORTED: Final = (errno.EINVAL, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.ENOSYS)
-"""The error numbers that mean a file system does not support syncing. A failed sync gives others (EIO, ENOSPC)."""
-
-
-def _sync_descriptor(descriptor: int) -> None:
-    import fcntl  # Imported late: Windows lacks it and runs only simulations.
-
-    if hasattr(fcntl, "F_FULLFSYNC"):
-        # On macOS neither fsync nor fdatasync empties the drive's own cache.
-        try:
-            fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
-        except OSError as error:
-            if error.errno not in _UNSUPPORTED:
-                raise
-            os.fsync(descriptor)  # Some file systems, such as network disks, offer nothing stronger.
-    else:
-        os.fdatasync(descriptor)
-
-
-def _sync_open_directory(descriptor: int) -> None:
-    """Sync and close an open directory. Tolerate file systems that cannot sync directories, such as shared folders."""
-    try:
-        os.fsync(descriptor)
-    except OSError as error:
-        if error.errno not in _UNSUPPORTED:
-            raise
-    finally:
-        os.close(descriptor)
-
-
-def sync_directory(path: Path) -> None:
-    """Sync a directory, making the creation, renaming and removal of its files durable. Raises ``OSError``."""
-    _sync_open_directory(os.open(path, os.O_RDONLY | os.O_CLOEXEC))
-
-
 def _make_durably(root: Path) -> None:
     """Create a directory and its parents, and sync them."""
     try:
@@ -518,40 +488,21 @@ def _make_durably(root: Path) -> None:
 
 
 def _lock(root: Path) -> int:
-    """Lock a data directory. The lock lasts until the descriptor is closed or the process ends."""
-    import fcntl
-
+    """Lock a data directory. The lock lasts until the descriptor is released or the process ends."""
     if not os.access(root, os.R_OK | os.W_OK | os.X_OK):
         raise ConfigError(f"data_dir = {str(root)!r}: this user may not read and write it; check its owner and mode")
     try:
-        descriptor = os.open(root / LOCK_NAME, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    except OSError as error:
-        raise ConfigError(f"data_dir = {str(root)!r}: cannot be used: {error.strerror}") from None
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError as error:
-        holder = os.pread(descriptor, 32, 0).decode(errors="replace").strip()
-        os.close(descriptor)
-        if error.errno not in (errno.EAGAIN, errno.EACCES):
-            raise ConfigError(f"data_dir = {str(root)!r}: cannot be locked: {error.strerror}") from None
+        descriptor = locks.open_locked(root / LOCK_NAME)
+    except BlockingIOError:
+        holder = locks.recorded_holder(root / LOCK_NAME)
         raise ConfigError(
             f"data_dir = {str(root)!r}: in use by another node (process {holder or 'unknown'}); "
             "stop that node first or give this node a separate directory"
         ) from None
-    # The process id serves only the message above, so a write failure on a full disk is ignored.
-    with contextlib.suppress(OSError):
-        os.ftruncate(descriptor, 0)
-        os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
+    except OSError as error:
+        raise ConfigError(f"data_dir = {str(root)!r}: cannot be used: {error.strerror}") from None
+    locks.record_holder(descriptor)
     return descriptor
-
-
-def memory_bytes() -> int | None:
-    """Return the resident memory of this process in bytes, or None if the system does not report it."""
-    try:
-        pages = Path("/proc/self/statm").read_text(encoding="ascii").split()[1]
-    except (OSError, IndexError):
-        return None
-    return int(pages) * os.sysconf("SC_PAGE_SIZE")
 
 
 def real_env(

@@ -91,13 +91,13 @@ def test_short_reads_are_finished(disk: RealDisk, monkeypatch: pytest.MonkeyPatc
 
 def test_syncs_run_on_one_thread_of_their_own(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
     threads: list[str] = []
-    sync = env_module._sync_descriptor
+    sync = env_module.sync_file
 
     def noted(descriptor: int) -> None:
         threads.append(threading.current_thread().name)
         sync(descriptor)
 
-    monkeypatch.setattr(env_module, "_sync_descriptor", noted)
+    monkeypatch.setattr(env_module, "sync_file", noted)
 
     async def main() -> None:
         files = [disk.open(str(number), create=True) for number in range(5)]
@@ -110,14 +110,14 @@ def test_syncs_run_on_one_thread_of_their_own(disk: RealDisk, monkeypatch: pytes
 
 
 def test_a_commit_does_not_wait_behind_the_chunks_of_an_upload(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
-    go_on, sync = threading.Event(), env_module._sync_descriptor
+    go_on, sync = threading.Event(), env_module.sync_file
 
     def slow(descriptor: int) -> None:
         if " blobs" in threading.current_thread().name:
             go_on.wait(30)
         sync(descriptor)
 
-    monkeypatch.setattr(env_module, "_sync_descriptor", slow)
+    monkeypatch.setattr(env_module, "sync_file", slow)
 
     async def main() -> None:
         disk.mkdir("blobs/00")
@@ -137,7 +137,7 @@ def test_a_failed_sync_raises(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -
 
     async def main() -> None:
         file = disk.open("f", create=True)
-        monkeypatch.setattr(env_module, "_sync_descriptor", fail)
+        monkeypatch.setattr(env_module, "sync_file", fail)
         with pytest.raises(OSError, match="Input/output"):
             await file.sync()
         with pytest.raises(FileNotFoundError):
@@ -160,7 +160,7 @@ def test_a_file_closed_during_its_sync_is_closed_behind_it(disk: RealDisk, monke
     async def main() -> None:
         file = disk.open("f", create=True)
         descriptor = file._descriptor  # type: ignore[attr-defined]
-        monkeypatch.setattr(env_module, "_sync_descriptor", slow)
+        monkeypatch.setattr(env_module, "sync_file", slow)
         waiting = asyncio.ensure_future(file.sync())
         await asyncio.get_running_loop().run_in_executor(None, entered.wait, 30)
         waiting.cancel()
@@ -325,7 +325,7 @@ def test_a_lone_command_on_a_quick_disk_is_synced_at_once(disk: RealDisk, monkey
         content = os.pread(descriptor, 100_000, 0)
         syncs.append((threading.current_thread() is threading.main_thread(), content[-1:]))
 
-    monkeypatch.setattr(env_module, "_sync_descriptor", sync)
+    monkeypatch.setattr(env_module, "sync_file", sync)
     monkeypatch.setattr(env_module.time, "monotonic", lambda: now_s)
     file = disk.open("f", create=True)
 
@@ -355,12 +355,12 @@ def test_a_lone_command_on_a_quick_disk_is_synced_at_once(disk: RealDisk, monkey
 
 def test_what_the_worker_has_begun_comes_first(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
     """A quick disk with a sync under way: what is written later lies behind, and waits for its turn."""
-    held, real = threading.Event(), env_module._sync_descriptor
+    held, real = threading.Event(), env_module.sync_file
     file = disk.open("f", create=True)
 
     async def main() -> None:
         disk._sync_s = 0.0
-        monkeypatch.setattr(env_module, "_sync_descriptor", lambda descriptor: (held.wait(30), real(descriptor)))
+        monkeypatch.setattr(env_module, "sync_file", lambda descriptor: (held.wait(30), real(descriptor)))
         first = asyncio.create_task(file.write([b"1" * (env_module.INLINE_SIZE_BYTES_MAX + 1)], sync=True))
         await asyncio.sleep(0)
         second = asyncio.create_task(file.write([b"2"], sync=True))

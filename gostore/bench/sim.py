@@ -41,12 +41,12 @@ from gostore.consensus import PROFILES
 from gostore.consensus.multi_raft import Groups
 from gostore.core.address import Address
 from gostore.core.errors import Timeout
-from gostore.env import memory_bytes
 from gostore.experiments.simulation import run_seed
 from gostore.services.membership import MembershipService, next_incarnation
 from gostore.sim import simulate
 from gostore.sim.world import SimNode, World
 from gostore.storage import Wal
+from gostore.system.process.usage import memory_bytes
 
 SEEDS: Final = (1, 2, 3, 4, 5, 6)
 SECONDS: Final = 30.0

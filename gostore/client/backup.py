@@ -47,7 +47,7 @@ from gostore.core.errors import (
 from gostore.core.keyvalue import Write
 from gostore.core.limits import WIDEST
 from gostore.core.values import unpack
-from gostore.env import sync_directory
+from gostore.system.files.durability import sync_directory
 
 FILES: Final = ("fs", "fs.intents")
 """The containers that hold the file system's metadata. Backups exclude them."""

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from gostore.core.errors import ConfigError
-from gostore.env import sync_directory
+from gostore.system.files.durability import sync_directory
 
 RECORD = "cluster.json"
 RECORD_VERSION = 1

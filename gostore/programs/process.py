@@ -22,7 +22,7 @@ from gostore.programs.idle_detection import (
     IdleDetector,
     ThreadStatus,
 )
-from gostore.system.procfs import descendants, processor_s
+from gostore.system.process.usage import descendants, processor_s
 
 WORK_S_MAX: Final = 10.0
 """CPU time, in seconds, that a program may use before it reads a pending input line."""

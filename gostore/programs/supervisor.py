@@ -22,7 +22,7 @@ import msgpack
 
 from gostore.system import pipe_framing
 from gostore.system.parent_death import PR_SET_PDEATHSIG, prctl
-from gostore.system.procfs import descendants
+from gostore.system.process.usage import descendants
 
 END_S: Final = 1.0
 """Seconds to wait for a program to exit after it has closed its stdout."""

@@ -28,7 +28,7 @@ from pathlib import Path
 from typing import Final
 
 from gostore.core.errors import ConfigError
-from gostore.env import sync_directory
+from gostore.system.files.durability import sync_directory
 
 ANCHOR: Final = "anchor"
 PLACE: Final = "place"

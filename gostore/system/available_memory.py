@@ -6,6 +6,10 @@ import contextlib
 from pathlib import Path
 from typing import Final
 
+from gostore.system.platforms import MACOS, WINDOWS
+
+_ROOT: Final = Path("/")
+
 _CGROUPS: Final = (
     ("sys/fs/cgroup", "memory.max", "memory.current", ("active_file", "inactive_file")),
     (
@@ -20,12 +24,16 @@ cache, which the kernel reclaims when memory is short.
 """
 
 
-def free_bytes(system: Path = Path("/")) -> int:
+def free_bytes(system: Path = _ROOT) -> int:
     """Return the available memory in bytes: the minimum over machine and cgroups, or a huge number if unknown."""
+    if (WINDOWS or MACOS) and system == _ROOT:
+        import psutil
+
+        return int(psutil.virtual_memory().available)
     candidates, root = [1 << 62], system.as_posix().rstrip("/")
     with contextlib.suppress(OSError, ValueError, IndexError):
         candidates.append(int(_text(f"{root}/proc/meminfo").partition("MemAvailable:")[2].split(maxsplit=1)[0]) << 10)
-    for folder in _groups(root):
+    for folder in control_groups(system):
         for top, limit, used, cached in _CGROUPS:
             with contextlib.suppress(OSError, ValueError):
                 group = f"{root}/{top}/{folder}"
@@ -41,12 +49,12 @@ def _text(file: str) -> str:
         return opened.readall().decode(errors="replace")
 
 
-def _groups(root: str) -> dict[str, None]:
-    """Return the paths of this process's cgroups and their ancestors, each of which may have a memory limit.
+def control_groups(system: Path) -> dict[str, None]:
+    """Return the paths of this process's cgroups and their ancestors, each of which may have a limit.
 
     Inside a container, the container's own cgroup is the root.
     """
-    paths = {"": None}
+    paths, root = {"": None}, system.as_posix().rstrip("/")
     with contextlib.suppress(OSError):
         for line in _text(f"{root}/proc/self/cgroup").splitlines():
             path = line.split(":", 2)[-1].strip("/")

@@ -79,4 +79,4 @@ class DescriptorReserve:
     def _fill(self) -> None:
         with contextlib.suppress(OSError):
             while len(self._held) < self._size:
-                self._held.append(os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC))
+                self._held.append(os.open(os.devnull, os.O_RDONLY))

@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+import functools
 import os
-import select
-import signal
+import sys
 import threading
+from time import sleep  # Bound at import, because the simulator replaces the function in its module.
 
 from gostore.system import libc
+from gostore.system.platforms import LINUX
 
 PR_SET_PDEATHSIG = 1
 STATUS_ORPHANED = 71
 
+POLL_S = 0.1
+"""The interval at which a pipe is checked where the system cannot wait for its closing alone, in seconds."""
+
+_SIGKILL = 9
 
 _prctl = libc.function("prctl")
 """The C library's ``prctl``, or None. It is loaded in the parent, so that a forked child need not load it."""
@@ -23,12 +29,12 @@ def prctl(option: int, argument: int) -> bool:
 
 
 def die_with_parent(parent: int, life_fd: int) -> None:
-    """Make this process exit when its parent dies. ``parent`` is the parent's process id, obtained before the fork.
+    """Make this process exit when its parent dies. ``parent`` is the parent's process id, obtained in the parent.
 
     ``life_fd`` is the read end of a pipe whose write end only the parent holds. Without ``PR_SET_PDEATHSIG``, a thread
     waits for that pipe to close; a stopped child then exits only once it is continued.
     """
-    if prctl(PR_SET_PDEATHSIG, signal.SIGKILL):
+    if prctl(PR_SET_PDEATHSIG, _SIGKILL):
         # The parent may have died before the prctl call.
         if os.getppid() != parent:
             os._exit(STATUS_ORPHANED)
@@ -38,12 +44,51 @@ def die_with_parent(parent: int, life_fd: int) -> None:
 
 
 def exit_when_pipe_closes(pipe: int) -> None:
-    """Start a thread that terminates this process as soon as all write ends of the pipe are closed."""
-    watched = select.poll()
-    watched.register(pipe, 0)  # A hang-up is reported even with an empty event mask.
+    """Start a thread that terminates this process as soon as all write ends of the pipe are closed.
+
+    The thread reads nothing, so the pipe may carry data. Windows reports the closing only after all data has been read;
+    the parent should therefore also call :func:`kill_with_this_process`.
+    """
 
     def watch() -> None:
-        watched.poll()
+        _wait_closed(pipe)
         os._exit(STATUS_ORPHANED)
 
     threading.Thread(target=watch, name="lifeline", daemon=True).start()
+
+
+if sys.platform == "win32":
+    import _winapi
+    import msvcrt
+
+    from gostore.system.process.windows_job import Job
+
+    _own_job = functools.cache(Job)
+
+    def kill_with_this_process(pid: int) -> None:
+        """Have the system kill a process and its future descendants when this process dies. Raises ``OSError``.
+
+        With this process's own id, it covers all children that are started later, from their first instruction.
+        """
+        _own_job().add(pid)
+
+    def _wait_closed(pipe: int) -> None:
+        try:
+            while True:  # Ends with the parent.
+                _winapi.PeekNamedPipe(msvcrt.get_osfhandle(pipe))
+                sleep(POLL_S)
+        except OSError:
+            return
+
+else:
+    import select
+
+    def kill_with_this_process(pid: int) -> None:
+        """Do nothing: on POSIX systems, the child itself arranges to exit with its parent."""
+
+    def _wait_closed(pipe: int) -> None:
+        watched = select.poll()
+        # Linux reports a hang-up even with an empty event mask. Apple's poll does so only to a reader.
+        watched.register(pipe, 0 if LINUX else select.POLLIN)
+        while not any(events & (select.POLLHUP | select.POLLERR | select.POLLNVAL) for _, events in watched.poll()):
+            sleep(POLL_S)  # There is data, which another thread will read.

@@ -17,8 +17,13 @@ if TYPE_CHECKING:
     from types import FrameType, ModuleType
     from typing import Final
 
-PYTHON: Final = [os.path.dirname(os.__file__), os.path.join(os.path.dirname(os.__file__), "lib-dynload")]
-"""The directories of the standard library."""
+_LIBRARY: Final = os.path.dirname(os.__file__)
+
+PYTHON: Final = [
+    _LIBRARY,
+    os.path.join(os.path.dirname(_LIBRARY), "DLLs") if os.name == "nt" else os.path.join(_LIBRARY, "lib-dynload"),
+]
+"""The directories of the standard library: its Python modules and its extension modules."""
 
 _INSTALLED: Final = (f"{os.sep}site-packages{os.sep}", f"{os.sep}dist-packages{os.sep}")
 _GOSTORE: Final = os.path.dirname(os.path.dirname(os.path.abspath(__file__))) + os.sep
@@ -54,7 +59,7 @@ def _imported_by_user(frame: FrameType | None) -> bool:
 
 
 def _is_user_file(file: str) -> bool:
-    return not (file.startswith((PYTHON[0], _GOSTORE, "<frozen")) or any(part in file for part in _INSTALLED))
+    return not (file.startswith((*PYTHON, _GOSTORE, "<frozen")) or any(part in file for part in _INSTALLED))
 
 
 def install() -> None:

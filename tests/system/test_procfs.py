@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from gostore.system.procfs import free_processors, processor_s, processors, stat_of
+from gostore.system.process.usage import processor_s
+from gostore.system.procfs import free_processors, processors, stat_of
 
 
 @pytest.fixture
@@ -35,6 +36,27 @@ def system(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def test_a_container_may_allow_fewer(system: Path, files: dict[str, str], allowed: int) -> None:
     for name, text in files.items():
         (system / "sys/fs/cgroup" / name).write_text(text)
+    assert processors(system) == allowed
+
+
+@pytest.mark.parametrize(
+    ("membership", "files", "allowed"),
+    [
+        ("0::/system.slice/ada.service", {"system.slice/ada.service/cpu.max": "100000 100000"}, 1),
+        ("0::/a/b", {"a/b/cpu.max": "max 100000", "a/cpu.max": "300000 100000", "cpu.max": "500000 100000"}, 3),
+        ("0::/a/b", {"a/c/cpu.max": "100000 100000"}, 8),
+        ("4:cpu,cpuacct:/a", {"cpu/a/cpu.cfs_quota_us": "200000", "cpu/a/cpu.cfs_period_us": "100000"}, 2),
+    ],
+)
+def test_the_smallest_quota_of_the_own_cgroup_and_its_ancestors_counts(
+    system: Path, membership: str, files: dict[str, str], allowed: int
+) -> None:
+    (system / "proc/self").mkdir()
+    (system / "proc/self/cgroup").write_text(f"{membership}\n")
+    for name, text in files.items():
+        file = system / "sys/fs/cgroup" / name
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(text)
     assert processors(system) == allowed
 
 

@@ -34,7 +34,8 @@ from gostore.protocol.class_loading import StartArguments
 from gostore.protocol.node import Action, Core, Failed, Reply
 from gostore.protocol.values import pack, short
 from gostore.system import pipe_framing
-from gostore.system.procfs import processor_s, stat_of
+from gostore.system.process.usage import processor_s
+from gostore.system.procfs import stat_of
 from gostore.usercode.runtime.error_reports import line_below
 from gostore.usercode.runtime.virtual_time import EPOCH_S, Clock
 

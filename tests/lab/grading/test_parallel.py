@@ -14,7 +14,7 @@ from gostore.lab.grading import parallel
 from gostore.lab.grading.grader import SETS
 from gostore.lab.known_bugs import mistakes_of
 from gostore.lab.sandbox import client
-from gostore.system.procfs import children
+from gostore.system.process.usage import children
 
 CHECKS = """
 import os

@@ -1,0 +1,85 @@
+"""Opens, reads and appends to files through binary descriptors, with POSIX semantics on every system.
+
+On Windows, ``os.open`` translates line ends and stops reading at byte 0x1A, an open file cannot be renamed or removed,
+and there is no ``pread``.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+
+if sys.platform == "win32":
+    import msvcrt
+    import threading
+    from ctypes import wintypes
+
+    from gostore.system import win32
+
+    _GENERIC_READ, _GENERIC_WRITE = 0x8000_0000, 0x4000_0000
+    _SHARE_READ_WRITE_DELETE = 7
+    _CREATE_NEW, _CREATE_ALWAYS, _OPEN_EXISTING, _OPEN_ALWAYS, _TRUNCATE_EXISTING = 1, 2, 3, 4, 5
+    _BACKUP_SEMANTICS = 0x0200_0000  # Required to open a directory.
+    _INVALID_HANDLE = wintypes.HANDLE(-1).value
+
+    _create_file = win32.function(
+        "kernel32", "CreateFileW", wintypes.HANDLE,
+        wintypes.LPCWSTR, wintypes.DWORD, wintypes.DWORD, wintypes.LPVOID, wintypes.DWORD, wintypes.DWORD,
+        wintypes.HANDLE,
+    )  # fmt: skip
+
+    _POSITION_LOCKS = tuple(threading.Lock() for _ in range(64))
+    """Reads and appends both move a descriptor's position. Descriptors share these locks by their number."""
+
+    def _open(path: str | os.PathLike[str], flags: int, attributes: int) -> int:
+        name = os.fspath(path)
+        if "\0" in name:
+            raise ValueError("embedded null character")
+        access = (0 if flags & os.O_WRONLY else _GENERIC_READ) | (
+            _GENERIC_WRITE if flags & (os.O_WRONLY | os.O_RDWR) else 0
+        )
+        if flags & os.O_CREAT:
+            creation = _CREATE_NEW if flags & os.O_EXCL else _CREATE_ALWAYS if flags & os.O_TRUNC else _OPEN_ALWAYS
+        else:
+            creation = _TRUNCATE_EXISTING if flags & os.O_TRUNC else _OPEN_EXISTING
+        handle = _create_file(name, access, _SHARE_READ_WRITE_DELETE, None, creation, attributes, None)
+        if handle == _INVALID_HANDLE:
+            raise win32.last_error(name)
+        return msvcrt.open_osfhandle(handle, flags & os.O_APPEND | os.O_NOINHERIT)
+
+    def open_file(path: str | os.PathLike[str], flags: int) -> int:
+        """Open a file like ``os.open``, in binary mode. It can be renamed or removed while it is open."""
+        return _open(path, flags, 0)
+
+    def open_directory(path: str | os.PathLike[str]) -> int:
+        """Open a directory in order to sync it, for which Windows requires write access."""
+        return _open(path, os.O_WRONLY, _BACKUP_SEMANTICS)
+
+    def read_at(descriptor: int, size: int, offset: int) -> bytes:
+        """Read like ``os.pread``. This moves the position, so write to the file only with :func:`append`."""
+        with _POSITION_LOCKS[descriptor % len(_POSITION_LOCKS)]:
+            os.lseek(descriptor, offset, os.SEEK_SET)
+            return os.read(descriptor, size)
+
+    def append(descriptor: int, data: bytes | memoryview) -> int:
+        """Write like ``os.write`` to a file that was opened with ``O_APPEND``, while other threads may read it."""
+        with _POSITION_LOCKS[descriptor % len(_POSITION_LOCKS)]:
+            return os.write(descriptor, data)
+
+else:
+
+    def open_file(path: str | os.PathLike[str], flags: int) -> int:
+        """Open a file like ``os.open``. A new file is accessible only to its owner."""
+        return os.open(path, flags, 0o600)
+
+    def open_directory(path: str | os.PathLike[str]) -> int:
+        """Open a directory in order to sync it."""
+        return os.open(path, os.O_RDONLY)
+
+    def read_at(descriptor: int, size: int, offset: int) -> bytes:
+        """Read at most ``size`` bytes at ``offset``."""
+        return os.pread(descriptor, size, offset)
+
+    def append(descriptor: int, data: bytes | memoryview) -> int:
+        """Write to a file that was opened with ``O_APPEND``, and return the number of bytes written."""
+        return os.write(descriptor, data)

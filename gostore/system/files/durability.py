@@ -1,0 +1,149 @@
+"""Makes file contents and directory entries survive a power failure, by the means that each system documents.
+
+=======  ====================  ===================================================================
+system   contents              created, renamed and removed entries
+=======  ====================  ===================================================================
+Linux    ``fdatasync``         ``fsync`` of the directory
+macOS    ``F_FULLFSYNC``       ``F_FULLFSYNC`` of the directory
+Windows  ``FlushFileBuffers``  ``FlushFileBuffers`` of the directory, ``MOVEFILE_WRITE_THROUGH``
+=======  ====================  ===================================================================
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import sys
+from collections.abc import Callable
+from time import sleep  # Bound at import, because the simulator replaces the function in its module.
+from typing import Final
+
+from gostore.system.files.binary_io import open_directory
+
+_UNSUPPORTED: Final = (errno.EINVAL, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.ENOSYS)
+"""The error numbers that mean a file system does not support syncing. A failed sync gives others (EIO, ENOSPC)."""
+
+SHARING_DELAYS_S: Final = (0.001, 0.004, 0.015, 0.03, 0.05, 0.1, 0.2, 0.2, 0.4)
+"""The pauses between attempts to rename or remove a file that another program has open on Windows: 1 s in total.
+
+Virus scanners and the search indexer open new files for a few milliseconds.
+"""
+
+_SHARING_ERRORS: Final = (5, 32)
+"""``ERROR_ACCESS_DENIED`` and ``ERROR_SHARING_VIOLATION``."""
+
+_flush_drive = True
+
+
+def skip_drive_flush() -> None:
+    """Declare that this process writes only temporary data, which need not survive a power failure.
+
+    On macOS, syncs then use plain ``fsync`` and save the 5 to 20 ms of ``F_FULLFSYNC``. Other systems are unaffected.
+    """
+    global _flush_drive  # noqa: PLW0603 - a property of the process
+    _flush_drive = False
+
+
+if sys.platform == "darwin":
+    import fcntl
+
+    def sync_file(descriptor: int) -> None:
+        """Wait until the contents of an open file are durable. Raises ``OSError``."""
+        if _flush_drive:
+            try:
+                fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)  # Plain fsync leaves the data in the drive's cache.
+                return
+            except OSError as error:
+                if error.errno not in _UNSUPPORTED:  # Network disks offer nothing stronger than fsync.
+                    raise
+        os.fsync(descriptor)
+
+    _sync_entries = sync_file
+
+else:
+
+    def sync_file(descriptor: int) -> None:
+        """Wait until the contents of an open file are durable. Raises ``OSError``."""
+        getattr(os, "fdatasync", os.fsync)(descriptor)
+
+    if sys.platform == "win32":
+        import msvcrt
+        from ctypes import wintypes
+
+        from gostore.system import win32
+
+        _flush = win32.function("kernel32", "FlushFileBuffers", wintypes.BOOL, wintypes.HANDLE)
+        _CANNOT_FLUSH: Final = (1, 5, 50, 87)
+        """The errors with which FAT and network drives refuse to flush a directory."""
+
+        def _sync_entries(descriptor: int) -> None:
+            # os.fsync would report every failure as EBADF.
+            if not _flush(msvcrt.get_osfhandle(descriptor)):
+                error = win32.last_error()
+                if error.winerror not in _CANNOT_FLUSH:
+                    raise error
+
+    else:
+
+        def _sync_entries(descriptor: int) -> None:
+            os.fsync(descriptor)
+
+
+def sync_and_close_directory(descriptor: int) -> None:
+    """Sync and close an open directory. Tolerate file systems that cannot sync directories, such as shared folders."""
+    try:
+        _sync_entries(descriptor)
+    except OSError as error:
+        if error.errno not in _UNSUPPORTED:
+            raise
+    finally:
+        os.close(descriptor)
+
+
+def sync_directory(path: str | os.PathLike[str]) -> None:
+    """Sync a directory, making the creation, renaming and removal of its files durable. Raises ``OSError``."""
+    try:
+        descriptor = open_directory(path)
+    except PermissionError as error:
+        # Windows lets users create folders in some directories, such as C:\, that they cannot open for writing.
+        if getattr(error, "winerror", None) is None:
+            raise
+    else:
+        sync_and_close_directory(descriptor)
+
+
+def _retry_while_shared(operation: Callable[[], None]) -> None:
+    for delay_s in SHARING_DELAYS_S:
+        try:
+            return operation()
+        except PermissionError as error:
+            if getattr(error, "winerror", None) not in _SHARING_ERRORS:
+                raise
+        sleep(delay_s)
+    return operation()
+
+
+if sys.platform == "win32":
+    _move_file = win32.function(
+        "kernel32", "MoveFileExW", wintypes.BOOL, wintypes.LPCWSTR, wintypes.LPCWSTR, wintypes.DWORD
+    )
+    _REPLACE_EXISTING, _WRITE_THROUGH = 1, 8
+
+    def _replace(old: str | os.PathLike[str], new: str | os.PathLike[str]) -> None:
+        if not _move_file(os.fspath(old), os.fspath(new), _REPLACE_EXISTING | _WRITE_THROUGH):
+            raise win32.last_error(os.fspath(old))
+
+else:
+
+    def _replace(old: str | os.PathLike[str], new: str | os.PathLike[str]) -> None:
+        os.replace(old, new)
+
+
+def replace(old: str | os.PathLike[str], new: str | os.PathLike[str]) -> None:
+    """Rename a file atomically, like ``os.replace``. Close ``new`` first: Windows replaces no file that is open."""
+    _retry_while_shared(lambda: _replace(old, new))
+
+
+def remove(path: str | os.PathLike[str]) -> None:
+    """Remove a file like ``os.unlink``, waiting briefly if another program has it open on Windows."""
+    _retry_while_shared(lambda: os.unlink(path))
