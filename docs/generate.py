@@ -22,7 +22,7 @@ import click
 from gostore.cli import main as command_line
 from gostore.config import NodeConfig, Section
 from gostore.core import keyvalue, limits, values
-from gostore.core.events import CATEGORIES, SCHEMA
+from gostore.core.events import CATEGORIES, ON_REQUEST, SCHEMA
 from gostore.core.glossary import GLOSSARY
 from gostore.services.db import catalogue
 from gostore.services.fs import header
@@ -229,7 +229,7 @@ def concepts() -> str:
 def events() -> str:
     """The page of events: as it is, but for the kinds at its end."""
     lines = [(DOCS / "events.md").read_text(encoding="utf-8").partition("\n## Category ")[0]]
-    for category in CATEGORIES:
+    for category in CATEGORIES + ON_REQUEST:
         lines += [f"## Category `{category}`", ""]
         for kind, (own, meaning, fields) in SCHEMA.items():
             if own == category:

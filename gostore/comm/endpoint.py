@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Final, cast
 
 from gostore.comm import wire
@@ -103,6 +103,8 @@ class Endpoint:
         if incarnation < 1:
             raise ConfigError(f"incarnation = {incarnation}: allowed are values from 1")
         self.env = env
+        self.entry_counters: dict[bytes, Callable[[bytes], int]] = {}
+        """For a route, the function that reads the field ``entries`` of a ``recv`` event from the frame's body."""
         self.name = env.name
         self.incarnation = incarnation
         self.epoch = 0
@@ -593,6 +595,8 @@ class Endpoint:
 
     def _publish(self, peer: Peer, frame: Frame, stamp: int, transport: str) -> EventId:
         service, _, function = frame.route.decode(errors="replace").partition(".")
+        count_entries = self.entry_counters.get(frame.route)
+        entries = {} if count_entries is None else {"entries": count_entries(frame.body)}
         seq = self.env.events.publish(
             "recv",
             cause=(peer.name, -frame.cause),
@@ -604,6 +608,6 @@ class Endpoint:
             request=frame.id,
             bytes=frame.size_bytes,
             transport=transport,
-            **{"from": peer.name},
+            **{"from": peer.name, **entries},
         )
         return (self.name, seq)

@@ -323,6 +323,8 @@ class Group:
         if len(self._waiters) >= PROPOSALS_MAX:
             raise Unavailable(f"{self.name}: {PROPOSALS_MAX} commands wait for their commit: try again later")
         point = raft.propose((payload,), self._now_s())
+        if self._env.events.writes:
+            self._publish_proposed(point, 1)
         future = self._loop.create_future()
         self._waiters[point.index] = (point.term, future)
         self._groups.mark(self)
@@ -342,6 +344,8 @@ class Group:
         if len(self._waiters) + len(payloads) > PROPOSALS_MAX:
             raise Unavailable(f"{self.name}: {len(self._waiters)} commands wait for their commit: try again later")
         point = raft.propose(payloads, self._now_s())
+        if self._env.events.writes:
+            self._publish_proposed(point, len(payloads))
         futures: list[asyncio.Future[Any]] = []
         for index in range(point.index, point.index + len(payloads)):
             future = self._loop.create_future()
@@ -360,6 +364,18 @@ class Group:
             (future.exception() or future.result()) if future.done() else self._not_committed(index)
             for index, future in enumerate(futures, point.index)
         ]
+
+    def _publish_proposed(self, first: Point, count: int) -> None:
+        voters = list(self.configuration.voters)
+        for index in range(first.index, first.index + count):
+            self._env.events.publish("entry_proposed", group=self.name, index=index, term=first.term, voters=voters)
+
+    def _publish_committed(self, entry: LogEntry) -> None:
+        progress = self.statistics()["followers"]
+        followers = [name for name in progress if name != self._env.name and progress[name]["match"] >= entry.index]
+        self._env.events.publish(
+            "entry_committed", group=self.name, index=entry.index, term=entry.term, followers=followers
+        )
 
     def _not_committed(self, index: int) -> Timeout:
         return Timeout(
@@ -630,6 +646,8 @@ class Group:
         if future.done():
             return
         if term == entry.term:
+            if self._env.events.writes:
+                self._publish_committed(entry)
             future.set_result(outcome)
         else:
             lost = f"{self.name}: entry {entry.index} was lost with the lead: ask again"

@@ -41,6 +41,7 @@ from itertools import islice
 from typing import Any, Final
 
 from gostore.cluster.member_state import node_of
+from gostore.comm import wire
 from gostore.comm.endpoint import Endpoint
 from gostore.comm.service_decorators import Call, current_call, remote, service
 from gostore.consensus.future_deadlines import Deadlines
@@ -112,6 +113,7 @@ class Groups:
         self.tunables = tunables
         self.replicas = Replicas(env.name)
         self._endpoint = endpoint
+        endpoint.entry_counters[b"raft.messages"] = _count_entries
         self._groups: dict[int, Group] = {}
         self._running = False
         self._leaving = False
@@ -239,8 +241,8 @@ class Groups:
     def _receive(self, source: str, items: list[Any]) -> None:
         for item in items:
             try:
-                number, wire = item
-                group, message = self._groups.get(number), message_from_wire(wire)
+                number, fields = item
+                group, message = self._groups.get(number), message_from_wire(fields)
             except (ValueError, TypeError) as error:
                 self.env.log.warning("%s sent a malformed Raft message: %s", source, error)
                 continue
@@ -400,6 +402,9 @@ class Groups:
             group.journal.drop(drop_to)
         if raft is not group.raft:
             return
+        if self.env.events.writes and ready.entries:
+            entries = [[entry.index, entry.term] for entry in ready.entries]
+            self.env.events.publish("entries_synced", cause=cause, group=group.name, entries=entries)
         if ready.messages_synced:
             token = current_cause.set(cause)
             self._gather(group, ready.messages_synced)
@@ -488,6 +493,15 @@ class Groups:
                 self._marked[group] = None
             else:
                 self._arm(group)
+
+
+def _count_entries(body: bytes) -> int:
+    """Return the number of log entries and snapshot parts in the packed arguments of :meth:`Groups.messages`."""
+    try:
+        messages = [message for _, message in wire.unpack(body)[0]]
+        return sum(len(fields[2]) if tag == Append.TAG else tag == Chunk.TAG for tag, *fields in messages)
+    except (wire.ProtocolError, ValueError, TypeError, LookupError):
+        return 0  # the handler reports a malformed frame
 
 
 def _recovery_advice(error: Exception) -> str:

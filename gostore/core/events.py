@@ -55,6 +55,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
             "request": ("number", "as in `send`"),
             "bytes": ("bytes", "as in `send`"),
             "transport": ("word", "as in `send`"),
+            "entries": ("count", "log entries and snapshot parts in a frame of Raft messages; absent in other frames"),
         },
     ),
     "drop": (
@@ -287,6 +288,67 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         "The node has removed a chunk that no file uses any more.",
         {"chunk": ("hash", "name of the chunk")},
     ),
+    # the steps of a write, published only while one is followed
+    "shard_asked": (
+        "write",
+        "The node passes a request to the node that it takes for the leader of a shard, which may be itself.",
+        {
+            "shard": ("number", "the shard"),
+            "function": ("name", "what is requested: get, commit, prepare, ..."),
+            "to": ("node", "the supposed leader; empty if no replica is online"),
+        },
+    ),
+    "shard_answered": (
+        "write",
+        "The attempt that began with `shard_asked` has succeeded, or has failed with an error that allows a retry.",
+        {
+            "shard": ("number", "as in `shard_asked`"),
+            "function": ("name", "as in `shard_asked`"),
+            "to": ("node", "as in `shard_asked`"),
+            "error": ("name", "class of the error, such as NotOwner or Timeout; empty after a success"),
+        },
+    ),
+    "entry_proposed": (
+        "write",
+        "The leader of a Raft group has appended a command to its log.",
+        {
+            "group": ("name", "the group"),
+            "index": ("number", "index of the log entry"),
+            "term": ("number", "term of the entry"),
+            "voters": ("nodes", "members that vote"),
+        },
+    ),
+    "entries_synced": (
+        "write",
+        "A replica of a Raft group has synced consecutive log entries to its disk.",
+        {
+            "group": ("name", "the group"),
+            "entries": ("keys", "[index, term] of each entry"),
+        },
+    ),
+    "entry_committed": (
+        "write",
+        "The node that proposed a command has learned that it is committed, and has applied it.",
+        {
+            "group": ("name", "as in `entry_proposed`"),
+            "index": ("number", "as in `entry_proposed`"),
+            "term": ("number", "as in `entry_proposed`"),
+            "followers": ("nodes", "followers that have acknowledged the entry; none if the node leads no longer"),
+        },
+    ),
+    "chunks_sent": (
+        "write",
+        "The node begins to store chunks of a file on their owners.",
+        {"owners": ("map", "the preference list of each chunk"), "bytes": ("bytes", "total size of the chunks")},
+    ),
+    "chunks_acknowledged": (
+        "write",
+        "The node has stopped waiting for the owners to which it sent chunks.",
+        {
+            "owners": ("map", "as in `chunks_sent`"),
+            "stored": ("map", "for each chunk, the owners that have confirmed that it is on their disks"),
+        },
+    ),
     # protocols: the user's own nodes
     "request": (
         "protocol",
@@ -376,6 +438,12 @@ _FIELDS: Final = {kind: (category, frozenset(fields)) for kind, (category, field
 
 CATEGORIES: Final[tuple[str, ...]] = ("message", "cls", "storage", "db", "fs", "repair", "fault", "policy", "protocol")
 
+ON_REQUEST: Final[tuple[str, ...]] = ("write",)
+"""Further categories, which a subscriber gets only by naming them. Earlier releases reject their events."""
+
+_OPTIONAL: Final = frozenset({"entries"})
+"""The fields of a ``recv`` event that may be absent."""
+
 current_cause: ContextVar[EventId | None] = ContextVar("current_cause", default=None)
 """The id of the event that the current task is reacting to. The RPC layer sets it when it dispatches a frame."""
 
@@ -406,7 +474,7 @@ class Event:
 
     @property
     def category(self) -> str:
-        """The category of this event's kind, such as ``message``: one of :data:`CATEGORIES`."""
+        """The category of this event's kind, such as ``message``; see :data:`CATEGORIES`."""
         return KINDS[self.kind][0]
 
     def to_wire(self) -> list[Any]:
@@ -431,16 +499,19 @@ Fields = Callable[..., Mapping[str, Any]]
 class Events:
     """The event bus of one node. ``publish`` calls the subscribers directly, in order; they must not block.
 
-    ``active``: there is a subscriber; ``messages``: there is one for the category ``message``. Frequently executed code
-    tests these flags before it builds the fields of an event.
+    ``active``: there is a subscriber; ``messages`` and ``writes``: there is one for the category ``message`` or
+    ``write``. Frequently executed code tests these flags before it builds the fields of an event.
     """
 
-    __slots__ = ("_by_category", "_seq", "_stamp", "_subscribers", "_time_s", "_wanted", "active", "messages", "node")
+    __slots__ = (
+        "_by_category", "_seq", "_stamp", "_subscribers", "_time_s", "_wanted", "active", "messages", "node", "writes",
+    )  # fmt: skip
 
     def __init__(self, node: str, *, stamp: Callable[[], int], time_s: Callable[[], float]) -> None:
         self.node = node
         self.active = False
         self.messages = False
+        self.writes = False
         self._stamp = stamp
         self._time_s = time_s
         self._seq = 0
@@ -455,12 +526,12 @@ class Events:
         return self._seq
 
     def subscribe(self, subscriber: Subscriber, categories: Iterable[str] | None = None) -> Callable[[], None]:
-        """Call ``subscriber`` for every event of these categories (None: all). Returns a function that unsubscribes it.
+        """Call ``subscriber`` for every event of these categories. Returns a function that unsubscribes it.
 
-        Raises ``ValueError`` for an unknown category.
+        None stands for all of :data:`CATEGORIES`. Raises ``ValueError`` for an unknown category.
         """
         wanted = frozenset(CATEGORIES if categories is None else categories)
-        if unknown := sorted(wanted - frozenset(CATEGORIES)):
+        if unknown := sorted(wanted - frozenset(CATEGORIES + ON_REQUEST)):
             raise ValueError(f"no such categories: {unknown}; there are {', '.join(CATEGORIES)}")
         key = max(self._subscribers, default=0) + 1
         self._subscribers[key] = (subscriber, wanted)
@@ -476,10 +547,11 @@ class Events:
         self._wanted = frozenset().union(*(wanted for _, wanted in self._subscribers.values()))
         self._by_category = {
             category: tuple(subscriber for subscriber, wanted in self._subscribers.values() if category in wanted)
-            for category in CATEGORIES
+            for category in CATEGORIES + ON_REQUEST
         }
         self.active = bool(self._subscribers)
         self.messages = "message" in self._wanted
+        self.writes = "write" in self._wanted
 
     def publish(self, kind: str, /, *, cause: EventId | None = None, stamp: int = 0, **data: Any) -> int:
         """Publish an event. Returns its sequence number, or 0 if its category has no subscriber.
@@ -491,7 +563,7 @@ class Events:
         if not self.active:
             return 0
         category, fields = _FIELDS[kind]
-        if data.keys() != fields:
+        if data.keys() != fields and (kind != "recv" or data.keys() != fields - _OPTIONAL):
             raise ValueError(f"event {kind!r} takes the fields {KINDS[kind][1]}, not {tuple(data)}")
         if category not in self._wanted:
             return 0

@@ -33,6 +33,9 @@ costs about half a kilobyte per event.
 
 GAPS_KEPT_MAX: Final = 10_000
 
+CAPTURE_PREFIX: Final = "capture-"
+"""The start of the name of a subscription whose events belong in a journal of :attr:`Journal.captures`."""
+
 Where = Callable[[Event], bool]
 
 
@@ -90,6 +93,8 @@ class Journal(SyncTwins):
         """Maps each kind of event to the callbacks that subscribe to it."""
         self._last_subscriber = 0
         self._causality: tuple[int, Causality] | None = None
+        self.captures: dict[str, Journal] = {}
+        """The journals of temporary subscriptions, by name. Their events would be duplicates in this journal."""
         self.sampled = 0
         """Number of message events that the nodes omitted because of a subscription's rate limit."""
         self.attributes: list[Any] = []
@@ -112,6 +117,10 @@ class Journal(SyncTwins):
 
         Known events are ignored. Raises :class:`BadRequest` if the batch is invalid.
         """
+        if subscription.startswith(CAPTURE_PREFIX):
+            if (capture := self.captures.get(subscription)) is not None:
+                capture.deliver("", node, incarnation, after, upto, sampled, events)
+            return
         try:
             batch = [Event.from_wire(wire) for wire in events]
         except ValueError as error:

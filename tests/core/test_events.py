@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from gostore.core.events import CATEGORIES, KINDS, SCHEMA, Event, Events, current_cause
+from gostore.core.events import CATEGORIES, KINDS, ON_REQUEST, SCHEMA, Event, Events, current_cause
 
 
 def bus() -> Events:
@@ -12,7 +12,7 @@ def bus() -> Events:
 
 def test_every_kind_has_a_known_category_and_distinct_fields() -> None:
     for kind, (category, fields) in KINDS.items():
-        assert category in CATEGORIES, kind
+        assert category in CATEGORIES + ON_REQUEST, kind
         assert len(set(fields)) == len(fields), kind
 
 

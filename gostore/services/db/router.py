@@ -56,6 +56,15 @@ def reply_deadline(deadline_s: float, now_s: float) -> float:
     return deadline_s - min(MARGIN[0] * max(deadline_s - now_s, 0.0), MARGIN[1])
 
 
+def _final_error(where: str, last: GoStoreError, repeated: bool) -> GoStoreError:
+    """Return the error for a request that no leader has served. ``repeated``: an attempt may have taken effect."""
+    if repeated:
+        return Timeout(
+            f"{where} did not answer in time; the operation may have succeeded: {last.message}", why=last.message
+        )
+    return Unavailable(f"{where} cannot be served: {last.message}")
+
+
 class Router:
     """Sends requests to shard leaders, following redirects and retrying until a deadline.
 
@@ -166,6 +175,8 @@ class Router:
         name: str | None = None
         while last is None or self._loop.time() < deadline_s:
             name = self._choose(shard, turn)
+            if self._env.events.writes:
+                self._env.events.publish("shard_asked", shard=shard, function=function, to=name or "")
             try:
                 if name is None:
                     raise Unavailable("no node is online in this node's view of the cluster")
@@ -175,8 +186,13 @@ class Router:
                     answer = await self._ask(name, shard, function, args(repeated), deadline_s, attempt_s)
                 if function != "stale":  # Any replica answers a stale read.
                     self._leaders[shard] = name
+                if self._env.events.writes:
+                    self._env.events.publish("shard_answered", shard=shard, function=function, to=name, error="")
                 return answer
             except RETRIED as error:
+                self._env.events.publish(
+                    "shard_answered", shard=shard, function=function, to=name or "", error=type(error).__name__
+                )
                 last = error
                 repeated = repeated or not error.definite
                 self.retries += 1
@@ -189,12 +205,7 @@ class Router:
             attempt_s = min(2 * attempt_s, ATTEMPT_S[1])
             await self._pause(pause_s, deadline_s)
             pause_s = min(2 * pause_s, PAUSE_S[1])
-        where = f"shard {shard} ({function}) at {name}"
-        if repeated:
-            raise Timeout(
-                f"{where} did not answer in time; the operation may have succeeded: {last.message}", why=last.message
-            )
-        raise Unavailable(f"{where} cannot be served: {last.message}")
+        raise _final_error(f"shard {shard} ({function}) at {name}", last, repeated)
 
     def _choose(self, shard: int, turn: int) -> str | None:
         """Return the node to try next for a shard: its cached leader if any, else its candidate nodes in turn."""

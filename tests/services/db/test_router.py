@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from gostore.core.errors import GoStoreError, Timeout, Unavailable, UnknownService
+from gostore.core.events import Events
 from gostore.services.db.router import Router
 
 
@@ -29,7 +30,7 @@ def ask(*answers: Any) -> tuple[Any, list[bool]]:
         return []
 
     async def scenario() -> Any:
-        env = SimpleNamespace(name="n1", rng=random.Random(1))
+        env = SimpleNamespace(name="n1", rng=random.Random(1), events=Events("n1", stamp=int, time_s=float))
         endpoint: Any = SimpleNamespace(env=env, call=call)
         router = Router(endpoint, lambda shard: ("n2", "n3"), call)  # type: ignore[arg-type]
         return await router.call_again(0, "commit", args, asyncio.get_running_loop().time() + 0.1)

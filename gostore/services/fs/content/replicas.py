@@ -158,6 +158,9 @@ class Replicas:
         loop = asyncio.get_running_loop()
         started_s = loop.time()
         tasks: dict[asyncio.Task[None], str] = {}
+        events = self._env.events
+        if events.writes:
+            events.publish("chunks_sent", owners=owners, bytes=sum(len(data) for _, data in pieces))
         try:
             for node, wanted in plan.items():
                 store = self._store_on(node, wanted, acks, refusals)
@@ -172,6 +175,9 @@ class Replicas:
         finally:
             for task in tasks:
                 task.cancel()
+        if events.writes:
+            stored = {key: list(names) for key, names in acks.items()}
+            events.publish("chunks_acknowledged", owners=owners, stored=stored)
         missing = lacking()
         moved = self._cls.view.version != view.version  # the owners may have changed
         self._spread_later(
