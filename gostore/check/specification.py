@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, fields, replace
 from typing import Any, Final, ParamSpec, Self, TypeVar
 
@@ -36,6 +36,8 @@ class _DefaultBudget(int):
 DEFAULT_TIMERS: Final = _DefaultBudget(2)
 """The default of ``timers``. The random mode of the model checker allows :data:`BUDGET_MAX` expiries instead."""
 
+_LISTS: Final = (list, tuple, set, frozenset)
+
 P = ParamSpec("P")
 R = TypeVar("R")
 
@@ -55,6 +57,8 @@ class Specification:
     * ``timers={"n1": 2, "n3": 1}`` gives each node a budget of its own; the timers of the other nodes do not expire.
     * ``partition`` lists groups of nodes between which no message arrives, as for ``cluster.faults.partition``.
     * ``prune`` is a predicate over the nodes. A search checks a state in which it is true, but does not continue there.
+    * ``symmetric`` names interchangeable nodes: a role, a list of nodes, or a list of several such groups. An
+      exhaustive search verifies the symmetry, and visits one of the states that differ only in these names.
 
     The properties:
 
@@ -86,6 +90,7 @@ class Specification:
     eventually: Predicate | None = None
     partition: Sequence[Sequence[str]] | None = None
     prune: Predicate | None = None
+    symmetric: str | Collection[str | Collection[str]] | None = None
 
     def __post_init__(self) -> None:
         check, always = normalize_checks(self.check, self.always)
@@ -94,6 +99,7 @@ class Specification:
             object.__setattr__(self, name, value)
         self._validate_scenario()
         self._validate_steering()
+        self._validate_symmetric()
         self._validate_properties()
 
     def _validate_scenario(self) -> None:
@@ -120,6 +126,17 @@ class Specification:
         ):
             raise ConfigError(
                 f"partition = {self.partition!r:.100}: expected a list of groups of nodes, as in [['n1'], ['n2', 'n3']]"
+            )
+
+    def _validate_symmetric(self) -> None:
+        def is_group(group: Any) -> bool:
+            return isinstance(group, str) or (isinstance(group, _LISTS) and all(isinstance(one, str) for one in group))
+
+        given = self.symmetric
+        if not (given is None or is_group(given) or (isinstance(given, _LISTS) and all(map(is_group, given)))):
+            raise ConfigError(
+                f"symmetric = {given!r:.100}: expected a role, interchangeable nodes as in ['n2', 'n3'], or a list of "
+                "such groups"
             )
 
     def _validate_properties(self) -> None:
@@ -192,6 +209,29 @@ class Specification:
         if not all(groups):
             raise ConfigError("partition: its only group has all nodes; name those that are cut off from the others")
         return tuple(tuple(name for name in self.names if name in group) for group in groups)
+
+    @property
+    def symmetric_groups(self) -> tuple[tuple[str, ...], ...]:
+        """The groups of interchangeable nodes: each role and each inner list, and the single names together.
+
+        Raises :class:`ConfigError` for unknown names, and unless the groups are disjoint and have two nodes or more.
+        """
+        if not self.symmetric:
+            return ()
+        groups: list[list[str]] = [[]]
+        for item in [self.symmetric] if isinstance(self.symmetric, str) else self.symmetric:
+            keys = [item] if isinstance(item, str) else item
+            nodes = [name for key in keys for name in self._nodes_called("symmetric", key)]
+            if isinstance(item, str) and len(nodes) == 1:
+                groups[0] += nodes
+            else:
+                groups.append(nodes)
+        named = [name for group in groups for name in group]
+        if twice := [name for name in self.names if named.count(name) > 1]:
+            raise ConfigError(f"symmetric: {twice[0]} is named twice; a node can only be in one group")
+        if alone := [group[0] for group in groups if len(group) == 1]:
+            raise ConfigError(f"symmetric: {alone[0]} is alone in its group; name at least two interchangeable nodes")
+        return tuple(sorted(tuple(name for name in self.names if name in group) for group in groups if group))
 
     def _nodes_called(self, argument: str, key: str) -> tuple[str, ...]:
         if key not in self.names:

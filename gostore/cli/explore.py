@@ -43,6 +43,11 @@ from gostore.core.errors import BadRequest
 @click.option("--timers", default=2, show_default=True, type=click.IntRange(0, 50), help="Timer expiries per run.")
 @click.option("--crashes", default=0, show_default=True, type=click.IntRange(0, 50), help="Power failures per run.")
 @click.option("--channels", default="lossy", show_default=True, type=click.Choice(["lossy", "fifo"]))
+@click.option(
+    "--symmetric", multiple=True, metavar="NODE,...",
+    help="Interchangeable nodes, such as n2,n3,n4. The search verifies the symmetry, and skips the states that differ "
+    "only in these names. Repeat the option for another group.",
+)  # fmt: skip
 @click.option("--limit", "limit_s", default=45.0, show_default=True, type=float, metavar="SECONDS")
 @checking_command
 def explore(
@@ -57,6 +62,7 @@ def explore(
     timers: int,
     crashes: int,
     channels: str,
+    symmetric: tuple[str, ...],
     limit_s: float,
 ) -> None:
     """Model check a protocol class, and show the shortest counterexample.
@@ -76,12 +82,14 @@ def explore(
     spec = Specification(
         protocol, nodes, channels=channels, ask=_requests(ask), timers=timers, crashes=crashes, check=_check(check),
         initial=FROM_HISTORY if initial is None else json_or_text(initial), kinds=_kinds(kinds), always=invariant,
+        symmetric=[[name.strip() for name in group.split(",")] for group in symmetric] or None,
         peek=peek,
     )  # fmt: skip
     result = search(spec, limit_s=limit_s)
     if wants_json():
         summary: dict[str, Any] = {"found": result.found, "steps": list(result.steps), "worlds": result.worlds}
         summary |= {"complete": result.complete, "token": result.token, "wall_s": round(result.wall_s, 3)}
+        summary["distinct_states"] = result.distinct_states
         print_json(summary | result.verdict_fields())
     else:
         click.echo(escape_control_characters(str(result), lines=True))

@@ -9,7 +9,7 @@ the shortest counterexample. :mod:`gostore.explore.model.global_state` defines t
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.initial_value import FROM_HISTORY
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 __all__ = ["explore"]
 
 WORLDS_MAX: Final = 3_000_000
-"""The default limit on the number of global states ("worlds") in a search. Each takes about 300 bytes."""
+"""The default limit on the number of global states ("worlds") in a search. Each takes about 200 bytes."""
 
 LIMIT_S: Final = 45.0
 
@@ -42,6 +42,7 @@ def explore(
     crashes: int = 0,
     others: Mapping[str, Any] | None = None,
     channels: str = "lossy",
+    symmetric: str | Collection[str | Collection[str]] | None = None,
     start: Any = None,
     limit_s: float = LIMIT_S,
     worlds_max: int = WORLDS_MAX,
@@ -66,6 +67,10 @@ def explore(
     power failures, summed over all nodes; executions with fewer are tried first. ``others`` and ``channels`` have the
     same meaning as for :func:`gostore.simulate`.
 
+    ``symmetric`` names interchangeable nodes: a role, a list of nodes, or a list of several such groups. The search
+    then visits one of the states that differ only in these names. It verifies that the classes and the properties
+    treat these nodes alike, and otherwise raises :class:`ConfigError` with the line that does not.
+
     ``start`` is a simulated cluster that runs the same protocol, or a moment of a recorded run such as
     ``gs.replay("run.gsrec", Turn).at(40)``. The search starts from that state and does not modify it. Its
     counterexamples have steps, but no replay token.
@@ -80,6 +85,7 @@ def explore(
     return search(
         protocol, nodes, others=others, channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
         initial=initial, kinds=kinds, always=always, peek=peek, start=start, limit_s=limit_s, worlds_max=worlds_max,
+        symmetric=symmetric,
     )  # fmt: skip
 
 

@@ -19,6 +19,7 @@ from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.monitors import DeliveryMonitor, LinearizabilityMonitor
 from gostore.explore.result import Exploration
 from gostore.explore.search.reference import ReferenceSearch
+from gostore.explore.search.state_checker import SymmetryReduction
 from gostore.explore.search.subsumption_search import Failure, Search
 from gostore.explore.search.unbounded_state import growing_attribute
 from gostore.explore.search_config import Setup
@@ -46,13 +47,16 @@ AnySearch = Search | ReferenceSearch
 class SearchReport:
     """Builds the result of one call of :func:`gostore.explore` from the searches that it has run.
 
-    ``worlds`` is the total number of global states that they visited.
+    ``worlds`` is the total number of global states that they visited. ``distinct_states`` is as in
+    :class:`Exploration`, and ``symmetry`` describes the symmetry reduction, if they used one.
     """
 
     config: Setup
     budget: Budget
     searches: list[AnySearch]
     worlds: int
+    distinct_states: int = 0
+    symmetry: SymmetryReduction | None = None
 
     def complete(self, rules: Rules, *, repeats: bool) -> Exploration:
         """Build the result of a search that has visited every state without finding a violation.
@@ -64,7 +68,7 @@ class SearchReport:
         reason = vacuous or coverage.gap(crashes=self.budget.crashes > 0)
         covered = rules.network if repeats else "growing"
         verdict = f"Inconclusive: {reason}. Searched" if reason else "No order of messages breaks it"
-        sentence = f"{verdict}: {self._limits()}; {_NETWORKS[covered]}. {self.worlds:,} worlds, complete."
+        sentence = f"{verdict}: {self._limits()}; {_NETWORKS[covered]}. {self._size()}, complete."
         if rules.nodes.answers.used:
             sentence += f" Random numbers were the same in each callback; {len(KINDS)} kinds were tried."
         warning = never or ("" if reason else coverage.agreement_scope()) or coverage.ignored_messages()
@@ -103,12 +107,17 @@ class SearchReport:
 
     def _without_violation(self, result: Exploration) -> Exploration:
         """Attach the search's configuration to a result without a violation, and return that result."""
-        result.spec = self.config.spec
+        result.spec, result.distinct_states = self.config.spec, self.distinct_states
+        result.sentence += f" {self.symmetry}" if self.symmetry else ""
         if self.config.start is None:
             doubles = 0 if self.config.channels == "fifo" else DOUBLES
             result._setup, result._always = self.config, self.config.spec.always
             result._budget = self.budget._replace(doubles=doubles)
         return result
+
+    def _size(self) -> str:
+        states = self.distinct_states
+        return f"{states:,} distinct state{'s' * (states != 1)} in {self.worlds:,} worlds"
 
     def _limits(self) -> str:
         config, (timers, crashes, _) = self.config, self.budget
@@ -131,6 +140,9 @@ class SearchReport:
         scenario = {"nodes": len(config.names), "requests": sum(map(len, config.asks)), "channels": config.channels}
         faults = {"timers": self.budget.timers, "crashes": self.budget.crashes}
         counts = {"states": self.worlds, "completed_requests": len(config.observed.completed)}
+        if self.symmetry is not None:
+            scenario["symmetric"] = [list(group) for group in self.symmetry.groups]
+            counts["states_with_sampled_symmetry"] = self.symmetry.sampled
         return CheckCoverage(properties, {**scenario, **faults, **bounds}, counts | seen)
 
     def violation(self, rules: Rules, failure: Failure) -> Exploration:
@@ -140,7 +152,7 @@ class SearchReport:
         violated = {"always": spec.invariant_name, "failed": NO_EXCEPTION}.get(failure.kind, spec.check_name)
         properties = dict.fromkeys((violated, *SearchCoverage(config, rules).properties()))
         result.spec, result.checked = spec, self._checked(tuple(properties), {})
-        result._setup, result._always = config, spec.always
+        result._setup, result._always, result.distinct_states = config, spec.always, self.distinct_states
         token = Token.of(config, rules, failure.steps, failure.what, failure.kind)
         if config.start is None:
             result._token = token

@@ -61,6 +61,12 @@ class Exploration(Verdict):
     """The part of ``reason`` that says why the search was cut off, or ""."""
     vacuous: str = ""
     """The part of ``reason`` that says why a property was not evaluated even once, or ""."""
+    distinct_states: int = 0
+    """The number of distinct combinations of the nodes' states and the clients' state that the search has reached.
+
+    Unlike ``worlds``, it counts neither the messages in flight and the remaining budget, nor a state that two searches
+    have visited twice. With ``symmetric``, the states that differ only in the names of those nodes count as one.
+    """
 
     @property
     def outcome(self) -> CheckOutcome:

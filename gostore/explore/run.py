@@ -6,6 +6,7 @@ all other states, so two processes would mostly duplicate each other's work.
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -30,29 +31,25 @@ from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
 from gostore.explore.search.message_idempotence import is_duplicate_independent
 from gostore.explore.search.random_independence import is_random_independent
 from gostore.explore.search.reference import ReferenceSearch
+from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.search.subsumption_search import Failure, Invariant, Search
+from gostore.explore.search.turns import FIRST_WORLDS, GLANCE_WORLDS, SLICE_WORLDS, turns
 from gostore.explore.search_config import Setup, setup_for
+from gostore.explore.symmetry.renaming import OutOfTime, Symmetry
 from gostore.system.gc_tuning import fewer_collections
 from gostore.system.progress_line import StatusLine, is_interactive
 from gostore.usercode.runtime.resource_limits import MEMORY_BYTES_MAX, ResourceLimits, data_bytes, lift
 
-FIRST_WORLDS: Final = 50_000
-"""The number of states searched in the network model that is likely to finish first, before the other gets a turn."""
-
-GLANCE_WORLDS: Final = 2_000
-"""The number of states searched in the ``growing`` network at the very start, if crashes are allowed.
-
-Crashes multiply the states of the other network model, whereas this search may finish immediately.
-"""
-
-SLICE_WORLDS: Final = 10_000
-"""The number of states that each network model searches per turn, once they alternate."""
+__all__ = ["FIRST_WORLDS", "GLANCE_WORLDS", "SLICE_WORLDS", "search"]
 
 WATCHED_WORLDS: Final = 50_000
 """The number of states after which a search starts to show its progress.
 
-The threshold is not a time, so that a saved notebook looks the same on every machine.
+This threshold is not a time, so that a saved notebook looks the same on every machine.
 """
+
+WATCHED_S: Final = 3.0
+"""The CPU time after which a search with fewer, but slower states shows its progress too."""
 
 SHORTER_MAX: Final = 4
 """The search for a shorter counterexample may visit this many times as many states as the original search."""
@@ -72,6 +69,8 @@ LOOK_WORLDS: Final = 1_000
 
 LOOK_S: Final = 0.1
 """The target interval between checks of the limits when states are slow to compute: a callback may take seconds."""
+
+TIME_IS_OVER: Final = "the time is over"
 
 SMALL_BYTES: Final = 1 << 26
 """If the search has allocated less memory than this, a ``MemoryError`` in a callback is blamed on the protocol."""
@@ -146,6 +145,7 @@ class _SearchSession:
     _memory: int = 0
     """The bytes that the process used before the search."""
     _line: StatusLine = field(default_factory=StatusLine)
+    _began_s: float = field(default_factory=time.process_time)
     _looked_s: float = 0.0
     _look_worlds: int = 1
 
@@ -169,7 +169,7 @@ class _SearchSession:
                     return self._unfinished()
                 if ended.failure is not None:
                     return self._failure(ended, ended.failure)
-                if ended.rules.clients.judge.judges_end and (deadlock := self._deadlock(ended)) is not None:
+                if ended.rules.judges_end and (deadlock := self._deadlock(ended)) is not None:
                     return self._failure(*deadlock)
                 if self.stopped:
                     return self._unfinished()
@@ -180,7 +180,7 @@ class _SearchSession:
         assert ended is not None, "there is a first kind of answers"
         if self.deadlocks_open:
             return self._report().unfinished(self.deadlocks_open)
-        return self._report().complete(ended.rules, repeats=self.repeats)
+        return self._report(ended).complete(ended.rules, repeats=self.repeats)
 
     def _unfinished(self) -> Exploration:
         """Build the result of a search that was stopped. A deadlock that it has met on its way is a violation."""
@@ -195,21 +195,27 @@ class _SearchSession:
         no search of their own.
         """
         others = self.config.rules(rules.network, self.budget, answers).nodes
-        looks_inside = self.always is not None and self.config.peek is None
+        reads_nodes = self.always is not None or self.config.spec.reads_nodes
+        looks_inside = reads_nodes and self.config.peek is None
         return is_random_independent(rules.nodes, others, looks_inside=looks_inside)
 
     def _begin(self, answers: str) -> list[AnySearch]:
         """Create one search for each applicable network model, with the one that is likely to finish first in front."""
         config, always = self.config, self.always
         rules = config.rules("fifo" if config.channels == "fifo" else "growing", self.budget, answers)
+        symmetry = None
+        if groups := config.spec.symmetric_groups:
+            symmetry = Symmetry(rules, groups, config.parts)
+            rules = symmetry.rules
+        checker = StateChecker(rules, always, symmetry)
         rules.rescue.end_s, self._exact = self.end_s, None
         if config.channels == "fifo":
-            return [ReferenceSearch(rules, always)]
-        growing = DuplicatingSearch(rules, always)
+            return [ReferenceSearch(rules, checker=checker)]
+        growing = DuplicatingSearch(rules, checker=checker)
         # Without crashes, one search without subsumption finds both safety violations and deadlocks.
-        if config.check is not None and not self.budget.crashes:
-            self._exact = ExactlyOnceSearch(rules.again("once", self.budget), always)
-        once = self._exact or Search(rules.again("once", self.budget), always)
+        if config.check is not None and not self.budget.crashes and rules.steering.groups is None:
+            self._exact = ExactlyOnceSearch(rules.again("once", self.budget), checker=checker)
+        once = self._exact or Search(rules.again("once", self.budget), checker=checker)
         # Timers resend the same messages. The ``once`` network tracks each copy, which multiplies its states.
         repeats = self.budget.timers and any(state.timers for state in growing.rules.nodes.states)
         return [growing, once] if repeats else [once, growing]
@@ -239,7 +245,7 @@ class _SearchSession:
         if isinstance(ended, ReferenceSearch):
             return ended
         rules = ended.rules.again("once", Budget(self.budget.timers))
-        search = self._exact or ExactlyOnceSearch(rules)
+        search = self._exact or ExactlyOnceSearch(rules, checker=ended.checker.without_invariant())
         search.stop_at_deadlock()
         if search.failure is None and not search.complete and always_retries(ended):
             return None
@@ -251,14 +257,16 @@ class _SearchSession:
             if search.failure is not None or not (early := early_messages(search)):
                 return search
             # The ignored messages are finite in number, and each round consumes more of them.
-            search = ExactlyOnceSearch(rules, consumed=search.consumed | early)
+            search = ExactlyOnceSearch(
+                rules, consumed=search.consumed | early, checker=ended.checker.without_invariant()
+            )
             search.stop_at_deadlock()
         return None
 
     def _advance(self) -> AnySearch | None:
         """Advance the searches in turn, and return the first to finish, or None if a limit stops them all."""
         with self._within_limits():
-            for index, most in self._turns():
+            for index, most in turns(self.searches):
                 search = self.searches[index]
                 if not self._visit(search, search.worlds + min(most, self.worlds_max - self._searched())):
                     break
@@ -277,9 +285,10 @@ class _SearchSession:
         A short deadlock is then found even if the search with crashes is too large to finish.
         """
         rules = self.searches[0].rules
-        if self._exact is not None or rules.network == "fifo" or not rules.clients.judge.judges_end:
+        if self._exact is not None or rules.network == "fifo" or not rules.judges_end:
             return True
-        self._exact = ExactlyOnceSearch(rules.again("once", Budget(self.budget.timers)))
+        checker = self.searches[0].checker.without_invariant()
+        self._exact = ExactlyOnceSearch(rules.again("once", Budget(self.budget.timers)), checker=checker)
         return self._visit(self._exact, min(SLICE_WORLDS, self.worlds_max))
 
     def _visit(self, search: AnySearch, end: int) -> bool:
@@ -291,9 +300,22 @@ class _SearchSession:
             if (stopped := self._why_stop()) and search.failure is None and not search.complete:
                 self.stopped = stopped
                 return False
-            if self._searched() >= WATCHED_WORLDS and is_interactive():
-                self._line.show(f"{self._searched():,} worlds so far")
+            self._show_progress(search)
         return True
+
+    def _show_progress(self, search: AnySearch) -> None:
+        """Show how far a long search has come, if a person is watching."""
+        worlds = self._searched() + (0 if search in self.searches else search.worlds)
+        if (worlds < WATCHED_WORLDS and time.process_time() - self._began_s < WATCHED_S) or not is_interactive():
+            return
+        facts = [f"{worlds:,} worlds so far", f"{search.queued:,} queued"]
+        if search.level:
+            facts.append(
+                f"now with {search.level} timers and faults" if search.level > 1 else "now with 1 timer or fault"
+            )
+        if math.isfinite(self.end_s):
+            facts.append(f"at most {max(self.end_s - time.monotonic(), 0):,.0f} s more")
+        self._line.show(", ".join(facts))
 
     @contextmanager
     def _within_limits(self) -> Iterator[None]:
@@ -303,8 +325,13 @@ class _SearchSession:
         """
         nodes = self.searches[0].rules.nodes
         nodes.callbacks_max = max(CALLBACKS_EACH * self.worlds_max, CALLBACKS_MIN)
+        symmetry = self.searches[0].checker.symmetry
+        if symmetry is not None:
+            symmetry.end_s = self.end_s
         try:
             yield
+        except OutOfTime:
+            self.stopped = TIME_IS_OVER
         except CallbackLimitReached:
             self.stopped = f"it has called the class more than {nodes.callbacks:,} times"
         except KeyboardInterrupt:
@@ -313,20 +340,9 @@ class _SearchSession:
             lift()
             self.stopped = _too_large(_taken_bytes(self._memory))
         finally:
-            nodes.callbacks_max = float("inf")
-
-    def _turns(self) -> Iterator[tuple[int, int]]:
-        """Yield the turns in which the searches of the network models alternate: (index of a search, states to visit).
-
-        The turns never depend on time, so every machine gets the same result.
-        """
-        last = len(self.searches) - 1
-        if self.budget.crashes and isinstance(self.searches[last], DuplicatingSearch):
-            yield last, GLANCE_WORLDS
-        yield 0, FIRST_WORLDS
-        while True:
-            yield last, SLICE_WORLDS
-            yield 0, SLICE_WORLDS
+            nodes.callbacks_max = math.inf
+            if symmetry is not None:
+                symmetry.end_s = math.inf
 
     def _searched(self) -> int:
         """Return the total number of states visited so far."""
@@ -335,7 +351,7 @@ class _SearchSession:
     def _why_stop(self) -> str:
         """Return the reason to stop if the time or memory limit is exceeded, or "" if the search may continue."""
         if self._is_late():
-            return "the time is over"
+            return TIME_IS_OVER
         if (taken_bytes := _taken_bytes(self._memory)) > MEMORY_BYTES_MAX:
             return _too_large(taken_bytes)
         return ""
@@ -363,11 +379,16 @@ class _SearchSession:
             return True
         self.worlds += search.worlds
         again = rules.again("once", self.budget._replace(doubles=DOUBLES))
-        self.searches[self.searches.index(search)] = Search(again, self.always)
+        self.searches[self.searches.index(search)] = Search(again, checker=search.checker)
         return False
 
-    def _report(self) -> SearchReport:
-        return SearchReport(self.config, self.budget, self.searches, self._searched())
+    def _report(self, ended: AnySearch | None = None) -> SearchReport:
+        """Return the builder of the result. ``ended`` is the search that has visited all its states, if any."""
+        checker = self.searches[0].checker
+        if checker.symmetry is not None:
+            checker.symmetry.is_verifying = False
+        states = max(search.states for search in ([ended] if ended else self.searches))
+        return SearchReport(self.config, self.budget, self.searches, self._searched(), states, checker.reduction())
 
     def _failure(self, search: AnySearch, failure: Failure) -> Exploration:
         """Shorten a counterexample and build the result that reports it.
@@ -376,7 +397,8 @@ class _SearchSession:
         """
         if failure.kind == "failed" and not failure.steps:
             raise PolicyError(failure.what)
-        return self._report().violation(*self._shortest(search, failure))
+        shortest = self._shortest(search, failure)
+        return self._report().violation(*shortest)
 
     def _shortest(self, search: AnySearch, failure: Failure) -> tuple[Rules, Failure]:
         """Return the shortest counterexample that a bounded breadth-first search finds, with its rules.
@@ -387,7 +409,8 @@ class _SearchSession:
         budget = Budget(*map(min, budget_of(failure.steps), search.rules.budget))
         rules = search.rules.again(search.rules.network, budget)
         below = len(failure.steps)
-        again = (ReferenceSearch if rules.network == "fifo" else Search)(rules, self.always, below=below)
+        checker = self.searches[0].checker
+        again = (ReferenceSearch if rules.network == "fifo" else Search)(rules, below=below, checker=checker)
         most = SHORTER_MAX * (search.worlds + SLICE_WORLDS)
         try:
             while again.failure is None and not again.complete and again.worlds < most:

@@ -15,6 +15,7 @@ from gostore.explore.model.global_state import PEEK, Budget, Rules
 from gostore.explore.model.monitors import AgreementMonitor, Check, PlannedRequest, PropertyMonitor, make_monitor
 from gostore.explore.model.object_states import NODES_MAX, HiddenStateFound
 from gostore.explore.model.observations import AssumptionRevised, Observations
+from gostore.explore.model.steering import Steering
 from gostore.explore.model.transitions import NodeTransitions, TrackedStateParts
 from gostore.protocol import prepare, programs
 from gostore.protocol.class_loading import Runnable
@@ -73,7 +74,7 @@ class Setup:
         nodes = NodeTransitions(list(self.programs), names, requests, self.parts, answers)
         clients = Clients([list(asks) for asks in self.asks], judge, before)
         kind = AgreementRules if isinstance(judge, AgreementMonitor) and judge.rejects_conflicts else Rules
-        return kind(nodes, clients, network, budget, self.peek, self.start)
+        return kind(nodes, clients, network, budget, self.peek, self.start, Steering.of(self.spec))
 
     def _monitor(self, asks: Mapping[int, PlannedRequest]) -> PropertyMonitor:
         spec, names = self.spec, list(self.names)
@@ -124,6 +125,11 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
         raise ConfigError(f"nodes = {len(names)}: allowed are 1 to {NODES_MAX}; the number of orders grows quickly")
     program, overrides = prepare(spec.protocol), programs(spec.others, spec.channels)
     requests = parse_client_requests(spec.ask, names)
+    if spec.symmetric_groups and start is not None:
+        raise ConfigError(
+            "symmetric cannot be combined with start: the nodes of a running simulation are in different states, so "
+            "they are not interchangeable; leave out one of the two"
+        )
     if start is not None:
         check_start(start, names, {name: overrides.get(name, program) for name in names}, spec.channels)
         # Reserve the request numbers that the simulation has used, by adding clients without requests.

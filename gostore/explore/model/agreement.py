@@ -21,6 +21,7 @@ from gostore.explore.model.clients import Clients
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.monitors import AgreementMonitor
 from gostore.explore.model.observations import AssumptionRevised
+from gostore.explore.model.steering import Steering
 
 CONTINUATIONS: Final = 4
 """The number of random continuations in which a conflict must last."""
@@ -83,7 +84,9 @@ class AgreementRules(Rules):
 
     def _tolerant(self, network: str, budget: Budget) -> Rules:
         clients = _TolerantClients(self.clients, self._monitor)
-        return Rules(self.nodes, clients, network, budget, self._peek, self._start)
+        return Rules(
+            self.nodes, clients, network, budget, self._peek, self._start, Steering(groups=self.steering.groups)
+        )
 
     def _lasting_conflict(self, world: GlobalState) -> str:
         """Describe two nodes that each delivered a value the other lacks in this global state, or return "".
@@ -107,7 +110,7 @@ class AgreementRules(Rules):
         budget = Budget(timers=CONTINUATION_STEPS)
         rules = self._tolerant("fifo" if self.network == "fifo" else "once", budget)
         fronts, choices = self.clients.fronts, random.Random(seed)
-        before, world = fronts[world.clients].known, world._replace(left=budget)
+        before, world = fronts[world.clients].known, world._replace(left=budget, node_timers=())
         for number in range(1, CONTINUATION_STEPS + 1):
             steps = [step for step in rules.steps(world) if step.kind != "lose"]
             if not steps:

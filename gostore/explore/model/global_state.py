@@ -31,6 +31,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from gostore.explore.model.clients import Clients
 from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.rescue import RescueSearch
+from gostore.explore.model.steering import Steering
 from gostore.explore.model.transitions import Event, Message, NodeTransitions, Outcome
 from gostore.protocol.node import Deliver, Failed, Send
 from gostore.protocol.values import unpack
@@ -75,13 +76,15 @@ class GlobalState(NamedTuple):
     """A global state of the model: all nodes, the clients, the messages in flight, and the remaining budget.
 
     ``nodes`` and ``clients`` are state numbers. ``under_way`` is a bit set of message numbers or, in a ``fifo``
-    network, one queue for each pair of sender and receiver.
+    network, one queue for each pair of sender and receiver. ``node_timers`` holds the timer expiries that each node has
+    left, or is empty if only their total is limited.
     """
 
     nodes: tuple[int, ...]
     clients: int
     under_way: Any
     left: Budget
+    node_timers: tuple[int, ...] = ()
 
 
 class ViolationFound(Exception):
@@ -96,7 +99,11 @@ class ViolationFound(Exception):
 
 
 class Rules:
-    """The transition system of a protocol: its initial global state, the enabled steps, and their successor states."""
+    """The transition system of a protocol: its initial global state, the enabled steps, and their successor states.
+
+    ``steering`` restricts the executions: it limits the timers of single nodes, drops the messages that cross a
+    partition, and gives pruned states no successors.
+    """
 
     def __init__(
         self,
@@ -106,6 +113,7 @@ class Rules:
         budget: Budget,
         peek: str | None = None,
         start: SimProtocolCluster | None = None,
+        steering: Steering | None = None,
     ) -> None:
         self.nodes = nodes
         self.clients = clients
@@ -113,6 +121,8 @@ class Rules:
         self.budget = budget
         self._peek = peek
         self._start = start
+        self.steering = steering or Steering()
+        self._pruned: dict[tuple[int, ...], bool] = {}
         self.count = len(nodes.names)
         self.rescue = RescueSearch(nodes, clients, is_fifo=network == "fifo")
 
@@ -121,10 +131,46 @@ class Rules:
 
         The copy shares the memoized node transitions, so callbacks that have already run need not run again.
         """
-        rules = type(self)(self.nodes, self.clients, network, budget, self._peek, self._start)
+        rules = type(self)(self.nodes, self.clients, network, budget, self._peek, self._start, self.steering)
+        rules._pruned = self._pruned
         if (network == "fifo") == (self.network == "fifo"):
             rules.rescue = self.rescue
         return rules
+
+    def over(self, nodes: NodeTransitions, clients: Clients) -> Rules:
+        """Return the same rules over other transition functions of the nodes and the clients."""
+        return type(self)(nodes, clients, self.network, self.budget, self._peek, self._start, self.steering)
+
+    @property
+    def peeks(self) -> bool:
+        """Whether :meth:`apps` returns the nodes' replies to a request instead of their objects."""
+        return self._peek is not None
+
+    @property
+    def judges_end(self) -> bool:
+        """Whether the end of an execution can violate the property. Under a partition, every execution has losses."""
+        return self.clients.judge.judges_end and self.steering.groups is None
+
+    @property
+    def has_pruned(self) -> bool:
+        """Whether the steering has pruned any state so far."""
+        return any(self._pruned.values())
+
+    def is_pruned(self, nodes: tuple[int, ...]) -> bool:
+        """Return whether the steering gives the global states with these node states no successors."""
+        prune = self.steering.prune
+        if prune is None:
+            return False
+        pruned = self._pruned.get(nodes)
+        if pruned is None:
+            pruned = self._pruned[nodes] = not self.is_restarting(nodes) and bool(prune(self.apps(nodes)))
+        return pruned
+
+    def travelling(self, sent: tuple[int, ...]) -> tuple[int, ...]:
+        """Return those of the messages ``sent`` that enter the network, because they cross no partition."""
+        if self.steering.groups is None:
+            return sent
+        return tuple(number for number in sent if self.steering.connects(*self.nodes.messages[number][:2]))
 
     def first(self) -> GlobalState:
         """Return the initial global state, in which all nodes have just started.
@@ -136,7 +182,7 @@ class Rules:
 
     def _empty(self) -> GlobalState:
         queues: Any = tuple(() for _ in range(self.count**2)) if self.network == "fifo" else 0
-        return GlobalState((-1,) * self.count, self.clients.first, queues, self.budget)
+        return GlobalState((-1,) * self.count, self.clients.first, queues, self.budget, self.steering.timers or ())
 
     def _started(self, cuts: dict[int, int]) -> GlobalState:
         """Return the global state after the first start of all nodes.
@@ -208,6 +254,8 @@ class Rules:
 
     def steps(self, world: GlobalState) -> Iterator[Step]:
         """Yield every enabled step of the global state ``world``, except crashes during a node's first start."""
+        if self.is_pruned(world.nodes):
+            return
         left = world.left
         for node, number in enumerate(world.nodes):
             state = self.nodes.states[number]
@@ -220,7 +268,7 @@ class Rules:
                 yield from self._with_cuts(world, Step("message", node, message))
                 if left.doubles:
                     yield from self._with_cuts(world, Step("double", node, message))
-            if left.timers:
+            if left.timers and (not world.node_timers or world.node_timers[node]):
                 for index in state.due():
                     yield from self._with_cuts(world, Step("timer", node, state.timers[index][0]))
             if left.crashes:
@@ -316,8 +364,8 @@ class Rules:
         if step.kind == "start":
             return self._started({**dict(step.what), step.node: step.cut})
         outcome = self.outcome(world, step)
-        left, under_way, clients = world.left, world.under_way, world.clients
-        running = self.nodes.states[world.nodes[step.node]].app >= 0
+        nodes, clients, under_way, left, node_timers = world
+        running = self.nodes.states[nodes[step.node]].app >= 0
         match step.kind:
             case "message" | "lose":
                 under_way = self._without(under_way, step.what)
@@ -325,12 +373,13 @@ class Rules:
                 left = left._replace(doubles=left.doubles - 1)
             case "timer":
                 left = left._replace(timers=left.timers - 1)
+                node_timers = tuple(count - (node == step.node) for node, count in enumerate(node_timers))
             case "request":
                 clients = self.clients.asked(clients, step.what)
             case "crash" | "restart" if running:
                 left = left._replace(crashes=left.crashes - 1)
                 clients = self.clients.ended(clients, step.node)
-        return self._finish(GlobalState(world.nodes, clients, under_way, left), step.node, outcome, step.cut)
+        return self._finish(GlobalState(nodes, clients, under_way, left, node_timers), step.node, outcome, step.cut)
 
     def _finish(self, world: GlobalState, node: int, outcome: Outcome, cut: int) -> GlobalState:
         """Return the global state that results from applying a callback's outcome to the state ``world``.
@@ -368,9 +417,12 @@ class Rules:
             clients = successor
         under_way = self._with(world.under_way, outcome.sent)
         nodes = (*world.nodes[:node], outcome.state, *world.nodes[node + 1 :])
-        return GlobalState(nodes, clients, under_way, world.left)
+        return GlobalState(nodes, clients, under_way, world.left, world.node_timers)
 
     def _with(self, under_way: Any, sent: tuple[int, ...]) -> Any:
+        if not sent:
+            return under_way
+        sent = self.travelling(sent)
         if self.network == "fifo":
             queues = list(under_way)
             for message in sent:
@@ -401,7 +453,12 @@ class Rules:
         return all(self.nodes.states[number].app >= 0 for number in world.nodes)
 
     def is_stuck(self, world: GlobalState) -> bool:
-        """Return whether a global state is a deadlock: a client waits, and no message or timer can help."""
+        """Return whether a global state is a deadlock: a client waits, and no message or timer can help.
+
+        A partition loses messages, so no request need be answered under it. A pruned state is no deadlock either.
+        """
+        if self.steering.groups is not None or self.is_pruned(world.nodes):
+            return False
         if not self.is_at_rest(world) or not self.clients.at_end(world.clients):
             return False
         in_flight = set(self.in_flight(world))

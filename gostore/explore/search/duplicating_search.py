@@ -7,11 +7,13 @@ this removes most of the state space.
 
 from __future__ import annotations
 
+from collections.abc import MutableSequence
 from typing import Any
 
 from gostore.explore.model.global_state import Step, bits
 from gostore.explore.model.transitions import Event
-from gostore.explore.search.subsumption_search import COVERS_MAX, NODE_BITS, Search, _NodeMoves, is_externally_visible
+from gostore.explore.search.packed_transitions import NODE_BITS, NODE_MASK, NodeMoves, is_externally_visible
+from gostore.explore.search.subsumption_search import COVERS_MAX, Search, Visits
 
 
 class DuplicatingSearch(Search):
@@ -24,17 +26,16 @@ class DuplicatingSearch(Search):
     def __init__(self, *args: Any, **options: Any) -> None:
         self._original_masks: dict[int, int] = {}
         """Maps the index of a state to its original mask, if eager deliveries have added messages to it."""
+        self._touched: dict[tuple[int, int], tuple[Visits, Visits]] = {}
+        """Caches the results of :meth:`_touched_by`."""
         super().__init__(*args, **options)
 
-    def _expand(self, waiting: list[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls would halve its speed
+    def _expand(self, waiting: MutableSequence[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls are slow
         """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""
         keys, masks, parents, seen, states = self._keys, self._masks, self._parents, self._seen, self._states
-        low, top, inbox = (1 << NODE_BITS) - 1, self._top, self._inbox
-        shifts = [(node, node * NODE_BITS) for node in range(self.rules.count)]
-        nodes_only = (1 << top) - 1
-        judged = self._judged if self._always is not None else None
-        can_ask, told = self.rules.clients.can_ask, self._told
-        position = self._position
+        top, inbox, nodes_only, passed = self._top, self._inbox, self._nodes_only, self._passed
+        asks, told, representatives, everyone = self._asks, self._told, self._representatives, self._everyone
+        position, commutes, prunes, touched_by = self._position, self._commutes, self._prunes, self._touched
         while position < len(waiting) and len(keys) < end and self.failure is None:
             index = waiting[position]
             position += 1
@@ -42,46 +43,51 @@ class DuplicatingSearch(Search):
             known_masks = seen[key]
             if known_masks != mask if known_masks.__class__ is int else mask not in known_masks:
                 continue  # subsumed by a state that was found later
-            node_states = [
-                states.get(key >> shift & low) or self._prepare_state(key >> shift & low, node)
-                for node, shift in shifts
-            ]
-            before, responded = -1, 0
-            while mask != before:
-                before = mask
-                for state in node_states:
-                    if mask & inbox[state.node] & ~state.known:
-                        self._learn(state, mask)
-                    if echoing := mask & state.echoing:
-                        sent = state.echoes.get(echoing)
-                        if sent is None:
-                            sent = self._echo(state, echoing)
-                        if mask | sent != mask:
-                            mask |= sent
-                            responded |= 1 << state.node
-            if mask != masks[index] and not self._grow(key, mask, index):
+            if prunes and self.rules.is_pruned(self._nodes_in(key)):
                 continue
-            last, before, told_before = self._latest(index, key)
+            last, before, told_before, visits, responded, is_closed = 0, 0, False, everyone, 0, False
+            if commutes and (parent := parents[index]) >= 0:
+                changed, before = key ^ keys[parent], masks[parent]
+                told_before = changed > nodes_only
+                last = ((changed & nodes_only if told_before else changed).bit_length() - 1) // NODE_BITS
+                # The parent had all eager responses, so only the nodes that its step has touched can have new ones.
+                touched, visits = touched_by.get((last, mask ^ before)) or self._touched_by(last, mask ^ before)
+                for node, shift in touched:
+                    state = states.get(key >> shift & NODE_MASK)
+                    if state is None or mask & inbox[node] | state.known != state.known:
+                        break
+                    if (echoing := mask & state.echoing) and mask | state.echoes.get(echoing, -1) != mask:
+                        break
+                else:
+                    is_closed = True
+            if not is_closed:
+                mask, responded = self._with_responses(key, mask)
+                if responded and not self._grow(key, mask, index):
+                    continue
+            spends = self._has_restarts or mask & self._spendable
             quiet = True
-            for state in node_states:
+            for node, shift in everyone if told_before or responded or spends else visits:
+                state = states[key >> shift & NODE_MASK]
                 left = mask & state.moving
                 if left:
                     quiet = False
-                    if state.node < last and not responded >> state.node & 1:
+                    if node < last and not responded >> node & 1:
                         # Not if the node has just responded eagerly: after its next step it might not have done so.
                         left &= ~(before & ~state.telling) if told_before else ~before
                 if left:
                     moves, costly = state.moves.get(left) or self._moves(state.number, state, left)
-                    for added, sent, outcomes, _, _, _, _ in moves:
-                        now = mask | sent
+                    for added, sent, outcomes, _ in moves:
+                        now = mask | sent if sent else mask  # sharing the integer saves memory
                         after = key + added
                         if outcomes:
                             change = told.get((key >> top, outcomes))
                             if change is None:
-                                change = self._update_clients(key, state.node, outcomes, False, index)
+                                change = self._update_clients(key, node, outcomes, False, index)
                                 if change is None:
                                     break
                             after += change
+                        if representatives is not None:
+                            after, now, _ = representatives.of(after, now)
                         known_masks = seen.get(after)
                         if known_masks is None:
                             seen[after] = now
@@ -109,21 +115,58 @@ class DuplicatingSearch(Search):
                         keys.append(after)
                         masks.append(now)
                         parents.append(index)
-                        if judged is not None and after & nodes_only not in judged and self._judge(after):
+                        if known_masks is None and passed is not None and self._judge(after):
                             break
                     if costly:
-                        self._apply_budgeted(key, mask, index, state.node, costly)
-                if state.others:
-                    self._apply_budgeted(key, mask, index, state.node, state.others)
-            front = key >> top
-            for client in can_ask(front):
+                        self._apply_budgeted(key, mask, index, node, costly)
+                if spends and state.others:
+                    self._apply_budgeted(key, mask, index, node, state.others)
+            asking = asks.get(key >> top)
+            for node, request, asked in self._asks_of(key >> top) if asking is None else asking:
                 quiet = False
-                self._ask(key, mask, index, front, client)
-            if quiet and self.failure is None:
+                self._ask(key + asked, mask, index, node, request)
+            if quiet and self._judges_end and self.failure is None and self._is_quiet(key, mask):
                 self.failure = self._deadlock(index)
         self._position = position
 
-    def _learn(self, state: _NodeMoves, mask: int) -> None:
+    def _touched_by(self, last: int, difference: int) -> tuple[Visits, Visits]:
+        """Return and cache the nodes to look at after a step of the node ``last`` has changed a mask by ``difference``.
+
+        The first are those with a new state or a new message, and the second those that may have a delivery to try.
+        """
+        touched = self._receivers(difference) | {last}
+        visits = self._touched[last, difference] = (
+            tuple(one for one in self._everyone if one[0] in touched),
+            tuple(one for one in self._everyone if one[0] in touched or one[0] > last),
+        )
+        return visits
+
+    def _with_responses(self, key: int, mask: int) -> tuple[int, int]:
+        """Return ``mask`` with all eager responses, and the bit set of the nodes that have added one."""
+        states, inbox = self._states, self._inbox
+        node_states = [
+            states.get(key >> shift & NODE_MASK) or self._prepare_state(key >> shift & NODE_MASK, node)
+            for node, shift in self._everyone
+        ]
+        before, responded = -1, 0
+        while mask != before:
+            before = mask
+            for state in node_states:
+                if mask & inbox[state.node] & ~state.known:
+                    self._learn(state, mask)
+                if echoing := mask & state.echoing:
+                    sent = state.echoes.get(echoing)
+                    if sent is None:
+                        sent = self._echo(state, echoing)
+                    if mask | sent != mask:
+                        mask |= sent
+                        responded |= 1 << state.node
+        return mask, responded
+
+    def _is_quiet(self, key: int, mask: int) -> bool:
+        return not any(mask & self._states[key >> shift & NODE_MASK].moving for _, shift in self._everyone)
+
+    def _learn(self, state: NodeMoves, mask: int) -> None:
         """Classify each message in the bit set ``mask`` that is addressed to this node and is new for ``state``.
 
         A message is added to ``state.moving`` if its handler changes the node's state, is externally visible (it
@@ -143,7 +186,7 @@ class DuplicatingSearch(Search):
             elif outcome.sent:
                 state.echoing |= bit
 
-    def _echo(self, state: _NodeMoves, echoing: int) -> int:
+    def _echo(self, state: NodeMoves, echoing: int) -> int:
         """Return and cache the bit set of the messages that a node sends in response to those in ``echoing``.
 
         ``echoing`` is a bit set of messages that leave the node's state unchanged.
@@ -185,7 +228,7 @@ class DuplicatingSearch(Search):
         (key, mask), wanted = self._found_as(index), self._masks[index]
         while mask != wanted:
             for node in range(self.rules.count):
-                state = self._states[key >> node * NODE_BITS & (1 << NODE_BITS) - 1]
+                state = self._states[key >> node * NODE_BITS & NODE_MASK]
                 for position in bits(mask & state.echoing):
                     sent = self._sent(self._outcome(state.number, Event("message", position - self._head)))
                     if mask | sent != mask:

@@ -7,17 +7,19 @@ and client states, so a step is an addition.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterator, MutableSequence
 from typing import Any, Final
 
 from gostore.explore.model.global_state import GlobalState, Step, bits
 from gostore.explore.model.transitions import Outcome
-from gostore.explore.search.subsumption_search import NODE_BITS, Failure, Search, SearchMove
+from gostore.explore.search.packed_transitions import NODE_BITS, NODE_MASK, FreeMove
+from gostore.explore.search.subsumption_search import Failure, Search
 
 FRONT_BITS: Final = 40
 """The number of bits that the client state occupies in the key of a global state."""
 
-FastMove = tuple[int, int, Any, SearchMove]
+FastMove = tuple[int, int, Any, FreeMove]
 """A precomputed move: the change of the encoded state, the bits sent, the observable outcomes, and the full move."""
 
 
@@ -35,11 +37,14 @@ class ExactlyOnceSearch(Search):
         """
         self._worlds: list[int] = []
         self._known: set[int] = set()
-        self._quick: dict[tuple[int, int], list[FastMove]] = {}
-        """Maps (node state, set of messages) to the moves for delivering each of these messages."""
-        self._asks: dict[int, list[tuple[int, int, int, int]]] = {}
-        """Maps a client state to its enabled requests: (client, node's bit offset, ~request number, change of key)."""
+        self._quick: dict[int, dict[int, list[FastMove]]] = defaultdict(dict)
+        """Maps a node state, and then a set of messages, to the moves for delivering each of these messages."""
         super().__init__(*args, **options)
+
+    @property
+    def states(self) -> int:
+        key_bits = (1 << self._top + FRONT_BITS) - 1
+        return len({world & key_bits for world in self._worlds})
 
     def stop_at_deadlock(self) -> None:
         """Make this search stop at the first deadlock (a request that is never answered).
@@ -51,7 +56,7 @@ class ExactlyOnceSearch(Search):
 
     def visited(self) -> Iterator[GlobalState]:
         """Yield the states that the search has found."""
-        return map(self._world_of, range(self.worlds))
+        return map(self.state_at, range(self.worlds))
 
     def ignored(self) -> Iterator[tuple[int, int]]:
         """Yield the pairs of node state and message for which the search has taken no step, as there was no effect."""
@@ -62,7 +67,7 @@ class ExactlyOnceSearch(Search):
     def path_to(self, world: GlobalState) -> list[Step]:
         """Return the steps from the initial state to a state that the search has found."""
         key, mask = self._numbers_of(world)
-        return self._path(self._worlds.index(mask << self._top + FRONT_BITS | key))
+        return self.path_at(self._worlds.index(mask << self._top + FRONT_BITS | key))
 
     def _is_useless(self, number: int, message: int, outcome: Outcome) -> bool:
         return super()._is_useless(number, message, outcome) and (number, message) not in self.consumed
@@ -73,119 +78,90 @@ class ExactlyOnceSearch(Search):
         return world & (1 << width) - 1, world >> width
 
     def _enqueue(self, key: int, mask: int, index: int) -> None:
+        if self._representatives is not None and index >= 0:
+            key, mask, _ = self._representatives.of(key, mask)
         world = mask << self._top + FRONT_BITS | key
         if world not in self._known:
             self._known.add(world)
-            self._levels[self._used[mask & (1 << self._head) - 1][0]].append(self.worlds)
+            self._levels[self._used[mask & self._budget_bits][0]].append(len(self._worlds))
             self._worlds.append(world)
             self._parents.append(index)
-            if self._always is not None and key & (1 << self._top) - 1 not in self._judged:
+            if self._passed is not None:
                 self._judge(key)
 
-    def _expand(self, waiting: list[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls would halve its speed
+    def _expand(self, waiting: MutableSequence[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls are slow
         """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""
         worlds, parents, known, states, quick = self._worlds, self._parents, self._known, self._states, self._quick
-        low, top, inbox, head = (1 << NODE_BITS) - 1, self._top, self._inbox, self._head
-        width = top + FRONT_BITS
-        shifts = [(node, node * NODE_BITS) for node in range(self.rules.count)]
-        nodes_only, fronts = (1 << top) - 1, (1 << FRONT_BITS) - 1
-        judged = self._judged if self._always is not None else None
-        asks, told = self._asks, self._told
-        position = self._position
+        top, inbox, nodes_only, passed = self._top, self._inbox, self._nodes_only, self._passed
+        asks, told, representatives, everyone = self._asks, self._told, self._representatives, self._everyone
+        position, commutes, prunes = self._position, self._commutes, self._prunes
+        width, has_faults = top + FRONT_BITS, self._crashes | self._doubles
+        key_bits = (1 << width) - 1
         while position < len(waiting) and len(parents) < end and self.failure is None:
             index = waiting[position]
             position += 1
             world = worlds[index]
-            mask, front = world >> width, world >> top & fronts
-            last, before, told_before = 0, 0, False  # see Search._latest
-            parent = parents[index]
-            if parent >= 0:
+            key, mask = world & key_bits, world >> width
+            if prunes and self.rules.is_pruned(self._nodes_in(key)):
+                continue
+            last, before, told_before, visits = 0, 0, False, everyone
+            if commutes and (parent := parents[index]) >= 0:
                 came_from = worlds[parent]
-                last = (((world ^ came_from) & nodes_only).bit_length() - 1) // NODE_BITS
-                before, told_before = came_from >> width, came_from >> top & fronts != front
+                changed, before = key ^ came_from & key_bits, came_from >> width
+                told_before = changed > nodes_only
+                last = ((changed & nodes_only if told_before else changed).bit_length() - 1) // NODE_BITS
+                if last > 0 and not (told_before or self._has_restarts or mask & self._spendable):
+                    visits = self._visits[last].get(mask & ~before) or self._visits_after(last, mask & ~before)
             quiet = True
-            for node, shift in shifts:
-                number = world >> shift & low
+            for node, shift in visits:
+                number = key >> shift & NODE_MASK
                 state = states.get(number) or self._prepare_state(number, node)
                 left = mask & inbox[node] & ~state.useless
                 if left and node < last:
                     left &= ~(before & ~state.telling) if told_before else ~before
                 if left:
-                    fast_moves = quick.get((number, left))
+                    fast_moves = quick[number].get(left)
                     if fast_moves is None:
-                        fast_moves = quick[number, left] = self._fast_moves(self._moves(number, state, left)[0])
+                        fast_moves = quick[number][left] = self._fast_moves(self._moves(number, state, left)[0])
                     for delta, sent, outcomes, move in fast_moves:
-                        if mask & sent or move.gone & self._copied:
-                            gone = self._last_copy(mask, move.gone) if move.gone & self._copied else move.gone
-                            now = mask ^ gone
-                            now = self._put(now, move.sent) if now & move.sent else now | move.sent
-                            after = (now << width | world & (1 << width) - 1) + move.added
+                        quiet = False
+                        if mask & sent or move[3] & self._copied:
+                            now = mask ^ (self._last_copy(mask, move[3]) if move[3] & self._copied else move[3])
+                            after = ((self._put(now, sent) if now & sent else now | sent) << width | key) + move[0]
                         else:
                             after = world + delta
                         if outcomes:
-                            change = told.get((front, outcomes))
+                            change = told.get((key >> top, outcomes))
                             if change is None:
-                                change = self._update_clients(world & (1 << width) - 1, node, outcomes, False, index)
+                                change = self._update_clients(key, node, outcomes, False, index)
                                 if change is None:
                                     break
                             after += change
+                        if representatives is not None:
+                            after, now, _ = representatives.of(after & key_bits, after >> width)
+                            after |= now << width
                         if after in known:
                             continue
                         known.add(after)
                         waiting.append(len(parents))
                         worlds.append(after)
                         parents.append(index)
-                        if judged is not None and after & nodes_only not in judged and self._judge(after & nodes_only):
+                        if passed is not None and after & nodes_only not in passed and self._judge(after):
                             break
-                    if costly := self._moves(number, state, left)[1] if head else None:
-                        self._apply_budgeted(world & (1 << width) - 1, mask, index, node, costly)
-                if state.others:
-                    self._apply_budgeted(world & (1 << width) - 1, mask, index, node, state.others)
-                if quiet and mask & inbox[node] & ~state.useless:  # only now are all of these classified
-                    quiet = False
-            asking = asks.get(front)
-            for client, shift, request, asked in self._asks_of(front) if asking is None else asking:
+                    if has_faults:
+                        self._apply_budgeted(key, mask, index, node, state.moves[left][1])
+                if state.others and (state.is_down or mask & self._spendable):
+                    self._apply_budgeted(key, mask, index, node, state.others)
+            asking = asks.get(key >> top)
+            for node, request, asked in self._asks_of(key >> top) if asking is None else asking:
                 quiet = False
-                fast_moves = quick.get((world >> shift & low, request))
-                if fast_moves is None or mask & fast_moves[0][1]:
-                    self._ask(world & (1 << width) - 1, mask, index, front, client)
-                    self._remember_ask(world >> shift & low, request)
-                    continue
-                delta, _, outcomes, _ = fast_moves[0]
-                after = world + delta + asked
-                if outcomes:
-                    change = told.get((front + (asked >> top), outcomes))
-                    if change is None:
-                        self._ask(world & (1 << width) - 1, mask, index, front, client)
-                        continue
-                    after += change
-                if after not in known:
-                    known.add(after)
-                    waiting.append(len(parents))
-                    worlds.append(after)
-                    parents.append(index)
-                    if judged is not None and after & nodes_only not in judged:
-                        self._judge(after & nodes_only)
-            if quiet and self.waits is None:
+                self._ask(key + asked, mask, index, node, request)
+            if quiet and self._judges_end and self.waits is None and self._is_quiet(key, mask):
                 self.waits = self._deadlock(index)
                 if self._stops_at_deadlock:
                     self.failure = self.failure or self.waits
         self._position = position
 
-    def _asks_of(self, front: int) -> list[tuple[int, int, int, int]]:
-        clients = self.rules.clients
-        requests = self._asks[front] = [
-            (client, clients.asks[client][0].node * NODE_BITS, ~clients.request(front, client),
-             clients.asked(front, client) - front << self._top)
-            for client in clients.can_ask(front)
-        ]  # fmt: skip
-        return requests
-
-    def _remember_ask(self, number: int, request: int) -> None:
-        moves = self._states[number].asked[~request]
-        if len(moves) == 1:  # cache only requests without crash variants, which depend on the budget
-            self._quick[number, request] = self._fast_moves(moves)
-
-    def _fast_moves(self, moves: list[SearchMove]) -> list[FastMove]:
+    def _fast_moves(self, moves: list[FreeMove]) -> list[FastMove]:
         width = self._top + FRONT_BITS
-        return [(move.added + (move.sent - move.gone << width), move.sent, move.outcomes, move) for move in moves]
+        return [(move[0] + (move[1] - move[3] << width), move[1], move[2], move) for move in moves]

@@ -41,6 +41,33 @@ def is_duplicate_independent(rules: Rules) -> bool:
     return True
 
 
+def may_act_twice(rules: Rules) -> bool:
+    """Return whether the transitions seen so far let one message change the state of a node twice.
+
+    If not, duplicates have not produced node states of their own, such as ever higher counts. Unlike
+    :func:`is_duplicate_independent`, this is only a hint for dividing the work, and applies to an unfinished search.
+    """
+    changes: dict[int, list[tuple[int, int]]] = defaultdict(list)
+    for state, event, outcome in rules.nodes.callbacks_run():
+        if state >= 0 and outcome.state != state:
+            changes[state].append((outcome.state, 1 << event.what if event.kind == "message" else 0))
+    acted: dict[int, int] = defaultdict(int)
+    """Maps a node state to the bit set of the messages that have changed a state on some way to it."""
+    waiting, is_waiting = sorted(changes), set(changes)
+    while waiting:
+        state = heapq.heappop(waiting)  # earliest state first: most of its predecessors are done by then
+        is_waiting.remove(state)
+        for following, message in changes.get(state, ()):
+            if acted[state] & message:
+                return True
+            if (acted[state] | message) & ~acted[following]:
+                acted[following] |= acted[state] | message
+                if following not in is_waiting:
+                    heapq.heappush(waiting, following)
+                    is_waiting.add(following)
+    return False
+
+
 def _certainly_sent(rules: Rules) -> dict[int, dict[int, int]]:
     """Map each node state, and each message that may have arrived before it, to the messages certainly sent by then.
 

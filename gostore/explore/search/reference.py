@@ -1,4 +1,4 @@
-"""The reference search: a breadth-first search of global states, without any reductions.
+"""The reference search: a breadth-first search of global states, without any reductions but symmetry.
 
 It is used for FIFO channels, where messages cannot be reordered and no state subsumes another. Tests compare the
 optimized searches with it.
@@ -9,7 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
-from gostore.explore.search.subsumption_search import Failure, Invariant, violation_in
+from gostore.explore.search.packed_transitions import NODE_BITS
+from gostore.explore.search.state_checker import Invariant, StateChecker
+from gostore.explore.search.subsumption_search import Failure
+from gostore.explore.symmetry.representatives import Representatives
+from gostore.explore.symmetry.swap import renamed_steps
 
 
 class ReferenceSearch:
@@ -18,14 +22,22 @@ class ReferenceSearch:
     If ``below`` is given, it looks only for counterexamples with fewer steps than that.
     """
 
-    def __init__(self, rules: Rules, always: Invariant | None = None, *, below: int | None = None) -> None:
+    def __init__(
+        self,
+        rules: Rules,
+        always: Invariant | None = None,
+        *,
+        below: int | None = None,
+        checker: StateChecker | None = None,
+    ) -> None:
         self.rules = rules
         self.failure: Failure | None = None
         self.complete = False
-        self._always = always
-        self._judged: dict[tuple[int, ...], str] = {}
+        self.checker = checker or StateChecker(rules, always)
+        self._representatives = self.checker.symmetry and Representatives(self.checker.symmetry)
         self._below = below
         self._from: dict[GlobalState, tuple[GlobalState, Step] | None] = {}
+        self._found: list[GlobalState] = []
         self._levels: list[list[GlobalState]] = [[] for _ in range(sum(rules.budget) + 1)]
         self.level = self._position = 0
         self._openings = rules.openings()
@@ -42,6 +54,16 @@ class ReferenceSearch:
     @property
     def worlds(self) -> int:
         return len(self._from)
+
+    @property
+    def states(self) -> int:
+        """The number of distinct combinations of node states and client state that the search has reached."""
+        return len({world[:2] for world in self._from})
+
+    @property
+    def queued(self) -> int:
+        """The number of states that are still to be expanded."""
+        return sum(map(len, self._levels[self.level :])) - self._position
 
     def advance(self, worlds: int) -> None:
         """Continue until ``worlds`` more global states are found, a violation is found, or the search is complete."""
@@ -62,6 +84,14 @@ class ReferenceSearch:
         """Yield the states that the search has found."""
         return iter(self._from)
 
+    def state_at(self, index: int) -> GlobalState:
+        """Return the state that the search has found as number ``index``, counted from 0."""
+        return self._found[index]
+
+    def path_at(self, index: int) -> list[Step]:
+        """Return the steps from the initial state to the state ``index``."""
+        return self.path_to(self._found[index])
+
     def _open(self) -> None:
         """Queue the next alternative initial state, in which some nodes have crashed during their first start."""
         steps, self._opening = self._opening, next(self._openings, ())
@@ -75,7 +105,7 @@ class ReferenceSearch:
             self._enqueue(world, None)
 
     def _search(self, world: GlobalState) -> None:
-        if self._below is not None and len(self.path_to(world)) + 1 >= self._below:
+        if self._below is not None and self._depth_of(world) + 1 >= self._below:
             return
         quiet = True
         for step in self.rules.steps(world):
@@ -85,7 +115,7 @@ class ReferenceSearch:
                 self.failure = Failure(str(error), error.kind, [*self.path_to(world), step])
                 return
             quiet = quiet and (after == world or step.kind != "message")
-            self._enqueue(after, (world, step))
+            self._enqueue(self._representatives.of(after)[0] if self._representatives else after, (world, step))
             if self.failure is not None:
                 return
         if quiet and self.rules.is_stuck(world):
@@ -95,17 +125,31 @@ class ReferenceSearch:
         if world in self._from:
             return
         self._from[world] = came_from
+        self._found.append(world)
         used = 0 if self._below is not None else sum(self.rules.budget) - sum(world.left)
         self._levels[used].append(world)
-        if self._always is not None and world.nodes not in self._judged:
-            self._judged[world.nodes] = violation = violation_in(self.rules, self._always, world.nodes)
-            if violation:
+        if self.checker.is_needed:
+            key = sum(number << node * NODE_BITS for node, number in enumerate(world.nodes))
+            if key not in self.checker.passed and (violation := self.checker.violation(key)):
                 self.failure = Failure(violation, "always", self.path_to(world))
+
+    def _trail(self, world: GlobalState) -> tuple[tuple[Step, ...], list[tuple[GlobalState, Step]]]:
+        """Return the cut starts, and then the states and their steps, that lead to the known state ``world``."""
+        trail = []
+        while (came_from := self._from[world]) is not None:
+            trail.append(came_from)
+            world = came_from[0]
+        return self._opened.get(world, ()), trail[::-1]
+
+    def _depth_of(self, world: GlobalState) -> int:
+        return sum(map(len, self._trail(world)))
 
     def path_to(self, world: GlobalState) -> list[Step]:
         """Return the steps from the initial state to a state that the search has found."""
-        steps: list[Step] = []
-        while (came_from := self._from[world]) is not None:
-            world, step = came_from
+        opening, trail = self._trail(world)
+        steps = list(opening)
+        for before, step in trail:
             steps.append(step)
-        return [*self._opened.get(world, ()), *reversed(steps)]
+            if self._representatives is not None:
+                steps = renamed_steps(self.rules, steps, self._representatives.of(self.rules.after(before, step))[1])
+        return steps

@@ -1,8 +1,6 @@
 """Explore all global states that are reachable from an initial state, skipping those that another state subsumes.
 
-A global state ("world") is encoded as two integers. Its *key* packs the state numbers of the nodes and the clients into
-bit fields, so a step is an addition. Its *mask* has one bit for each message in flight, and one for each timer expiry,
-crash and duplicate that the budget still allows.
+A global state ("world") is encoded as a key and a mask; see :mod:`gostore.explore.search.packed_transitions`.
 
 **A state subsumes another state** with the same key if its mask includes all bits of the other's. Every execution from
 the other state is then possible from this one too, because messages need not arrive. The search skips subsumed states,
@@ -14,18 +12,30 @@ so on. For equal totals, a timer and a crash come before two timers, because tha
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from array import array
+from collections.abc import Iterator, MutableSequence
+from dataclasses import dataclass
 from itertools import pairwise, product
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
-from gostore.check.api import invariant_violation
-from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound, bits
 from gostore.explore.model.monitors import Rejection
-from gostore.explore.model.transitions import Event, Outcome
+from gostore.explore.model.transitions import Outcome
+from gostore.explore.search.packed_representatives import PackedRepresentatives
+from gostore.explore.search.packed_transitions import (
+    NODE_BITS,
+    NODE_MASK,
+    PackedTransitions,
+    SearchMove,
+    is_externally_visible,
+)
+from gostore.explore.search.state_checker import Invariant, StateChecker, evaluate_invariant, violation_in
+from gostore.explore.symmetry.swap import Renaming, renamed_steps
 
-NODE_BITS: Final = 24
-"""The number of bits that one node's state number occupies in the key of a global state."""
+__all__ = [
+    "COVERS_MAX", "NODE_BITS", "Failure", "Invariant", "Search", "SearchMove", "evaluate_invariant",
+    "is_externally_visible", "violation_in",
+]  # fmt: skip
 
 COVERS_MAX: Final = 32
 """The maximum number of masks per key that are tested for subsumption.
@@ -33,7 +43,8 @@ COVERS_MAX: Final = 32
 Beyond this, only equal masks are detected, because the tests would cost more time than they save.
 """
 
-Invariant = Callable[[Mapping[str, Any]], object]
+Visits = tuple[tuple[int, int], ...]
+"""The nodes whose steps are tried in a state, as (index, offset of its bits in the key)."""
 
 
 @dataclass(slots=True)
@@ -49,100 +60,59 @@ class Failure:
     steps: list[Step]
 
 
-class SearchMove(NamedTuple):
-    """The precomputed effect of one event in one node state, as changes to the two integers that encode a global state.
-
-    The *key* packs the state numbers of nodes and clients; the *mask* has bits for the messages in flight and for the
-    timer expiries, crashes and duplicates that the budget still allows. ``added`` is added to the key. ``sent`` has the
-    bits of the new messages, and ``gone`` the bit of the consumed message. ``outcomes`` holds the outcomes that clients
-    may observe. ``cost`` has the bits of each budget from which the step uses one unit. ``ends`` is true if the step
-    includes a crash of the node: after the first outcome if there are two, otherwise before. ``needs`` has the budget
-    bits that must be set although the step does not use them.
-    """
-
-    added: int
-    sent: int
-    outcomes: tuple[Outcome, ...]
-    gone: int = 0
-    cost: int = 0
-    ends: bool = False
-    needs: int = 0
-
-
-@dataclass(slots=True)
-class _NodeMoves:
-    """The cached transitions ("moves") out of one node state. Sets of messages are bit masks.
-
-    ``useless`` is the set of messages that have no effect in this state. ``moves`` maps a set of deliverable messages
-    to their effects: a list of free moves, and a list of moves that use the budget of crashes and duplicates.
-    ``others`` holds the moves for timers and restarts.
-    """
-
-    node: int
-    useless: int = 0
-    moves: dict[int, tuple[list[SearchMove], list[SearchMove]]] = field(default_factory=dict)
-    each: dict[int, list[SearchMove]] = field(default_factory=dict)
-    """Maps the bit of a single message to its moves: the free one first, then those that use the budget."""
-    others: list[SearchMove] = field(default_factory=list)
-    asked: dict[int, list[SearchMove]] = field(default_factory=dict)
-    number: int = -1
-    known: int = 0
-    """The messages whose effect in this state has been classified.
-
-    Those in ``echoing`` cause messages to be sent but leave the state unchanged. Those in ``moving`` change the state
-    or have other effects.
-    """
-    echoing: int = 0
-    moving: int = 0
-    telling: int = 0
-    """The messages whose delivery has effects that clients observe."""
-    echoes: dict[int, int] = field(default_factory=dict)
-    """Maps a set of ``echoing`` messages to the set of messages that the node sends in response."""
-
-
-class Search:
+class Search(PackedTransitions):
     """A breadth-first search of all reachable global states, for a network that can reorder messages.
 
     If ``below`` is given, the search looks only for counterexamples that use the whole budget and have fewer steps than
-    ``below``, shortest first.
+    ``below``, shortest first. ``checker`` replaces ``always`` by the checks of another search over the same node
+    transitions, including its symmetry.
+
+    **Partial-order reduction.** Steps of two different nodes commute, so after a step of one node the search skips the
+    deliveries to lower-numbered nodes that were already enabled. It tries them in the other order anyway. No state is
+    lost, by induction: the other order needs the skipped step in a state that was found earlier, and then a step of a
+    higher-numbered node. The argument fails if that state may be pruned or renamed, so the reduction is off then.
     """
 
-    def __init__(self, rules: Rules, always: Invariant | None = None, *, below: int | None = None) -> None:
-        self.rules = rules
+    def __init__(
+        self,
+        rules: Rules,
+        always: Invariant | None = None,
+        *,
+        below: int | None = None,
+        checker: StateChecker | None = None,
+    ) -> None:
+        super().__init__(rules)
         self._below = below
         self._depth = self._edge = 1
         self._ends = False
         """Whether only one step remains before the depth limit. Its successors are checked but not expanded."""
         self.failure: Failure | None = None
         self.complete = False
-        self._again = rules.network == "growing"
-        self._always = always
+        self.checker = checker or StateChecker(rules, always)
+        self._passed = self.checker.passed if self.checker.is_needed else None
+        self._nodes_only = (1 << self._top) - 1
+        symmetry = self.checker.symmetry
+        self._representatives = symmetry and PackedRepresentatives(
+            symmetry, self._head, self._node_timers, self._number_messages
+        )
+        self._prunes = rules.steering.prune is not None
+        self._commutes = symmetry is None and not self._prunes
+        self._judges_end = rules.judges_end
+        self._everyone: Visits = tuple((node, node * NODE_BITS) for node in range(rules.count))
+        self._visits: list[dict[int, Visits]] = [{} for _ in range(rules.count)]
+        """For the node of the latest step, maps the messages that it has added to the nodes to visit."""
         self._told: dict[tuple[int, tuple[Outcome, ...]], int] = {}
         """Maps (client state, observable outcomes) to the resulting change of the key."""
-        self._judged: dict[int, str] = {}
-        """Caches the invariant's verdict for each combination of node states."""
-        budget = rules.budget
-        self._head = sum(budget)
-        """The number of budget bits at the low end of a mask. The message bits follow them."""
-        self._timers = (1 << budget.timers) - 1
-        self._crashes = ((1 << budget.crashes) - 1) << budget.timers
-        self._doubles = ((1 << budget.doubles) - 1) << budget.timers + budget.crashes
-        self._lowest = sum(part & -part for part in (self._timers, self._crashes, self._doubles))
-        """The lowest bit of each budget field, which is set while any of that budget remains."""
-        self._second_crash = self._crashes & (self._crashes & -self._crashes) << 1
-        """The bit that is set while at least two crashes remain."""
-        self._top = NODE_BITS * rules.count
-        self._inbox = [0] * rules.count
-        self._numbered = self._copied = 0
-        self._states: dict[int, _NodeMoves] = {}
+        self._ended: dict[tuple[int, int, tuple[Outcome, ...]], int] = {}
+        """Maps (client state, node, observable outcomes) to the change of the key by a step with a crash."""
         self._keys: list[int] = []
         self._masks: list[int] = []
-        self._parents: list[int] = []
+        self._parents = array("i")
         self._seen: dict[Any, Any] = {}
         """Maps each key to its masks that are not subsumed: a single mask, a list, or a set if there are many."""
-        self._used = _in_order(budget)
+        self._used = _in_order(rules.budget)
         """Maps the remaining budget, as mask bits, to (rank in the search order, total amount used)."""
-        self._levels: list[list[int]] = [[] for _ in self._used]
+        self._levels = [array("i") for _ in self._used]
         self._level = self._position = 0
         self._openings = rules.openings()
         self._opening: tuple[Step, ...] = ()
@@ -162,16 +132,26 @@ class Search:
         return len(self._parents)
 
     @property
+    def states(self) -> int:
+        """The number of distinct combinations of node states and client state that the search has reached."""
+        return len(self._seen)
+
+    @property
+    def queued(self) -> int:
+        """The number of states that are still to be expanded."""
+        return sum(map(len, self._levels[self._level :])) - self._position
+
+    @property
     def level(self) -> int:
         """The total number of timers, crashes and duplicates used in the states that are now being expanded."""
         return next(used for level, used in self._used.values() if level == self._level)
 
     def crash_free_keys(self) -> Iterator[tuple[tuple[int, ...], int]]:
         """Yield each combination of node states and client state that the search has reached without a crash."""
-        crashes, shifts = self._crashes, range(0, self._top, NODE_BITS)
+        crashes = self._crashes
         numbers = map(self._numbers_at, range(self.worlds))
         for key in dict.fromkeys(key for key, mask in numbers if mask & crashes == crashes):
-            yield tuple(key >> shift & (1 << NODE_BITS) - 1 for shift in shifts), key >> self._top
+            yield self._nodes_in(key), key >> self._top
 
     def _is_too_far(self, position: int, index: int) -> bool:
         """Return whether every counterexample through the state ``index`` would exceed the depth limit.
@@ -181,41 +161,16 @@ class Search:
         assert self._below is not None
         if position > self._edge:
             self._depth, self._edge = self._depth + 1, len(self._levels[0])
-        left = (self._masks[index] & (1 << self._head) - 1).bit_count()
+        left = (self._masks[index] & self._budget_bits).bit_count()
         self._ends = self._depth + 1 == self._below
         return self._depth + max(left, 1) > self._below
 
-    # a global state as a key and a mask
-
-    def _numbers_of(self, world: GlobalState) -> tuple[int, int]:
-        key = world.clients << self._top
-        for node, state in enumerate(world.nodes):
-            key |= state << node * NODE_BITS
-        mask = int(world.under_way) << self._head
-        offset = 0
-        for size, left in zip(self.rules.budget, world.left, strict=True):
-            mask |= (1 << left) - 1 << offset
-            offset += size
-        self._number_messages()
-        return key, mask
-
-    def _world_of(self, index: int) -> GlobalState:
-        key, mask = self._numbers_at(index)
-        nodes = tuple(key >> node * NODE_BITS & (1 << NODE_BITS) - 1 for node in range(self.rules.count))
-        left = Budget(*((mask & part).bit_count() for part in (self._timers, self._crashes, self._doubles)))
-        return GlobalState(nodes, key >> self._top, mask >> self._head, left)
+    def state_at(self, index: int) -> GlobalState:
+        """Return the state that the search has found as number ``index``, counted from 0."""
+        return self._decode(*self._numbers_at(index))
 
     def _numbers_at(self, index: int) -> tuple[int, int]:
         return self._keys[index], self._masks[index]
-
-    def _number_messages(self) -> None:
-        messages = self.rules.nodes.messages
-        for number in range(self._numbered, len(messages)):
-            if messages[number].copy:
-                self._copied |= 1 << self.rules.nodes.original(number) + self._head
-            else:
-                self._inbox[messages[number].to] |= 1 << number + self._head
-        self._numbered = len(messages)
 
     # the search
 
@@ -229,7 +184,7 @@ class Search:
             elif self._position < len(waiting):
                 self._expand(waiting, end)
             elif self._level < len(self._levels) - 1:
-                self._levels[self._level] = []
+                del waiting[:]
                 self._level, self._position = self._level + 1, 0
             else:
                 self.complete = True
@@ -239,24 +194,21 @@ class Search:
         steps, self._opening = self._opening, next(self._openings, ())
         self._opened[self.worlds] = steps
         try:
-            world = self.rules.after(self._world_of(0), steps[-1])
+            world = self.rules.after(self.state_at(0), steps[-1])
         except ViolationFound as error:
             self.failure = Failure(str(error), error.kind, list(steps))
         else:
             self._enqueue(*self._numbers_of(world), -1)
 
-    def _expand(self, waiting: list[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls would halve its speed
+    def _expand(self, waiting: MutableSequence[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls are slow
         """Expand the states queued in ``waiting`` until ``end`` states are known or a violation is found.
 
         This is the innermost loop, which takes more than a million steps per second.
         """
         keys, masks, parents, seen, states = self._keys, self._masks, self._parents, self._seen, self._states
-        low, top, inbox, again = (1 << NODE_BITS) - 1, self._top, self._inbox, self._again
-        shifts = [node * NODE_BITS for node in range(self.rules.count)]
-        nodes_only = (1 << top) - 1
-        judged = self._judged if self._always is not None else None
-        can_ask, told = self.rules.clients.can_ask, self._told
-        position, shortest = self._position, self._below is not None
+        top, inbox, again, nodes_only, passed = self._top, self._inbox, self._again, self._nodes_only, self._passed
+        asks, told, representatives, everyone = self._asks, self._told, self._representatives, self._everyone
+        position, shortest, commutes, prunes = self._position, self._below is not None, self._commutes, self._prunes
         while position < len(waiting) and len(keys) < end and self.failure is None:
             index = waiting[position]
             position += 1
@@ -265,24 +217,35 @@ class Search:
                 known_masks = seen[key]
                 if known_masks != mask if known_masks.__class__ is int else mask not in known_masks:
                     continue  # subsumed by a state that was found later
-            if shortest and self._is_too_far(position, index):
+            elif self._is_too_far(position, index):
                 continue
-            last, before, told_before = self._latest(index, key)
+            if prunes and self.rules.is_pruned(self._nodes_in(key)):
+                continue
+            last, before, told_before, visits = 0, 0, False, everyone
+            spends = self._has_restarts or mask & self._spendable
+            if commutes and (parent := parents[index]) >= 0:
+                changed, before = key ^ keys[parent], masks[parent]
+                told_before = changed > nodes_only
+                last = ((changed & nodes_only if told_before else changed).bit_length() - 1) // NODE_BITS
+                if last > 0 and not told_before and not spends:
+                    visits = self._visits[last].get(mask & ~before) or self._visits_after(last, mask & ~before)
             quiet = True
-            for node, shift in enumerate(shifts):
-                number = key >> shift & low
+            for node, shift in visits:
+                number = key >> shift & NODE_MASK
                 state = states.get(number) or self._prepare_state(number, node)
                 left = mask & inbox[node] & ~state.useless
                 if left and node < last:
                     left &= ~(before & ~state.telling) if told_before else ~before
                 if left:
                     moves, costly = state.moves.get(left) or self._moves(number, state, left)
-                    for added, sent, outcomes, gone, _, _, _ in moves:
+                    for added, sent, outcomes, gone in moves:
+                        quiet = False
                         if again:
                             now = mask | sent
                         else:
                             now = mask ^ (self._last_copy(mask, gone) if gone & self._copied else gone)
-                            now = self._put(now, sent) if now & sent else now | sent
+                            if sent:
+                                now = self._put(now, sent) if now & sent else now | sent
                         after = key + added
                         if outcomes:
                             change = told.get((key >> top, outcomes))
@@ -291,7 +254,9 @@ class Search:
                                 if change is None:
                                     break
                             after += change
-                        if self._ends and (judged is None or after & nodes_only in judged):
+                        if representatives is not None:
+                            after, now, _ = representatives.of(after, now)
+                        if self._ends and (passed is None or after & nodes_only in passed):
                             continue
                         known_masks = seen.get(after)
                         if known_masks is None:
@@ -320,21 +285,37 @@ class Search:
                         keys.append(after)
                         masks.append(now)
                         parents.append(index)
-                        if judged is not None and after & nodes_only not in judged and self._judge(after):
+                        if known_masks is None and passed is not None and self._judge(after):
                             break
                     if costly:
                         self._apply_budgeted(key, mask, index, node, costly)
-                if state.others:
+                if state.others and (state.is_down or mask & self._spendable):
                     self._apply_budgeted(key, mask, index, node, state.others)
-                if quiet and mask & inbox[node] & ~state.useless:  # only now are all of these classified
-                    quiet = False
-            front = key >> top
-            for client in can_ask(front):
+            asking = asks.get(key >> top)
+            for node, request, asked in self._asks_of(key >> top) if asking is None else asking:
                 quiet = False
-                self._ask(key, mask, index, front, client)
-            if quiet and self.failure is None:
+                self._ask(key + asked, mask, index, node, request)
+            if quiet and self._judges_end and self.failure is None and self._is_quiet(key, mask):
                 self.failure = self._deadlock(index)
         self._position = position
+
+    def _visits_after(self, last: int, fresh: int) -> Visits:
+        """Return and cache the nodes that may have a delivery to try after the node ``last`` has sent ``fresh``."""
+        receivers = self._receivers(fresh)
+        visits = self._visits[last][fresh] = tuple(
+            one for one in self._everyone if one[0] >= last or one[0] in receivers
+        )
+        return visits
+
+    def _receivers(self, mask: int) -> set[int]:
+        return {self.rules.nodes.messages[number].to for number in bits(mask >> self._head)}
+
+    def _is_quiet(self, key: int, mask: int) -> bool:
+        """Return whether no message in flight has an effect. The state must have been expanded."""
+        for node, shift in self._everyone:
+            if mask & self._inbox[node] & ~self._states[key >> shift & NODE_MASK].useless:
+                return False
+        return True
 
     def _deadlock(self, index: int) -> Failure | None:
         """Return a counterexample if a request waits for ever in the state ``index``, where messages have no effect."""
@@ -342,54 +323,44 @@ class Search:
         key, mask = self._numbers_at(index)
         if mask & self._crashes != self._crashes or not (violation := rules.clients.at_end(key >> self._top)):
             return None
-        world = self._world_of(index)
+        world = self.state_at(index)
         # The ignored messages arrive now, because a timer could give them an effect.
         has_timers = any(rules.nodes.states[number].timers for number in world.nodes)
         ignored = rules.in_flight(world) if has_timers and not self._again else []
         if not rules.is_stuck(world._replace(under_way=0) if ignored else world):
             return None
         arrivals = [Step("message", rules.nodes.messages[number].to, number) for number in ignored]
-        return Failure(violation, "waits", self._path(index) + arrivals)
-
-    def _latest(self, index: int, key: int) -> tuple[int, int, bool]:
-        """Return (node, mask before it, whether the clients changed) for the step that led to the state ``index``.
-
-        The mask is the bit set of messages in flight and remaining fault budget. This supports partial-order reduction.
-        Steps of two different nodes commute, so after a step of one node the search skips steps of lower-numbered nodes
-        that were already enabled. It tries them in the other order anyway. No state is lost, by induction: the other
-        order needs the skipped step in a state that was found earlier, and then a step of a higher-numbered node.
-        """
-        parent = self._parents[index]
-        if parent < 0:
-            return 0, 0, False
-        changed = key ^ self._keys[parent]
-        nodes = changed & (1 << self._top) - 1
-        return (nodes.bit_length() - 1) // NODE_BITS, self._masks[parent], changed != nodes
+        return Failure(violation, "waits", self.path_at(index) + arrivals)
 
     def _enqueue(self, key: int, mask: int, index: int) -> None:
         """Queue a global state unless it is known or subsumed. :meth:`_expand` inlines the same logic for speed."""
-        if self._ends and (self._always is None or key & (1 << self._top) - 1 in self._judged):
+        if self._representatives is not None and index >= 0:
+            key, mask, _ = self._representatives.of(key, mask)
+        if self._ends and (self._passed is None or key & self._nodes_only in self._passed):
             return
         known_masks = self._seen.get(key)
         if known_masks is None:
             self._seen[key] = mask
-        elif isinstance(known_masks, set):
+        elif known_masks.__class__ is int:
+            if mask | known_masks == known_masks:
+                return
+            self._seen[key] = mask if mask | known_masks == mask else [known_masks, mask]
+        elif known_masks.__class__ is set:
             if mask in known_masks:
                 return
             known_masks.add(mask)
         else:
-            masks = known_masks if isinstance(known_masks, list) else [known_masks]
-            for other in masks:
+            for other in known_masks:
                 if mask | other == other:
                     return
-            masks = [*[other for other in masks if mask | other != mask], mask]
+            masks = [*[other for other in known_masks if mask | other != mask], mask]
             self._seen[key] = mask if len(masks) == 1 else masks if len(masks) <= COVERS_MAX else set(masks)
-        level = 0 if self._below is not None else self._used[mask & (1 << self._head) - 1][0]
+        level = 0 if self._below is not None else self._used[mask & self._budget_bits][0]
         self._levels[level].append(len(self._keys))
         self._keys.append(key)
         self._masks.append(mask)
         self._parents.append(index)
-        if self._always is not None and key & (1 << self._top) - 1 not in self._judged:
+        if known_masks is None and self._passed is not None:
             self._judge(key)
 
     def _apply_budgeted(self, key: int, mask: int, index: int, node: int, moves: list[SearchMove]) -> None:
@@ -410,151 +381,22 @@ class Search:
             if change is not None:
                 self._enqueue(key + added + change, now, index)
 
-    def _ask(self, key: int, mask: int, index: int, front: int, client: int) -> None:
-        """Queue the successors of the global state ``index`` in which ``client`` sends its next request."""
-        clients = self.rules.clients
-        node = clients.asks[client][0].node
-        number = key >> node * NODE_BITS & (1 << NODE_BITS) - 1
-        request = clients.request(front, client)
-        state = self._states[number]
-        if self.rules.nodes.states[number].app < 0:
-            state.asked[request] = []
+    def _ask(self, key: int, mask: int, index: int, node: int, request: int) -> None:
+        """Queue the successors of the state ``index`` in which ``node`` receives ``request``.
+
+        ``key`` already has the client state in which the request is sent.
+        """
+        state = self._states[key >> node * NODE_BITS & NODE_MASK]
+        moves = state.asked.get(request) or self._request_moves(state, request)
+        if not moves or self.failure is not None:
             return
-        moves = state.asked.get(request)
-        if moves is None:
-            outcome = self._outcome(number, Event("request", request))
-            moves = state.asked[request] = [
-                self._move(number, node, outcome, 0, 0),
-                *self._cuts(number, node, outcome, 0),
-            ]
-        key += clients.asked(front, client) - front << self._top
-        added, sent, outcomes, *_ = moves[0]
+        added, sent, outcomes, _, _, _, _ = moves[0]
         change = self._update_clients(key, node, outcomes, False, index) if outcomes else 0
         if change is not None:
             now = mask | sent if self._again or not mask & sent else self._put(mask, sent)
             self._enqueue(key + added + change, now, index)
-        self._apply_budgeted(key, mask, index, node, moves[1:])
-
-    # the moves in a node state
-
-    def _outcome(self, number: int, event: Event) -> Outcome:
-        outcome = self.rules.nodes.after(number, event)
-        self._number_messages()
-        return outcome
-
-    def _prepare_state(self, number: int, node: int) -> _NodeMoves:
-        state = self._states[number] = _NodeMoves(node, number=number)
-        node_state = self.rules.nodes.states[number]
-        if node_state.app < 0:
-            state.useless = state.known = -1
-            outcome = self._outcome(number, Event("start"))
-            state.others = [self._move(number, node, outcome, 0, 0), *self._cuts(number, node, outcome, 0)]
-            return state
-        if self._timers:
-            for index in node_state.due():
-                outcome = self._outcome(number, Event("timer", node_state.timers[index][0]))
-                state.others.append(self._move(number, node, outcome, 0, self._timers))
-                state.others += self._cuts(number, node, outcome, 0, self._timers)
-        if self._crashes:
-            outcome = self._outcome(number, Event("start"))
-            state.others.append(self._move(number, node, outcome, 0, self._crashes)._replace(ends=True))
-        if self._second_crash and self.rules.may_cut_restart(number):
-            crash = self._move(number, node, Outcome(self.rules.nodes.crash(number), ()), 0, self._crashes)
-            state.others.append(crash._replace(ends=True, needs=self._second_crash))
-        return state
-
-    def _moves(self, number: int, state: _NodeMoves, left: int) -> tuple[list[SearchMove], list[SearchMove]]:
-        """Return and cache a node state's transitions for delivering each message in the bit set ``left``.
-
-        The result is two lists: the plain deliveries, and the variants that use up an allowed crash or duplicate.
-        """
-        moves: list[SearchMove] = []
-        costly: list[SearchMove] = []
-        rest = left
-        while rest:
-            bit = rest & -rest
-            rest ^= bit
-            message_moves = state.each.get(bit)
-            if message_moves is None:
-                message_moves = state.each[bit] = self._arriving(number, state, bit)
-            if message_moves:
-                moves.append(message_moves[0])
-                if len(message_moves) > 1:
-                    costly += message_moves[1:]
-        state.moves[left] = moves, costly
-        return moves, costly
-
-    def _arriving(self, number: int, state: _NodeMoves, bit: int) -> list[SearchMove]:
-        """Return the transitions for delivering one message: the plain delivery, then crash and duplicate variants.
-
-        A message without any effect has no transitions, and is marked as useless in this node state.
-        """
-        message = self.rules.nodes.original(bit.bit_length() - 1 - self._head)
-        outcome = self._outcome(number, Event("message", message))
-        if self._is_useless(number, message, outcome):
-            state.useless |= bit
-            return []
-        if is_externally_visible(outcome):
-            state.telling |= bit
-        move = self._move(number, state.node, outcome, bit, 0)
-        moves = [move, *self._cuts(number, state.node, outcome, 0 if self._again else bit)]
-        if self._doubles:
-            moves = [
-                variant for base in moves for variant in (base, base._replace(gone=0, cost=base.cost | self._doubles))
-            ]
-        return moves
-
-    def _is_useless(self, number: int, message: int, outcome: Outcome) -> bool:
-        """Return whether the delivery of a message in the node state ``number`` needs no step."""
-        return outcome.is_idle_in(number) and not (self._crashes and self.rules.nodes.has_passing_save(outcome))
-
-    def _move(self, number: int, node: int, outcome: Outcome, gone: int, cost: int) -> SearchMove:
-        outcomes = (outcome,) if is_externally_visible(outcome) else ()
-        return SearchMove(outcome.state - number << node * NODE_BITS, self._sent(outcome), outcomes, gone, cost)
-
-    def _cuts(self, number: int, node: int, outcome: Outcome, gone: int, cost: int = 0) -> list[SearchMove]:
-        """Return the transitions in which a node crashes at one of the saves of the callback with this ``outcome``.
-
-        ``cost`` holds the bits of the fault budget (timers, crashes, duplicates) that the interrupted step itself uses.
-        """
-        moves = []
-        for code in self.rules.cuts(outcome, self.rules.budget.crashes) if outcome.cuts else ():
-            cut = outcome.cuts[abs(code) - 1]
-            then = self._outcome(cut.state, Event("start")) if code > 0 else Outcome(cut.state, ())
-            added = then.state - number << node * NODE_BITS
-            sent = self._sent(Outcome(then.state, cut.sent + then.sent))
-            needs = 0 if code > 0 else self._second_crash
-            moves.append(SearchMove(added, sent, (cut, then), gone, self._crashes | cost, True, needs))
-        return moves
-
-    def _sent(self, outcome: Outcome) -> int:
-        sent = 0
-        for message in outcome.sent:
-            sent = self._put(sent, 1 << message + self._head) if not self._again else sent | 1 << message + self._head
-        return sent
-
-    def _put(self, mask: int, sent: int) -> int:
-        """Return the bit set of in-flight messages ``mask`` with the messages ``sent`` added.
-
-        One that is already in flight is added as another copy.
-        """
-        while sent:
-            bit = sent & -sent
-            sent ^= bit
-            while mask & bit:
-                bit = 1 << self.rules.nodes.another(bit.bit_length() - 1 - self._head) + self._head
-                self._number_messages()
-            mask |= bit
-        return mask
-
-    def _last_copy(self, mask: int, bit: int) -> int:
-        """Return the bit that stands for the last copy of a message in the bit set of in-flight messages.
-
-        Delivering that copy first makes states with the same messages compare equal.
-        """
-        while mask & (after := 1 << self.rules.nodes.another(bit.bit_length() - 1 - self._head) + self._head):
-            bit = after
-        return bit
+        if len(moves) > 1:
+            self._apply_budgeted(key, mask, index, node, moves[1:])
 
     # violations
 
@@ -565,6 +407,9 @@ class Search:
         """
         clients = self.rules.clients
         first = key >> self._top
+        change = self._ended.get((first, node, outcomes)) if ends else self._told.get((first, outcomes))
+        if change is not None:
+            return change
         front = clients.ended(first, node) if ends and len(outcomes) < 2 else first
         for position, outcome in enumerate(outcomes):
             successor = clients.told(front, node, outcome.told)
@@ -573,29 +418,32 @@ class Search:
                 return None
             front = clients.ended(successor, node) if ends and position == 0 and len(outcomes) > 1 else successor
         change = front - first << self._top
-        if not ends:
+        if ends:
+            self._ended[first, node, outcomes] = change
+        else:
             self._told[first, outcomes] = change
         return change
 
     def _judge(self, key: int) -> bool:
         """Check the invariant in the state that was added last. If it is violated, record that and return True."""
-        assert self._always is not None
-        nodes = [key >> shift & (1 << NODE_BITS) - 1 for shift in range(0, self._top, NODE_BITS)]
-        violation = violation_in(self.rules, self._always, nodes)
-        self._judged[key & (1 << self._top) - 1] = violation
+        if key > self._nodes_only:  # otherwise the set of passed states shares the integer, which saves memory
+            key &= self._nodes_only
+        if key in self.checker.passed:
+            return False
+        violation = self.checker.violation(key)
         if violation:
             self._fail(violation, "always", self.worlds - 1)
         return bool(violation)
 
     def _fail(self, what: str, kind: str, index: int) -> None:
-        steps = self._path(index)
+        steps = self.path_at(index)
         if kind == "broken":
-            step, error = self._last(self._world_of(index))
+            step, error = self._last(self.state_at(index))
             steps.append(step)
             what, kind = str(error), error.kind
         self.failure = Failure(what, kind, steps)
 
-    def _path(self, index: int) -> list[Step]:
+    def path_at(self, index: int) -> list[Step]:
         """Return the steps from the initial state to the state ``index``."""
         parents: list[int] = []
         while index >= 0:
@@ -603,7 +451,9 @@ class Search:
             index = self._parents[index]
         steps = list(self._opened.get(parents[-1], ()))
         for parent, child in pairwise(parents[::-1]):
-            steps += [*self._echoes(parent), self._step_between(parent, child)]
+            step, renaming = self._step_between(parent, child)
+            steps += [*self._echoes(parent), step]
+            steps = renamed_steps(self.rules, steps, renaming)
         return steps + self._echoes(parents[0])
 
     def _echoes(self, index: int) -> list[Step]:
@@ -620,14 +470,19 @@ class Search:
         """
         return self._numbers_at(index)
 
-    def _step_between(self, parent: int, index: int) -> Step:
-        before, wanted = self._world_of(parent), self._found_as(index)
+    def _step_between(self, parent: int, index: int) -> tuple[Step, Renaming]:
+        """Return the step from the state ``parent`` to the state ``index``, and the renaming that followed it."""
+        before, wanted = self.state_at(parent), self._found_as(index)
         for step in self.rules.steps(before):
             try:
-                if self._numbers_of(self.rules.after(before, step)) == wanted:
-                    return step
+                key, mask = self._numbers_of(self.rules.after(before, step))
             except ViolationFound:
                 continue
+            renaming: Renaming = ()
+            if self._representatives is not None:
+                key, mask, renaming = self._representatives.of(key, mask)
+            if (key, mask) == wanted:
+                return step, renaming
         raise AssertionError("the search and its rules differ")
 
     def _last(self, world: GlobalState) -> tuple[Step, ViolationFound]:
@@ -651,21 +506,3 @@ def _in_order(budget: Budget) -> dict[int, tuple[int, int]]:
             offset += most
         ranks[left] = rank, sum(used)
     return ranks
-
-
-def is_externally_visible(outcome: Outcome) -> bool:
-    """Return whether a callback's outcome is visible outside the nodes: it has a reply, a delivery or an exception."""
-    return bool(outcome.told.replies or outcome.told.delivered or outcome.failed)
-
-
-def violation_in(rules: Rules, always: Invariant, nodes: Sequence[int]) -> str:
-    """Evaluate the invariant ``always`` on the node states of a global state; return the violation, or ""."""
-    return "" if rules.is_restarting(nodes) else evaluate_invariant(always, rules.apps(nodes))
-
-
-def evaluate_invariant(always: Invariant, apps: Mapping[str, Any]) -> str:
-    """Evaluate the invariant ``always`` on the nodes' objects; return the violation, or "" if it holds."""
-    try:
-        return invariant_violation(always, apps)
-    except AssertionError as error:
-        return str(error) or "an assertion failed"

@@ -1,0 +1,90 @@
+"""Finds the representative of a global state that is encoded as a key and a mask.
+
+Both the colours of a state and its renaming are sums over its parts, so they are looked up in tables: one entry for
+each node state, and one for each byte of the mask.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from operator import getitem
+
+from gostore.explore.model.global_state import bits
+from gostore.explore.search.packed_transitions import NODE_BITS, NODE_MASK
+from gostore.explore.symmetry.renaming import Symmetry
+from gostore.explore.symmetry.representatives import NodeSorter, Table, renamed_part
+from gostore.explore.symmetry.swap import Renaming
+
+Packed = tuple[int, int]
+
+
+class _SumOverBits:
+    """Sums ``term(position)`` over the set bits of masks, with a table for each byte."""
+
+    def __init__(self, term: Callable[[int], int]) -> None:
+        self._terms = Table(term)
+        self._tables: list[Table[int]] = []
+
+    def of(self, mask: int) -> int:
+        size = mask.bit_length() + 7 >> 3
+        while len(self._tables) < size:
+            self._tables.append(self._table(8 * len(self._tables)))
+        return sum(map(getitem, self._tables, mask.to_bytes(size, "little")))  # type: ignore[arg-type]
+
+    def _table(self, offset: int) -> Table[int]:
+        return Table(lambda byte: sum(self._terms[offset + position] for position in bits(byte)))
+
+
+class PackedRepresentatives:
+    """Finds representatives for a search whose masks have ``head`` budget bits, among them the fields ``node_timers``.
+
+    ``on_new_message`` is called after a renaming may have numbered a further copy of a message.
+    """
+
+    def __init__(
+        self, symmetry: Symmetry, head: int, node_timers: Sequence[int], on_new_message: Callable[[], None]
+    ) -> None:
+        self._nodes, self._head, self._on_new_message = symmetry.rules.nodes, head, on_new_message
+        self._top = symmetry.rules.count * NODE_BITS
+        self._shifts = range(0, self._top, NODE_BITS)
+        self._timer_bits = [list(bits(field)) for field in node_timers]
+        self._timer_owners = {bit: node for node, field in enumerate(self._timer_bits) for bit in field}
+        self._sorter = NodeSorter(symmetry, self._renamer)
+        colours = self._sorter.colours
+        self._state_colours: Table[int] = Table(lambda number: colours["state", number])
+        self._mask_colours = _SumOverBits(self._bit_colours)
+
+    def of(self, key: int, mask: int) -> tuple[int, int, Renaming]:
+        """Return the key and the mask of the representative, and the renaming that leads to it."""
+        states = self._state_colours
+        colours = sum([states[key >> shift & NODE_MASK] for shift in self._shifts], self._mask_colours.of(mask))
+        colours += self._sorter.colours["clients", key >> self._top]
+        (key, mask), renaming = self._sorter.representative((key, mask), colours)
+        return key, mask, renaming
+
+    def _bit_colours(self, bit: int) -> int:
+        if bit >= self._head:
+            return self._sorter.colours["message", bit - self._head]
+        return self._sorter.colours["node", self._timer_owners[bit]] if bit in self._timer_owners else 0
+
+    def _renamer(self, renaming: Renaming) -> Callable[[Packed], Packed]:
+        def state_field(number: int) -> int:
+            image = renamed_part(("state", number), renaming)
+            return image << self._nodes.states[image].node * NODE_BITS
+
+        def mask_bit(bit: int) -> int:
+            if bit >= self._head:
+                bit = renamed_part(("message", bit - self._head), renaming) + self._head
+                self._on_new_message()
+            elif (node := self._timer_owners.get(bit)) is not None:
+                bit += self._timer_bits[renamed_part(("node", node), renaming)][0] - self._timer_bits[node][0]
+            return 1 << bit
+
+        top, shifts, states, masks = self._top, self._shifts, Table(state_field), _SumOverBits(mask_bit)
+        fronts: Table[int] = Table(lambda number: renamed_part(("clients", number), renaming) << top)
+
+        def rename(packed: Packed) -> Packed:
+            key, mask = packed
+            return sum([states[key >> shift & NODE_MASK] for shift in shifts], fronts[key >> top]), masks.of(mask)
+
+        return rename

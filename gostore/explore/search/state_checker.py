@@ -1,0 +1,118 @@
+"""Evaluates the invariant once for each combination of node states, however many searches reach it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import Any, Final, NamedTuple
+
+from gostore.check.api import invariant_violation
+from gostore.explore.model.global_state import Rules
+from gostore.explore.search.packed_transitions import NODE_BITS, nodes_in
+from gostore.explore.symmetry.invariance import InvarianceCheck
+from gostore.explore.symmetry.renaming import Symmetry
+
+HALVES_MAX: Final = 8_192
+"""The number of cached arguments for each half of the nodes. Each takes about 300 bytes; a full cache is emptied."""
+
+Invariant = Callable[[Mapping[str, Any]], object]
+
+
+class SymmetryReduction(NamedTuple):
+    """The ``groups`` of nodes that a search has treated as interchangeable.
+
+    ``sampled`` is the number of states in which the invariant was evaluated on a sample of the renamings, not on all.
+    """
+
+    groups: tuple[tuple[str, ...], ...]
+    sampled: int
+
+    def __str__(self) -> str:
+        groups = " and among ".join(", ".join(group) for group in self.groups)
+        text = f"States that differ only by an exchange among {groups} count as one; the symmetry was verified"
+        if not self.sampled:
+            return f"{text}."
+        return (
+            f"{text} for every transition, but for the invariant in {self.sampled:,} states only on a sample of the "
+            "exchanges."
+        )
+
+
+class StateChecker:
+    """The checks of single states that the searches over the same node transitions share.
+
+    ``passed`` holds the combinations of node states that satisfy ``always``, as keys without the clients' part. With
+    ``symmetry``, the searches visit one representative of the states that differ only in the names of interchangeable
+    nodes, and this class verifies that neither ``always`` nor the steering's ``prune`` tells these states apart.
+    """
+
+    def __init__(self, rules: Rules, always: Invariant | None, symmetry: Symmetry | None = None) -> None:
+        self.symmetry = symmetry
+        self.passed: set[int] = set()
+        self._rules, self._always = rules, always
+        functions = (always and partial(evaluate_invariant, always), rules.steering.prune)
+        self._invariances = [InvarianceCheck(symmetry, one) for one in functions if one] if symmetry else []
+        self.is_needed = always is not None or bool(self._invariances)
+        """Whether :meth:`violation` has anything to check."""
+        self._split = rules.count // 2 * NODE_BITS
+        self._low_bits = (1 << self._split) - 1
+        self._low: dict[int, dict[str, Any]] = {}
+        self._high: dict[int, dict[str, Any]] = {}
+
+    def without_invariant(self) -> StateChecker:
+        """Return the checks for a search that looks only for deadlocks."""
+        return StateChecker(self._rules, None, self.symmetry)
+
+    def reduction(self) -> SymmetryReduction | None:
+        """Return what the searches have used of the symmetry, or None if there is none."""
+        if self.symmetry is None:
+            return None
+        names = self._rules.nodes.names
+        groups = tuple(tuple(names[node] for node in members) for members in self.symmetry.members)
+        return SymmetryReduction(groups, max((invariance.sampled for invariance in self._invariances), default=0))
+
+    def violation(self, key: int) -> str:
+        """Return how the node states in ``key`` violate the invariant; otherwise add them to ``passed``, and return "".
+
+        Raises :class:`ConfigError` if the property depends on the names of interchangeable nodes.
+        """
+        violation = ""
+        if self._always is not None:
+            # Building the argument from two cached halves takes a fifth of the time of building it node by node.
+            low, high = self._low.get(key & self._low_bits), self._high.get(key >> self._split)
+            if low is None or high is None:
+                violation = self._violation_uncached(self._always, key)
+            else:
+                violation = evaluate_invariant(self._always, {**low, **high})
+        for invariance in self._invariances:
+            invariance.verify(nodes_in(key, self._rules.count))
+        if not violation:
+            self.passed.add(key)
+        return violation
+
+    def _violation_uncached(self, always: Invariant, key: int) -> str:
+        rules = self._rules
+        numbers = nodes_in(key, rules.count)
+        violation = violation_in(rules, always, numbers)
+        # A node has no lasting view while it is down, or if its state includes global variables.
+        views = [rules.nodes.states[number].view for number in numbers]
+        if not rules.peeks and all(view is not None for view in views):
+            named, middle = list(zip(rules.nodes.names, views, strict=True)), rules.count // 2
+            for cache in (self._low, self._high):
+                if len(cache) >= HALVES_MAX:
+                    cache.clear()
+            self._low[key & self._low_bits], self._high[key >> self._split] = dict(named[:middle]), dict(named[middle:])
+        return violation
+
+
+def violation_in(rules: Rules, always: Invariant, nodes: Sequence[int]) -> str:
+    """Evaluate the invariant ``always`` on the node states of a global state; return the violation, or ""."""
+    return "" if rules.is_restarting(nodes) else evaluate_invariant(always, rules.apps(nodes))
+
+
+def evaluate_invariant(always: Invariant, apps: Mapping[str, Any]) -> str:
+    """Evaluate the invariant ``always`` on the nodes' objects; return the violation, or "" if it holds."""
+    try:
+        return invariant_violation(always, apps)
+    except AssertionError as error:
+        return str(error) or "an assertion failed"

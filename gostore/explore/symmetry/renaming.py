@@ -1,0 +1,352 @@
+"""Verifies that the transitions of the nodes and the clients commute with the exchange of interchangeable nodes.
+
+Theory of operation
+-------------------
+The image of a node state under a swap is not computed from its attributes, but by running the protocol: if the events
+``e1 ... ek`` lead a node to the state, then their images lead its counterpart to the image. Likewise, the image of a
+message is the message that the counterpart sends in its place. This needs no access to the state, so it covers
+suspended coroutines, global variables, classes that run in another process, and the monitors of all properties.
+
+Whenever a search takes a new transition, :class:`Symmetry` also runs its image under each swap, the images of these,
+and so on. Each pair must have corresponding outcomes, and no state or message may get two different images. Every swap
+is then an automorphism of the part of the transition system that the search has seen, including all its renamings.
+So the executions from a renamed state are the renamed executions from the state itself, and one of them suffices
+(Ip and Dill: "Better verification through symmetry", 1996).
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable, Hashable, Sequence
+from functools import partial
+from typing import Any, Final, NoReturn, TypeVar
+
+from gostore.core.errors import ConfigError
+from gostore.explore.model.clients import Clients
+from gostore.explore.model.global_state import Rules
+from gostore.explore.model.monitors import Rejection
+from gostore.explore.model.object_states import NAMES
+from gostore.explore.model.transitions import Event, NodeTransitions, Outcome, TrackedStateParts, VisibleEffects
+from gostore.explore.symmetry.blame import asymmetric_line
+from gostore.explore.symmetry.groups import swaps_of
+from gostore.explore.symmetry.shapes import attributes_in, leaves_of, shape_of
+from gostore.explore.symmetry.swap import Swap
+from gostore.protocol.message_labels import text_of
+from gostore.protocol.node import Deliver
+from gostore.protocol.values import short, unpack
+
+_START: Final = Event("start")
+_CRASH: Final = Event("crash")
+
+Transition = tuple[int, Event]
+"""A node state and an event. The first start of the node with index ``i`` has the state ``-1 - i``."""
+
+ClientTransition = tuple[int, str, Any]
+"""A client state, the name of a method of :class:`Clients`, and its argument."""
+
+T = TypeVar("T", bound=Hashable)
+
+
+class OutOfTime(Exception):
+    """Raised when the verification of a symmetry passes :attr:`Symmetry.end_s`."""
+
+
+class _Difference(Exception):
+    """Raised when an outcome does not correspond to that of the renamed transition. Its text says how they differ."""
+
+
+class Symmetry:
+    """The verified symmetry of the groups of nodes ``named`` in a transition system.
+
+    ``rules`` is that system with transition functions that verify each new transition. They raise
+    :class:`ConfigError` if it does not commute with a swap, as does the constructor. ``groups`` holds the swaps of each
+    group's neighbours. ``end_s`` is a limit on ``time.monotonic()``.
+    """
+
+    def __init__(self, rules: Rules, named: Sequence[Sequence[str]], parts: TrackedStateParts) -> None:
+        self.groups = swaps_of(rules, named)
+        self.swaps = [swap for group in self.groups for swap in group]
+        self.end_s = math.inf
+        self.is_verifying = True
+        """Whether new transitions are verified. This ends with the search, before its result is explained."""
+        self._nodes, self._clients, self._parts = rules.nodes, rules.clients, parts
+        self._names = frozenset(name for swap in self.swaps for name in swap.names)
+        self._verified: set[Transition] = set()
+        self._verified_clients: set[ClientTransition] = set()
+        self._shapes: dict[int | bytes, tuple[int, list[tuple[int, str]]]] = {}
+        """Maps a node state or a packed value to the hash of its other atoms, and the names in it with their paths."""
+        self.rules = rules.over(_VerifiedTransitions(rules.nodes, self), _VerifiedClients(rules.clients, self))
+        for swap in self.swaps:
+            swap.fronts[rules.clients.first] = rules.clients.first
+        for node in range(rules.count):
+            self._close((-1 - node, _START), self._verified, self._node_twins)
+
+    @property
+    def members(self) -> list[list[int]]:
+        """The indexes of the nodes of each group."""
+        return [[group[0].first, *(swap.second for swap in group)] for group in self.groups]
+
+    def check_time(self) -> None:
+        """Raise :class:`OutOfTime` if the time limit has passed."""
+        if time.monotonic() > self.end_s:
+            raise OutOfTime
+
+    def verify(self, state: int, event: Event) -> None:
+        """Verify a transition of a node and all its renamings.
+
+        Continuations with new random numbers are no part of the transition system, and their states have no images.
+        """
+        if (state, event) in self._verified or not self.is_verifying or self._nodes.answers.source is not None:
+            return
+        known = self.swaps[0]
+        if state in known.states and (event.kind != "message" or event.what in known.messages):
+            self._close((state, event), self._verified, self._node_twins)
+
+    def verify_clients(self, transition: ClientTransition) -> None:
+        """Verify a transition of the clients and the property's monitor, and all its renamings."""
+        if transition in self._verified_clients or not self.is_verifying:
+            return
+        (front, method, argument), known = transition, self.swaps[0]
+        if front in known.fronts and (method != "told" or argument in known.effects):
+            self._close(transition, self._verified_clients, self._client_twins)
+
+    def _close(self, first: T, verified: set[T], twins: Callable[[T, set[T]], list[T]]) -> None:
+        """Compare ``first`` with its images, these with theirs, and so on, and add them all to ``verified``."""
+        queue, queued = [first], {first}
+        for transition in queue:
+            self.check_time()
+            for twin in twins(transition, verified):
+                if twin not in queued:
+                    queued.add(twin)
+                    queue.append(twin)
+            verified.add(transition)
+
+    # nodes
+
+    def _outcome(self, state: int, event: Event) -> Outcome:
+        if state < 0:
+            return self._nodes.start(-1 - state)
+        return Outcome(self._nodes.crash(state), ()) if event is _CRASH else self._nodes.after(state, event)
+
+    def _node_twins(self, transition: Transition, verified: set[Transition]) -> list[Transition]:
+        """Compare a transition with its image under each swap, and return the images that are not verified yet."""
+        (state, event), twins = transition, []
+        outcome = self._outcome(state, event)
+        for swap in self.swaps:
+            twin = (-1 - swap.node(-1 - state) if state < 0 else swap.states[state], swap.event(state, event))
+            if twin not in verified:  # otherwise the two have been compared from the other side
+                try:
+                    self._match(swap, outcome, self._outcome(*twin))
+                except _Difference as difference:
+                    self._refuse(swap, transition, twin, str(difference))
+                twins.append(twin)
+        return twins
+
+    def _match(self, swap: Swap, one: Outcome, other: Outcome) -> None:
+        """Record ``other`` as the image of the outcome ``one``. Raises :class:`_Difference` if it cannot be."""
+        if (one.failed is None) != (other.failed is None):
+            raise _Difference("only one of them raises an exception")
+        if one.sent or other.sent:
+            self._match_messages(swap, one.sent, other.sent)
+        if any(one.told) or any(other.told):
+            self._match_effects(swap, self._nodes.states[one.state].node, one.told, other.told)
+        if swap.states.get(one.state) != other.state:
+            self._match_states(swap, one.state, other.state)
+        if one.cuts or other.cuts:
+            if list(map(_crash_point, one.cuts)) != list(map(_crash_point, other.cuts)):
+                raise _Difference("they do not save at the same points")
+            for cut, image in zip(one.cuts, other.cuts, strict=True):
+                self._match(swap, cut, image)
+
+    def _match_states(self, swap: Swap, one: int, other: int) -> None:
+        own, image = self._nodes.states[one], self._nodes.states[other]
+        if (own.timers or image.timers) and len(list(own.due())) != len(list(image.due())):
+            raise _Difference("different timers can expire next")
+        if not self._are_alike(swap, one, other):
+            raise _Difference(self._attribute_difference(swap, one, other))
+        if not _bind(swap.states, one, other):
+            raise _Difference("one of them reaches a state that it also reaches in another way, and the other does not")
+
+    def _match_messages(self, swap: Swap, sent: Sequence[int], images: Sequence[int]) -> None:
+        messages, names = self._nodes.messages, self._nodes.names
+        if len(sent) != len(images):
+            raise _Difference(f"the numbers of messages sent are {len(sent)} and {len(images)}")
+        unmatched, is_ordered = list(images), self.rules.network == "fifo"
+        for number in sent:
+            message = messages[number]
+            candidates = [other for other in unmatched if messages[other].to == swap.node(message.to)]
+            candidates = candidates[:1] if is_ordered else candidates
+            image = swap.messages.get(number)
+            if image is None:
+                unbound = (other for other in candidates if other not in swap.messages)
+                image = next((one for one in unbound if self._are_alike(swap, message.data, messages[one].data)), None)
+            if image is None or image not in candidates:
+                raise _Difference(
+                    f'the message "{text_of(unpack(message.data))}" from {names[message.sender]} to '
+                    f"{names[message.to]} has no counterpart from {names[swap.node(message.sender)]} to "
+                    f"{names[swap.node(message.to)]}"
+                )
+            _bind(swap.messages, number, image)
+            unmatched.remove(image)
+
+    def _match_effects(self, swap: Swap, node: int, one: VisibleEffects, other: VisibleEffects) -> None:
+        if swap.effects.get((node, one)) == (swap.node(node), other):
+            return
+        requests = [(swap.request(request), ok) for request, ok, _ in one.replies]
+        if requests != [reply[:2] for reply in other.replies] or len(one.delivered) != len(other.delivered):
+            raise _Difference("they do not reply and deliver alike")
+        values = ([*(data for _, _, data in told.replies), *told.delivered] for told in (one, other))
+        for value, image in zip(*values, strict=True):
+            if not self._are_alike(swap, value, image):
+                raise _Difference(f"they reply or deliver {short(unpack(value))} and {short(unpack(image))}")
+        if not _bind(swap.effects, (node, one), (swap.node(node), other)):
+            raise _Difference("they do not reply and deliver alike")
+
+    @property
+    def _is_random(self) -> bool:
+        """Whether the nodes have drawn random numbers, which differ from node to node."""
+        return self._nodes.answers.used or NAMES in self._parts.shared
+
+    def _are_alike(self, swap: Swap, one: int | bytes, other: int | bytes) -> bool:
+        """Return whether two node states, or two packed values, hold the same data with the two names exchanged."""
+        (atoms, names), (other_atoms, other_names) = self._shape(one), self._shape(other)
+        first, second = swap.names
+        renamed = [(path, second if name == first else first if name == second else name) for path, name in names]
+        return (atoms == other_atoms or self._is_random) and sorted(renamed) == other_names
+
+    def _shape(self, of: int | bytes) -> tuple[int, list[tuple[int, str]]]:
+        shape = self._shapes.get(of)
+        if shape is None:
+            leaves = list(leaves_of(self._nodes.view(of) if isinstance(of, int) else unpack(of), self._names))
+            names = sorted(leaf for leaf in leaves if leaf[1] in self._names)
+            shape = self._shapes[of] = sum(hash(leaf) for leaf in leaves if leaf[1] not in self._names), names
+        return shape
+
+    def _attribute_difference(self, swap: Swap, one: int, other: int) -> str:
+        own, image = (attributes_in(self._nodes.view(number)) for number in (one, other))
+        options: dict[str, Any] = {"names": self._names, "only_names": self._is_random}
+        exchange = dict(zip(swap.names, swap.names[::-1], strict=True))
+        for name in {**own, **image}:
+            if shape_of(own.get(name), exchange, **options) != shape_of(image.get(name), {}, **options):
+                return f"self.{name} becomes {short(repr(own.get(name)))} and {short(repr(image.get(name)))}"
+        return "their attributes differ"
+
+    def _refuse(self, swap: Swap, transition: Transition, twin: Transition, difference: str) -> NoReturn:
+        first, second = swap.names
+        events = " and when ".join(dict.fromkeys(self._describe(*one) for one in (transition, twin)))
+        node = -1 - transition[0] if transition[0] < 0 else self._nodes.states[transition[0]].node
+        source = self._nodes.source_of(node)
+        runs = [partial(self._outcome, *one) for one in (transition, twin)]
+        line = asymmetric_line(self._nodes, source, runs, self._names, _CALLBACKS.get(transition[1].kind, ""))
+        raise ConfigError(
+            f"symmetric: {source.name} does not treat {first} and {second} alike. When {events}, {difference}.{line}\n"
+            "Interchangeable nodes may test names for equality, but must not order them, spell them out, or choose "
+            "among them by position or at random. Change that, or leave these nodes out of symmetric="
+        ) from None
+
+    def _describe(self, state: int, event: Event) -> str:
+        names = self._nodes.names
+        name = names[-1 - state if state < 0 else self._nodes.states[state].node]
+        if event.kind == "message":
+            message = self._nodes.messages[event.what]
+            return f'{name} receives "{text_of(unpack(message.data))}" from {names[message.sender]}'
+        if event.kind == "timer":
+            return f"the timer {event.what!r} of {name} expires"
+        return f"{name} receives a request" if event.kind == "request" else f"{name} starts"
+
+    # clients
+
+    def _client_result(self, front: int, method: str, argument: Any) -> int | str:
+        """Return the next client state, or a text: a violation, or "" if an execution may end in ``front``."""
+        if method == "told":
+            return self._clients.told(front, *argument)
+        if method == "at_end":
+            return self._clients.at_end(front)
+        return self._clients.asked(front, argument) if method == "asked" else self._clients.ended(front, argument)
+
+    def _client_twins(self, transition: ClientTransition, verified: set[ClientTransition]) -> list[ClientTransition]:
+        """Compare a transition with its image under each swap, and return the images that are not verified yet."""
+        (front, method, argument), twins = transition, []
+        result = self._client_result(*transition)
+        for swap in self.swaps:
+            if method == "told":
+                renamed: Any = swap.effects[argument]
+            else:
+                renamed = swap.clients[argument] if method == "asked" else swap.node(argument)
+            twin = (swap.fronts[front], method, renamed)
+            if twin in verified:
+                continue
+            image = self._client_result(*twin)
+            if isinstance(result, int) and isinstance(image, int):
+                is_alike = _bind(swap.fronts, result, image)
+            else:
+                is_alike = isinstance(result, str) and isinstance(image, str) and bool(result) == bool(image)
+            if not is_alike:
+                violations = [one for one in (result, image) if isinstance(one, str) and one]
+                how = f"only one of two executions that differ in these names violates it ({violations[0]})" if (
+                    violations
+                ) else "it keeps other facts about two executions that differ only in these names"  # fmt: skip
+                raise ConfigError(
+                    f"symmetric: the check does not treat {' and '.join(swap.names)} alike: {how}. "
+                    "Change the check, or leave these nodes out of symmetric="
+                )
+            twins.append(twin)
+        return twins
+
+
+_CALLBACKS: Final = {"start": "on_start", "message": "on_message", "timer": "on_timer", "request": "on_request"}
+
+
+def _bind(images: dict[T, T], one: T, other: T) -> bool:
+    """Record two values as each other's images. Return False if one of them has another image already."""
+    return images.setdefault(one, other) == other and images.setdefault(other, one) == one
+
+
+def _crash_point(cut: Outcome) -> tuple[int, bool, bool]:
+    """Return what the transition rules use of a crash point, apart from its outcome."""
+    return cut.write, bool(cut.withheld), any(isinstance(action, Deliver) for action in cut.withheld)
+
+
+class _VerifiedTransitions(NodeTransitions):
+    """A view of the nodes' transitions that verifies each one before it is used. It shares all their attributes."""
+
+    __slots__ = ("_plain", "_symmetry")
+
+    def __init__(self, nodes: NodeTransitions, symmetry: Symmetry) -> None:
+        self.__dict__ = vars(nodes)
+        self._plain, self._symmetry = nodes, symmetry
+
+    def after(self, state: int, event: Event) -> Outcome:
+        self._symmetry.verify(state, event)
+        return self._plain.after(state, event)
+
+    def crash(self, state: int) -> int:
+        self._symmetry.verify(state, _CRASH)
+        return self._plain.crash(state)
+
+
+class _VerifiedClients(Clients):
+    """A view of the clients' transitions that verifies each one before it is used. It shares all their attributes."""
+
+    __slots__ = ("_plain", "_symmetry")
+
+    def __init__(self, clients: Clients, symmetry: Symmetry) -> None:
+        self.__dict__ = vars(clients)
+        self._plain, self._symmetry = clients, symmetry
+
+    def asked(self, number: int, client: int) -> int:
+        self._symmetry.verify_clients((number, "asked", client))
+        return self._plain.asked(number, client)
+
+    def told(self, number: int, node: int, told: VisibleEffects) -> int | Rejection:
+        self._symmetry.verify_clients((number, "told", (node, told)))
+        return self._plain.told(number, node, told)
+
+    def ended(self, number: int, node: int) -> int:
+        self._symmetry.verify_clients((number, "ended", node))
+        return self._plain.ended(number, node)
+
+    def at_end(self, number: int) -> str:
+        self._symmetry.verify_clients((number, "at_end", -1))
+        return self._plain.at_end(number)

@@ -1,0 +1,184 @@
+"""Chooses one representative among the global states that differ only in the names of interchangeable nodes.
+
+Each part of a state (a node state, a message, the client state) gives each interchangeable node a *colour*: a random
+number that depends on the role which the node has in that part, such as being its sender, but not on the node's name.
+The representative is the renaming that sorts the nodes by the sums of their colours. Nodes with equal sums are usually
+alike; if they are not, the least of their renamings is chosen.
+
+Any renaming is a sound choice. A worse one only makes the search visit two states where one would do.
+"""
+
+from __future__ import annotations
+
+import random
+import struct
+from collections.abc import Callable
+from itertools import chain
+from typing import Any, Final, Generic, TypeVar
+
+from gostore.explore.model.global_state import GlobalState, bits
+from gostore.explore.symmetry.renaming import Symmetry
+from gostore.explore.symmetry.swap import Part, Renaming, Swap
+
+TIES_MAX: Final = 120
+"""The number of renamings among nodes with equal colours that are compared: all those of five nodes."""
+
+CACHED_MAX: Final = 50_000
+"""The number of representatives that are cached. A full cache is emptied."""
+
+ORDERS_MAX: Final = 2_000
+"""The number of renamings whose tables are cached. A full cache is emptied."""
+
+_COLOUR_BITS: Final = 20
+_SUM_BITS: Final = 64
+_STATE_SHIFT: Final = 34
+"""Colours from node states rank above those from messages. States that differ only in their messages then get the same
+node states in their representatives, so that one can subsume the other.
+"""
+
+K = TypeVar("K")
+S = TypeVar("S", bound=tuple[Any, ...])
+
+
+class Table(dict[K, int]):
+    """A dictionary that computes and keeps the values that it lacks."""
+
+    def __init__(self, compute: Callable[[K], int]) -> None:
+        self._compute = compute
+
+    def __missing__(self, key: K) -> int:
+        value = self[key] = self._compute(key)
+        return value
+
+
+def renamed_part(part: Part, renaming: Renaming) -> int:
+    """Return the number of the image of ``part``."""
+    for swap in renaming:
+        part = swap.part(part)
+    return part[1]
+
+
+class NodeSorter(Generic[S]):
+    """Finds representatives of states of the type ``S``. ``renamer`` returns the function that applies a renaming."""
+
+    def __init__(self, symmetry: Symmetry, renamer: Callable[[Renaming], Callable[[S], S]]) -> None:
+        self._symmetry, self._renamer = symmetry, renamer
+        self._nodes = [node for members in symmetry.members for node in members]
+        """The interchangeable nodes, group after group. A node's *slot* is its index in this list."""
+        self._swaps = {self._nodes.index(swap.first): swap for swap in symmetry.swaps}
+        """Maps a slot to the swap with the next one, if that belongs to the same group."""
+        self._exchanges = {slot: renamer((swap,)) for slot, swap in self._swaps.items()}
+        groups = [number for number, members in enumerate(symmetry.members) for _ in members]
+        self._group_ranks = sum(number << _SUM_BITS * (slot + 1) - 4 for slot, number in enumerate(groups))
+        self._sums = struct.Struct(f"<{len(self._nodes)}Q")
+        self._slots = range(len(self._nodes))
+        self._rng = random.Random(0)
+        self.colours: Table[Part] = Table(self._colour)
+        """Maps a part to the colours that it gives the nodes, as one integer with a bit field for each slot."""
+        self._orders: dict[tuple[int, ...], tuple[Renaming, Callable[[S], S]]] = {}
+        self._least: dict[S, tuple[S, Renaming]] = {}
+
+    def representative(self, state: S, colours: int) -> tuple[S, Renaming]:
+        """Return the representative of ``state``, whose parts have the sum ``colours``, and the renaming to it."""
+        sums = self._sums.unpack((colours + self._group_ranks).to_bytes(self._sums.size, "little"))
+        order = tuple(sorted(self._slots, key=sums.__getitem__))
+        renaming, rename = self._orders.get(order) or self._sorting(order)
+        if renaming:
+            state = rename(state)
+        least, further = self._least.get(state) or self._break_ties(state, sorted(sums))
+        return least, renaming + further
+
+    def _sorting(self, order: tuple[int, ...]) -> tuple[Renaming, Callable[[S], S]]:
+        """Return and cache the renaming that moves the node in the slot ``order[i]`` to the slot ``i``."""
+        current, swaps = list(self._slots), []
+        for target, slot in enumerate(order):
+            position = current.index(slot)
+            swaps += [self._swaps[lower] for lower in range(position - 1, target - 1, -1)]
+            current.insert(target, current.pop(position))
+        if len(self._orders) >= ORDERS_MAX:
+            self._orders.clear()
+        sorting = self._orders[order] = tuple(swaps), self._renamer(tuple(swaps))
+        return sorting
+
+    def _break_ties(self, first: S, sums: list[int]) -> tuple[S, Renaming]:
+        """Return and cache the least renaming of a sorted state among the nodes with equal ``sums``."""
+        tied = [slot for slot in self._swaps if sums[slot] == sums[slot + 1]]
+        found: dict[S, Renaming] = {first: ()}
+        queue = [first]
+        for state in queue:
+            for slot in tied:
+                image = self._exchanges[slot](state)
+                if image not in found and len(found) < TIES_MAX:
+                    found[image] = (*found[state], self._swaps[slot])
+                    queue.append(image)
+            if len(found) == TIES_MAX:
+                break
+        if len(self._least) >= CACHED_MAX:
+            self._least.clear()
+        least = min(found)
+        self._least[first] = least, found[least]
+        return least, found[least]
+
+    def _colour(self, first: Part) -> int:
+        """Colour all renamings of a part: (part, node) gets the same colour as each renaming of this pair."""
+        swaps: list[Swap] = self._symmetry.swaps
+        shift = _STATE_SHIFT if first[0] in ("state", "clients") else 0
+        offsets = {node: slot * _SUM_BITS + shift for slot, node in enumerate(self._nodes)}
+        moves = [{node: swap.node(node) for node in self._nodes} for swap in swaps]
+        images: dict[Part, list[Part]] = {}
+        coloured: set[tuple[Part, int]] = set()
+        totals: dict[Part, int] = {}
+        for start in self._nodes:
+            if (first, start) in coloured:
+                continue
+            colour, queue = self._rng.getrandbits(_COLOUR_BITS), [(first, start)]
+            coloured.add(queue[0])
+            for part, node in queue:
+                totals[part] = totals.get(part, 0) + (colour << offsets[node])
+                if part not in images:
+                    images[part] = [swap.part(part) for swap in swaps]
+                for image, move in zip(images[part], moves, strict=True):
+                    if (pair := (image, move[node])) not in coloured:
+                        coloured.add(pair)
+                        queue.append(pair)
+        self.colours.update(totals)
+        return totals[first]
+
+
+class Representatives:
+    """Finds the representatives of :class:`GlobalState` values."""
+
+    def __init__(self, symmetry: Symmetry) -> None:
+        self._rules = symmetry.rules
+        self._sorter = NodeSorter(symmetry, self._renamer)
+
+    def of(self, world: GlobalState) -> tuple[GlobalState, Renaming]:
+        """Return the representative of ``world``, and the renaming that leads to it."""
+        colours = self._sorter.colours
+        messages = bits(world.under_way) if isinstance(world.under_way, int) else chain(*world.under_way)
+        total = colours["clients", world.clients] + sum([colours["state", number] for number in world.nodes])
+        total += sum([colours["message", number] for number in messages])
+        total += sum(colours["node", node] * left for node, left in enumerate(world.node_timers))
+        return self._sorter.representative(world, total)
+
+    def _renamer(self, renaming: Renaming) -> Callable[[GlobalState], GlobalState]:
+        count = self._rules.count
+        sources = [renamed_part(("node", node), renaming[::-1]) for node in range(count)]
+        channels = [sender * count + to for sender in sources for to in sources]
+        states = Table(lambda number: renamed_part(("state", number), renaming))
+        messages = Table(lambda number: renamed_part(("message", number), renaming))
+        fronts = Table(lambda number: renamed_part(("clients", number), renaming))
+
+        def rename(world: GlobalState) -> GlobalState:
+            nodes, clients, under_way, left, node_timers = world
+            if isinstance(under_way, int):
+                under_way = sum(1 << messages[number] for number in bits(under_way))
+            else:
+                queues = map(under_way.__getitem__, channels)
+                under_way = tuple([queue and tuple(map(messages.__getitem__, queue)) for queue in queues])
+            node_timers = node_timers and tuple(node_timers[node] for node in sources)
+            return GlobalState(
+                tuple([states[nodes[node]] for node in sources]), fronts[clients], under_way, left, node_timers
+            )
+
+        return rename
