@@ -299,9 +299,11 @@ def invariant_violation(function: Callable[[Any], object], apps: Any) -> str:
     is violated. Any other value is a violation. Exceptions of the invariant propagate.
     """
     result: Any = function(apps)
+    if result is None or result is True:  # the model checker gets here for each of millions of states
+        return ""
     if str(getattr(result, "dtype", "")) == "bool":
         result = bool(result.all())  # a NumPy boolean or boolean array
-    if result is None or result is True:
+    if result is True:
         return ""
     if isinstance(result, str):
         return result
