@@ -6,37 +6,82 @@ them. ``prepare(Turn)`` compiles a class once so that many clusters can run it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final, cast
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from gostore.core.errors import ConfigError
 
 if TYPE_CHECKING:
     from gostore.core.policy_slots import PolicySource
     from gostore.protocol.class_loading import Runnable
+    from gostore.protocol.role_programs import RolePrograms
+    from gostore.protocol.roles import Role
 
 CHANNELS: Final = ("lossy", "fifo")
 """The supported kinds of channel: ``lossy`` sends datagrams; ``fifo`` is ordered and reliable while both nodes are up.
 """
 
 
-def prepare(protocol: type | PolicySource | Runnable) -> Runnable:
+def prepare(protocol: type | Role | PolicySource | Runnable) -> Runnable:
     """Compile and validate a protocol class, and return it in the form that a cluster can run.
 
     A protocol that is already prepared is returned unchanged. Raises :class:`PolicyError`, which shows the faulty line.
     """
     from gostore.core.policy_slots import PolicySource
-    from gostore.protocol.class_loading import Program
-    from gostore.usercode.capture.from_object import policy_source
-    from gostore.usercode.runtime.resource_limits import ResourceLimits
+    from gostore.protocol.class_loading import Program, prepared
+    from gostore.protocol.role_programs import prepare_role
+    from gostore.protocol.roles import Role
 
+    if isinstance(protocol, Role):
+        if protocol.count is not None:
+            raise ConfigError(f"{protocol!r:.100} has a count, so it needs a name: pass {{'server': gs.role(...)}}")
+        return prepare_role(protocol)
     if not isinstance(protocol, type | PolicySource) and callable(getattr(protocol, "core", None)):
         return protocol
-    source = protocol if isinstance(protocol, PolicySource) else policy_source(cast(type, protocol))
-    program = Program(source)
-    with ResourceLimits(1).applied():
-        program.check()
-    return program
+    return prepared(Program(protocol) if isinstance(protocol, PolicySource) else Program.of(cast(type, protocol)))
+
+
+class NodePrograms(NamedTuple):
+    """The prepared classes of a cluster: ``overrides`` by node, and ``program`` for all other nodes.
+
+    With ``roles``, every node is in ``overrides``.
+    """
+
+    program: Runnable
+    overrides: dict[str, Runnable]
+    roles: RolePrograms | None
+
+
+def prepare_nodes(
+    protocol: Any, others: Mapping[str, Any] | None, channels: str, names: Sequence[str] | None = None
+) -> NodePrograms:
+    """Prepare a class or a mapping of roles, together with the option ``others``.
+
+    ``names`` replaces the nodes that the counts of the roles give. Raises :class:`ConfigError` and
+    :class:`PolicyError`.
+    """
+    if not isinstance(protocol, Mapping):
+        return NodePrograms(prepare(protocol), programs(others, channels), None)
+    from gostore.protocol.role_programs import RolePrograms
+
+    programs(None if isinstance(others, Mapping) else others, channels)
+    roles = RolePrograms(protocol, others)
+    overrides = {name: roles.others.get(name) or roles.program_of(name) for name in names or roles.names}
+    return NodePrograms(next(iter(overrides.values())), overrides | roles.others, roles)
+
+
+def split_arguments(nodes: Any, protocol: Any) -> tuple[Any, Any]:
+    """Return ``nodes`` and ``protocol`` of ``gs.simulate`` or ``gs.launch``, either of which may be a mapping of roles.
+
+    The number of nodes is None if there are roles. Raises :class:`ConfigError` if a class or count is also given.
+    """
+    if isinstance(nodes, Mapping):
+        if protocol is not None:
+            raise ConfigError("protocol: the roles already name the class of every node; leave it out")
+        return None, nodes
+    if isinstance(protocol, Mapping) and nodes is not None:
+        raise ConfigError(f"nodes = {nodes!r:.100}: the roles already give the number of nodes; leave it out")
+    return nodes, protocol
 
 
 def programs(others: Mapping[str, Any] | None, channels: str) -> dict[str, Runnable]:

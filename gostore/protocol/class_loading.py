@@ -6,18 +6,32 @@ Each start gets a separate module, so nodes share neither globals nor class attr
 
 from __future__ import annotations
 
+import contextlib
 import inspect
-from collections.abc import Callable
-from typing import Any, Protocol, TypedDict, Unpack
+import sys
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any, Protocol, Self, TypedDict, Unpack
 
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import PolicySource
 from gostore.protocol.callback_names import CALLBACKS, misspelled
+from gostore.protocol.class_discovery import value_classes_in
 from gostore.protocol.node import Core
+from gostore.protocol.shared_classes import shareable_classes
+from gostore.protocol.value_classes import NodeClasses
+from gostore.protocol.values import pack, unpack
+from gostore.usercode import module_bundle
+from gostore.usercode.capture.dependencies import is_local
+from gostore.usercode.capture.from_object import ROLE, capture
 from gostore.usercode.runtime.environment import ProtocolEnvironment
 from gostore.usercode.runtime.error_reports import describe_failure
 from gostore.usercode.runtime.loader import Code
+from gostore.usercode.runtime.module_isolation import IsolatedModules
+from gostore.usercode.runtime.original_classes import ORIGINALS
+from gostore.usercode.runtime.resource_limits import ResourceLimits
 
 
 class StartArguments(TypedDict):
@@ -60,6 +74,42 @@ class Program:
         self.source = source
         self.name = source.name
         self._code = Code(source)
+        self._definitions: Mapping[str, object] = {}
+        """The objects of the user's program from which the source was captured, by name."""
+        self._originals: Mapping[str, type] = {}
+
+    @classmethod
+    def of(cls, protocol: type, role: Mapping[str, Any] | None = None, also: Iterable[type] = ()) -> Self:
+        """Compile a class of the running program. The other arguments are as for :func:`capture`."""
+        source, definitions = capture(protocol, role, also)
+        program = cls(source)
+        program._definitions = definitions
+        copied = {
+            name: value
+            for name, value in definitions.items()
+            if isinstance(value, type) and (value is protocol or is_local(value))
+        }
+        program._originals = shareable_classes(copied, protocol, source.source)
+        return program
+
+    def in_role(self, role: bytes) -> Program:
+        """Return this class with the roles and parameters that :func:`packed_role` has serialized."""
+        program = Program(source_in_role(self.source, role))
+        program._definitions, program._originals = self._definitions, self._originals
+        return program
+
+    def user_classes(self) -> list[type]:
+        """Return the classes of typed values as the user's program has them; none if only a source was given."""
+        bundled = module_bundle.read(self.source.source) if self._definitions else ()
+        modules = [sys.modules[module.name] for module in bundled if module.name in sys.modules]
+        return value_classes_in(self._definitions.values(), modules)
+
+    def _node_classes(self, names: dict[str, Any], modules: IsolatedModules, loads_modules: bool) -> list[type]:
+        """Return the classes of typed values in one node's copy of the source and of the user's modules."""
+        for module in module_bundle.read(self.source.source) if loads_modules else ():
+            with contextlib.suppress(ImportError):  # the protocol may never get to its own import
+                modules.find(module.name, fromlist=["*"])
+        return value_classes_in(names.values(), list(modules.loaded.values()))
 
     def core(self, name: str, peers: tuple[str, ...], **start: Unpack[StartArguments]) -> Core:
         """Load a fresh copy of the protocol class, and return the :class:`Core` that runs it for one start of a node.
@@ -74,6 +124,10 @@ class Program:
             self.load(outside), outside.steps, name, peers, life=life, rng=rng, clock=outside.clock.wall_s, saved=saved
         )
         outside.note = core.note
+        names = self._code.latest
+        core.classes = NodeClasses(partial(self._node_classes, names, outside.modules))
+        if ROLE in names:
+            assign_role(core, names[ROLE])
         return core
 
     def load(self, outside: ProtocolEnvironment) -> Any:
@@ -85,7 +139,9 @@ class Program:
         outside.is_loading = True
         outside.modules.known = self._code.modules
         try:
-            return self._code.load("protocol", outside.builtins())
+            around = outside.builtins()
+            around[ORIGINALS] = self._originals
+            return self._code.load("protocol", around)
         finally:
             outside.is_loading = False
 
@@ -110,10 +166,57 @@ class Program:
         callbacks = [name for name in CALLBACKS if callable(getattr(cls, name, None))]
         if not callbacks:
             raise PolicyError(f"{self.name} has no callback; define at least one of {', '.join(CALLBACKS)}")
-        if not _plain(cls):
+        role = self._code.latest.get(ROLE, {"parameters": {}})
+        if parameters := list((unpack(role) if isinstance(role, bytes) else role)["parameters"]):
+            _check_parameters(self.name, cls, parameters)
+        elif not _plain(cls):
             _check_arguments(self.name, "__init__", cls, 1, "me")
         for name in callbacks:
             _check_callback(self.name, name, getattr(cls, name))
+
+
+def prepared(program: Program) -> Program:
+    """Validate a compiled protocol class within the limits of one node, and return it. Raises :class:`PolicyError`."""
+    with ResourceLimits(1).applied():
+        program.check()
+    return program
+
+
+def packed_role(roles: tuple[str, ...], parameters: Mapping[str, Any]) -> bytes:
+    """Serialize the names of a cluster's roles and one role's parameters, for a class that is known only as source."""
+    return pack({"roles": roles, "parameters": parameters})
+
+
+def source_in_role(source: PolicySource, role: bytes) -> PolicySource:
+    """Return a protocol's source with a statement that defines the result of :func:`packed_role`."""
+    return replace(source, source=module_bundle.insert_before_bundle(source.source, f"{ROLE} = {role!r}"))
+
+
+def has_role(program: Runnable) -> bool:
+    """Return whether a protocol has been prepared with the roles of a cluster or with parameters."""
+    return f"\n{ROLE} = " in program.source.source
+
+
+def assign_role(core: Core, role: bytes | Mapping[str, Any]) -> None:
+    """Give a node that has not started the roles of its cluster and its parameters."""
+    given = unpack(role, core.classes) if isinstance(role, bytes) else role
+    core.roles, core.parameters = given["roles"], given["parameters"]
+
+
+def _check_parameters(owner: str, cls: type, parameters: list[str]) -> None:
+    """Raise :class:`PolicyError` unless the class can be created from ``me`` and these keyword arguments."""
+    expected = f"def __init__(self, me, {', '.join(parameters)})"
+    if _plain(cls):
+        raise PolicyError(f"{owner} gets parameters, but has no __init__; write `{expected}`")
+    signature = inspect.signature(cls)
+    try:
+        signature.bind_partial(None, **dict.fromkeys(parameters))  # name a misspelled keyword, not the missing one
+        signature.bind(None, **dict.fromkeys(parameters))
+    except TypeError as error:
+        raise PolicyError(
+            f"{owner}.__init__{signature} does not fit the parameters of its role: {error}; "
+            f"change the keywords of gs.role, or write `{expected}`"
+        ) from None
 
 
 def _plain(cls: Any) -> bool:
@@ -141,4 +244,5 @@ def _check_arguments(owner: str, name: str, function: Any, count: int, arguments
         signature.bind(*range(count))
     except TypeError:
         shown = f"self, {arguments}" if name == "__init__" else arguments
-        raise PolicyError(f"{owner}.{name}{signature}: it is called as {name}({shown})") from None
+        more = f"; pass other arguments with gs.role({owner}, name=value)" if name == "__init__" else ""
+        raise PolicyError(f"{owner}.{name}{signature}: it is called as {name}({shown}){more}") from None

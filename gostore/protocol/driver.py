@@ -29,7 +29,8 @@ from gostore.protocol.node import (
     Write,
 )
 from gostore.protocol.saved_value import SavedValue
-from gostore.protocol.values import pack, short, unpack
+from gostore.protocol.value_walk import is_plain_value
+from gostore.protocol.values import map_scalars, pack, short, unpack
 from gostore.usercode.runtime.error_reports import failure_facts
 from gostore.usercode.runtime.resource_limits import lift
 from gostore.usercode.runtime.virtual_time import Clock
@@ -352,11 +353,17 @@ class Driver:
         The journal records the original message, plus an ``altered`` event if the fault changed it.
         """
         message = unpack(data)
+        is_plain = is_plain_value(message)
+        if not is_plain:  # the fault changes one of the scalars, never a class, a field name or an enum member
+            message = []
+            map_scalars(data, message.append, keys=False)
         arrives = fault.altered(message, self._env.rng)
         if arrives is message:
             return data
-        self._env.events.publish("altered", message=number, to=to, text=text_of(arrives))
-        return pack(arrives)
+        scalars = iter(() if is_plain else arrives)
+        data = pack(arrives) if is_plain else map_scalars(data, lambda _: next(scalars), keys=False)
+        self._env.events.publish("altered", message=number, to=to, text=text_of(unpack(data)))
+        return data
 
     def _set_timer(self, action: SetTimer) -> None:
         name, seconds = action

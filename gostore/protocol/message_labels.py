@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from itertools import islice
 from typing import Any, Final
 
+from gostore.protocol.value_text import stable_repr
 from gostore.protocol.values import pack, short, unpack
 
 CHARACTERS: Final = 80
@@ -41,29 +43,34 @@ def text_of(message: Any, *, large: bool = False) -> str:
     if isinstance(message, str):
         return short(message, CHARACTERS)
     if large:
-        message = _beginning(message)
+        message = _beginning(message, CHARACTERS + 2)
     typed = isinstance(message, dict) and "type" in message
     if typed and next(iter(message)) != "type":
         message = {"type": message["type"], **message}
-    text = repr(message)
+    text = stable_repr(message, 4 * CHARACTERS)
     # repr() uses double quotes only for a string that contains an apostrophe.
     text = text.replace("'", "") if '"' not in text else _QUOTED.sub(lambda quoted: quoted[1] or quoted[2] or "", text)
     if typed:
         text = text[7:-1].replace(", ", " ", 1)  # {type: ...}
-    elif isinstance(message, list | tuple) and message and isinstance(message[0], str):
+    elif type(message) in (list, tuple) and message and isinstance(message[0], str):
         text = text[1:-1].replace(", ", " ", 1)
     elif isinstance(message, dict):
         text = text[1:-1]
     return text if len(text) <= CHARACTERS else text[: CHARACTERS - 1] + "…"
 
 
-def _beginning(value: Any) -> Any:
-    if isinstance(value, str | bytes):
+def _beginning(value: Any, levels: int) -> Any:
+    """Shorten the strings, lists and dictionaries of a value. Each level takes a character, so few can be seen."""
+    kind = type(value)
+    if kind in (str, bytes):
         return value[:CHARACTERS]
-    if isinstance(value, list | tuple):
-        return [_beginning(one) for one in value[:PARTS_MAX]]
-    if isinstance(value, dict):
-        return {_beginning(name): _beginning(one) for name, one in list(value.items())[:PARTS_MAX]}
+    if not levels:
+        return None
+    if kind in (list, tuple):
+        return [_beginning(one, levels - 1) for one in value[:PARTS_MAX]]
+    if kind is dict:
+        items = islice(value.items(), PARTS_MAX)
+        return {name[:CHARACTERS] if type(name) is str else name: _beginning(one, levels - 1) for name, one in items}
     return value
 
 

@@ -18,12 +18,17 @@ statements before a crash, and :class:`Failed` is the last action.
 
 from __future__ import annotations
 
+import enum
 import math
 from collections import deque
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
 from gostore.core.env_interfaces import Rng
+from gostore.protocol.roles import nodes_of
+from gostore.protocol.stand_ins import EnumStandIn
+from gostore.protocol.value_classes import NO_CLASSES, ClassTable
+from gostore.protocol.value_walk import ATOMS
 from gostore.protocol.values import pack, short, unpack
 from gostore.usercode.runtime.bounded_iterators import ENDLESS, EndlessLoop
 from gostore.usercode.runtime.step_limit import StepBudget
@@ -109,7 +114,15 @@ class Flood(RuntimeError):
 
 
 class Me:
-    """A protocol's handle to its node: identity, clock, randomness, messaging, timers and persistent state."""
+    """A protocol's handle to its node: identity, clock, randomness, messaging, timers and persistent state.
+
+    The node creates it and passes it to ``__init__``; a class without ``__init__`` finds it in ``self.me``. Annotate it
+    as ``me: gs.Me`` to get completion and type checks in an editor.
+
+    Whatever is sent, saved, delivered or replied is copied. It may consist of numbers, strings, bytes, None, lists,
+    tuples, dictionaries, sets, and the dataclasses, named tuples and enums of the protocol's own code. Any other value
+    raises ``TypeError``, and one above 1 MiB or 500 levels of nesting raises ``ValueError``.
+    """
 
     __slots__ = ("_core",)
 
@@ -125,6 +138,14 @@ class Me:
     def peers(self) -> tuple[str, ...]:
         """The names of all other nodes."""
         return self._core.peers
+
+    def nodes(self, role: str | None = None) -> tuple[str, ...]:
+        """Return the names of the nodes of a role, such as ``("server1", "server2")``, or of all nodes.
+
+        This node is included, and every node gets the same order. Raises ``ValueError`` for an unknown role.
+        """
+        core = self._core
+        return nodes_of(role, core.roles, core.name, core.peers)
 
     @property
     def life(self) -> int:
@@ -149,7 +170,7 @@ class Me:
         label = message.get("type") if type(message) is dict else None
         if type(label) is not str or len(label) > LABEL_CHARACTERS or not label.isidentifier():
             label = label_of(message)
-        action = new_action(Send, (to, label, pack(message)))
+        action = new_action(Send, (to, label, pack(message, core.classes)))
         if core.is_writing or core.flood or len(core.actions) >= ACTIONS_MAX:
             core.do_later(action)
         else:
@@ -172,17 +193,17 @@ class Me:
 
         Messages sent after this call leave the node only when the value is on disk.
         """
-        self._core.save(pack(value))
+        self._core.save(pack(value, self._core.classes))
 
     @property
     def saved(self) -> Any:
         """A copy of the value that was saved last, even before a restart, or None if nothing has been saved."""
         data = self._core.saved
-        return None if data is None else unpack(data)
+        return None if data is None else unpack(data, self._core.classes)
 
     def deliver(self, value: Any) -> None:
         """Deliver a value to the application, as a broadcast protocol does. The checks inspect these deliveries."""
-        self._core.do_later(Deliver(pack(value)))
+        self._core.do_later(Deliver(pack(value, self._core.classes)))
 
     def __dir__(self) -> list[str]:
         return [name for name in vars(type(self)) if not name.startswith("_")]
@@ -192,20 +213,28 @@ class Me:
 
 
 class Request:
-    """A client request, as passed to ``on_request``. Answer it once, either now or in a later callback."""
+    """A client request, as passed to ``on_request``. Answer it once, either now or in a later callback.
+
+    ``cluster.ask("n1", "put", "x", 1)`` arrives with the :attr:`kind` ``"put"`` and the :attr:`args` ``("x", 1)``. A
+    value that ``on_request`` returns is the reply, unless it is None. Annotate it as ``request: gs.Request``.
+    """
 
     __slots__ = ("_core", "answered", "args", "kind", "number")
 
     def __init__(self, core: Core, number: int, kind: str, args: tuple[Any, ...]) -> None:
-        self.kind = kind
-        self.args = args
+        self.kind: str = kind
+        """The name of the request, such as ``"put"``."""
+        self.args: tuple[Any, ...] = args
+        """Copies of the arguments that the client has passed after the kind."""
         self._core = core
-        self.number = number
-        self.answered = False
+        self.number: int = number
+        """A number that distinguishes the requests at this node."""
+        self.answered: bool = False
+        """Whether :meth:`reply` or :meth:`fail` has been called."""
 
     def reply(self, value: Any = None) -> None:
         """Send ``value`` to the client as the successful result of the request."""
-        self._answer(True, pack(value))
+        self._answer(True, pack(value, self._core.classes))
 
     def fail(self, text: str) -> None:
         """Report to the client that the request was not carried out, with ``text`` as the reason."""
@@ -232,6 +261,15 @@ class Core:
 
     saves_repeat: bool = True
     """Whether a replay of the run saves the same bytes. This is false for external programs."""
+
+    classes: ClassTable = NO_CLASSES
+    """The classes of the typed values that this node sends and receives."""
+
+    roles: tuple[str, ...] = ()
+    """The names of the cluster's roles."""
+
+    parameters: Mapping[str, Any] = {}
+    """The keyword arguments for the ``__init__`` of the user's class."""
 
     def __init__(
         self,
@@ -279,7 +317,13 @@ class Core:
 
     def message(self, sender: str, data: bytes) -> list[Action]:
         function = getattr(self.app, "on_message", None)
-        return [] if function is None else self._run("on_message", function, sender, unpack(data))
+        if function is None:
+            return []
+        try:
+            message = unpack(data, self.classes)
+        except (TypeError, ValueError) as error:  # a typed value does not fit the class that this node has
+            return self._run("on_message", _raise, _at(function, error))
+        return self._run("on_message", function, sender, message)
 
     def timer(self, name: Hashable) -> list[Action]:
         function = getattr(self.app, "on_timer", None)
@@ -292,6 +336,7 @@ class Core:
             return self._run("on_request", lambda: request.fail(f"{type(self.app).__name__} has no on_request"))
 
         def ask() -> None:
+            request.args = self.own_arguments(args)
             value = function(request)
             if value is not None and not request.answered:
                 try:
@@ -374,6 +419,10 @@ class Core:
             raise ValueError(f"send to {to!r}: there is no such node; me.peers are {known}")
         self.known.add(to)
 
+    def own_arguments(self, args: tuple[Any, ...]) -> tuple[Any, ...]:
+        """Return a copy of a request's arguments in which typed values have this node's classes."""
+        return args if ATOMS.issuperset(map(type, args)) else tuple(unpack(pack(list(args)), self.classes))
+
     def save(self, data: bytes) -> None:
         self.saved = data
         if self.is_writing:
@@ -391,7 +440,7 @@ class Core:
             self.app = cls()
             self.app.me = self.me
         else:
-            self.app = cls(self.me)
+            self.app = cls(self.me, **self.parameters)
 
     def _run(self, name: str, call: Callable[..., object], *args: Any) -> list[Action]:
         """Run a callback and return its actions. Any exception but ``KeyboardInterrupt`` becomes a :class:`Failed`."""
@@ -414,6 +463,10 @@ class Core:
         return actions
 
 
+def _raise(error: Exception) -> None:
+    raise error
+
+
 def _at(function: Any, error: Exception) -> Exception:
     """Return ``error`` with a traceback that points to the first line of ``function``.
 
@@ -430,11 +483,18 @@ def _at(function: Any, error: Exception) -> Exception:
 
 
 def label_of(message: Any) -> str:
-    """Return the label of a message for diagrams and statistics: its ``type`` field, leading string or Python type."""
+    """Return the label of a message for diagrams and statistics: its ``type`` field, leading string or class name."""
     if isinstance(message, dict):
         label = message.get("type")
-        return short(label, LABEL_CHARACTERS) if label is not None else "message"
+        return _word_of(label) if label is not None else "message"
     # A sequence such as ("ask", 7) is labelled by its first item.
-    if isinstance(message, list | tuple) and message and isinstance(message[0], str):
-        return short(message[0], LABEL_CHARACTERS)
+    is_sequence = isinstance(message, list | tuple) and not hasattr(message, "_fields")
+    if is_sequence and message and isinstance(message[0], str | enum.Enum | EnumStandIn):
+        return _word_of(message[0])
     return short(message, LABEL_CHARACTERS) if isinstance(message, str) else type(message).__name__
+
+
+def _word_of(value: Any) -> str:
+    """Return the label for the ``type`` or first item of a message. An enum member is shown as ``Kind.PING``."""
+    is_member = isinstance(value, enum.Enum | EnumStandIn) and not isinstance(value, str)
+    return short(f"{type(value).__name__}.{value.name}" if is_member else value, LABEL_CHARACTERS)

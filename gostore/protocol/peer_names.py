@@ -21,6 +21,11 @@ class OtherNodes(Sequence[str]):
     def __init__(self, names: tuple[str, ...], places: Mapping[str, int], own: str) -> None:
         self._names, self._places, self._place = names, places, places[own]
 
+    @property
+    def all_names(self) -> tuple[str, ...]:
+        """The names of all nodes, including the one that this view leaves out."""
+        return self._names
+
     def __len__(self) -> int:
         return len(self._names) - 1
 

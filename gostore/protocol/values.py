@@ -1,8 +1,12 @@
 """Serialization of protocol messages: the receiver gets a value equal to the one sent, but never the same object.
 
-The serializable ("plain") values are the JSON types, bytes, and tuples, which stay tuples. An instance of a subclass
-arrives as the equal plain value: an ``IntEnum`` as an integer, a ``Counter`` as a dictionary. Any other value raises an
-error at the line that sends it.
+*Plain* values are the JSON types, bytes, and tuples, which stay tuples. *Typed* values are dataclasses, named tuples
+and enums; they keep their class, as sets and frozen sets do (:mod:`gostore.protocol.value_classes`). An instance of any
+other subclass arrives as the equal plain value: a ``Counter`` as a dictionary. Any other value raises an error at the
+line that sends it.
+
+The format is MessagePack. A tuple, set or typed value is an extension that holds a serialized list. The members of a
+set are sorted by their bytes, so the result does not depend on the hash seed of the process.
 """
 
 from __future__ import annotations
@@ -11,22 +15,32 @@ import dataclasses
 import enum
 from collections.abc import Callable, Iterable
 from functools import partial
+from itertools import islice
 from typing import Any, Final
 
 import msgpack
 
 from gostore.protocol.peer_names import OtherNodes
+from gostore.protocol.value_classes import NO_CLASSES, ClassTable, Encoded, UnsupportedValue
+from gostore.protocol.value_headers import DATACLASS, EMBEDDED, ENUM, FROZENSET, MIXED_ENUM, NAMED_TUPLE, SET, TUPLE
+from gostore.protocol.value_text import stable_repr
+from gostore.protocol.value_walk import ATOMS, DEPTH_MAX, Opened, expand_collection, fold, types_by_level
 
 VALUE_SIZE_BYTES_MAX: Final = 1024 * 1024
 """The maximum serialized size of one message, saved value, delivery or reply."""
 
-TUPLES_DEEP_MAX: Final = 100
-"""The maximum nesting depth of tuples. Each level takes 40 KB of the receiver's stack; about 190 would crash it."""
+TUPLES_DEEP_MAX: Final = DEPTH_MAX
+"""The maximum nesting depth of tuples, which is that of all containers."""
 
-_TUPLE: Final = 1
-_VALUE: Final = 2
+_RECURSION_MAX: Final = 16
+"""The number of nested extensions that are converted by recursion, which is fast but takes 40 KB of stack per level."""
 
-_TUPLES: Final = (tuple, OtherNodes)
+_TOO_DEEP: Final = f"it is nested too deeply (more than {DEPTH_MAX} levels), or contains itself; send a flat list"
+
+_NO_CONTAINER: Final = bytes(
+    sorted(set(range(256)) - {*range(0x80, 0xA0), *range(0xC7, 0xCA), *range(0xD4, 0xD9), *range(0xDC, 0xE0)})
+)
+"""The bytes with which no array, map or extension of MessagePack begins."""
 
 _PLAIN: Final[tuple[tuple[Any, Callable[[Any], Any]], ...]] = (
     (int, int.__int__),
@@ -37,70 +51,132 @@ _PLAIN: Final[tuple[tuple[Any, Callable[[Any], Any]], ...]] = (
 """Pairs of a base type and the function that converts an instance of a subclass to the equal plain value."""
 
 
-class _UnsupportedValue(TypeError):
-    """Raised inside the packer for a value that cannot be serialized. Its message is ready to show to the user."""
-
-
-def pack(value: Any) -> bytes:
-    """Serialize a value made of JSON types, bytes and tuples.
+def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
+    """Serialize a value. ``classes`` decides which typed values may be sent; by default, all may.
 
     Raises a ``TypeError`` or ``ValueError`` that names the unsupported part and a remedy.
     """
+    _sender[0] = classes
     try:
         data: bytes = _packer.pack(value)
     except BaseException as error:
         for packer in _packers:
             packer.reset()  # discard partial output, which would otherwise precede the next value
-        if isinstance(error, _UnsupportedValue):
+        if isinstance(error, UnsupportedValue):
             raise TypeError(str(error)) from None
         if not isinstance(error, _UNFIT):
             raise
         raise ValueError(f"this value cannot be sent: {_why(error)}") from None
-    if len(data) > VALUE_SIZE_BYTES_MAX:
-        raise ValueError(f"this value takes {len(data):,} bytes; at most {VALUE_SIZE_BYTES_MAX:,} can be sent at once")
+    if len(data) > DEPTH_MAX:
+        _check_limits(value, data)
     return data
 
 
-def unpack(data: bytes) -> Any:
-    return msgpack.unpackb(data, ext_hook=_extension, strict_map_key=False)
+def _check_limits(value: Any, data: bytes) -> None:
+    if len(data) > VALUE_SIZE_BYTES_MAX:
+        raise ValueError(f"this value takes {len(data):,} bytes; at most {VALUE_SIZE_BYTES_MAX:,} can be sent at once")
+    may_be_deep = len(data.translate(None, _NO_CONTAINER)) > DEPTH_MAX
+    if may_be_deep and next(islice(types_by_level(value), DEPTH_MAX + 1, None), None) is not None:
+        raise ValueError(f"this value cannot be sent: {_TOO_DEEP}")
+
+
+def unpack(data: bytes, classes: ClassTable | None = None) -> Any:
+    """Deserialize a value. A typed value whose class is not in ``classes`` becomes a stand-in.
+
+    ``data`` need not be trusted. Raises ``ValueError`` or ``TypeError`` if it is malformed or nested too deeply, or if
+    a typed value does not fit its class.
+    """
+    hook = _without_classes if classes is None else partial(_extension, classes, 0)
+    return msgpack.unpackb(data, ext_hook=hook, strict_map_key=False)
 
 
 def unpack_foreign(data: bytes, depth: int = 0) -> Any:
-    """Deserialize untrusted data that :func:`pack` may not have produced.
-
-    Raises ``ValueError`` if tuples are nested too deeply.
-    """
-
-    def extension(code: int, inner: bytes) -> Any:
-        if code != _TUPLE or depth > TUPLES_DEEP_MAX:
-            raise ValueError("it is nested too deeply, or of another kind")
-        return tuple(unpack_foreign(inner, depth + 1))
-
-    return msgpack.unpackb(data, ext_hook=extension, strict_map_key=False, use_list=True)
+    """Deserialize data that :func:`pack` may not have produced, and that ``depth`` tuples enclose."""
+    return msgpack.unpackb(data, ext_hook=partial(_extension, NO_CLASSES, depth), strict_map_key=False)
 
 
 def embed_packed(data: bytes) -> msgpack.ExtType:
     """Wrap the output of :func:`pack` so that it can be embedded in another message. :func:`unpack_embedded` decodes
     it.
     """
-    return msgpack.ExtType(_VALUE, data)
+    return msgpack.ExtType(EMBEDDED, data)
 
 
-def unpack_embedded(value: msgpack.ExtType) -> Any:
-    return unpack(value.data)
+def unpack_embedded(value: msgpack.ExtType, classes: ClassTable | None = None) -> Any:
+    return unpack(value.data, classes)
+
+
+def map_scalars(data: bytes, change: Callable[[Any], Any], *, keys: bool = True) -> bytes:
+    """Return a serialized value in which ``change`` has replaced each string, number, boolean, bytes and None.
+
+    The names of classes and fields, and enum members, stay as they are. So do the keys of dictionaries, unless ``keys``
+    is true. No class is needed or constructed.
+    """
+
+    def expand(part: Any) -> Opened | None:
+        if type(part) in ATOMS:
+            return lambda _: change(part), []
+        if type(part) is dict and not keys:
+            return lambda values: dict(zip(part, values, strict=True)), list(part.values())
+        if type(part) is not msgpack.ExtType:
+            return expand_collection(part)
+        if part.code in (ENUM, MIXED_ENUM):
+            return None
+        code, parts = part.code, _parts_in(part.data)
+        kept = 1 if code in (DATACLASS, NAMED_TUPLE) else 0
+        return lambda values: _wrap(_packer, code, parts[:kept] + values), parts[kept:]
+
+    return pack(fold(msgpack.unpackb(data, strict_map_key=False), expand))
+
+
+# serializing
 
 
 def _other(depth: int, value: Any) -> Any:
-    """Convert a value that msgpack does not support into one that it does, or raise :class:`_UnsupportedValue`.
+    """Convert a value that msgpack does not support into one that it does, or raise :class:`UnsupportedValue`.
 
-    ``depth`` is the number of tuples that enclose the value.
+    ``depth`` is the number of extensions that enclose the value.
     """
-    if isinstance(value, _TUPLES):
-        if depth == TUPLES_DEEP_MAX:
-            raise RecursionError
-        if depth == len(_packers) - 1:
-            _packers.append(_new_packer(depth + 1))
-        return msgpack.ExtType._make((_TUPLE, _packers[depth + 1].pack(list(value))))  # _make skips validation
+    if type(value) is tuple and depth < _RECURSION_MAX:  # the most frequent case
+        return _wrap(_packers[depth + 1], TUPLE, list(value))
+    encoded = _encoded(value)
+    if encoded is None:
+        return _plain(value)
+    if depth == _RECURSION_MAX:
+        return fold(value, _expand_value)
+    return _wrap(_packers[depth + 1], *encoded)
+
+
+def _encoded(value: Any) -> Encoded | None:
+    """Return the extension code and the parts of a tuple, set or typed value, or None for any other value."""
+    classes = _sender[0]
+    if classes.has_types:
+        if (encoded := classes.encode(value)) is not None:
+            return encoded
+        if isinstance(value, set | frozenset):
+            return SET if isinstance(value, set) else FROZENSET, list(value)
+    return (TUPLE, list(value)) if isinstance(value, tuple | OtherNodes) else None
+
+
+def _expand_value(value: Any) -> Opened | None:
+    if type(value) in ATOMS:
+        return None
+    encoded = _encoded(value)
+    return expand_collection(value) if encoded is None else (partial(_wrap, _packers[-1], encoded[0]), encoded[1])
+
+
+def _wrap(packer: msgpack.Packer, code: int, parts: list[Any]) -> msgpack.ExtType:
+    if code in (SET, FROZENSET):
+        data = packer.pack_array_header(len(parts)) + b"".join(sorted(map(packer.pack, parts)))
+    else:
+        data = packer.pack(parts)
+    if len(data) > VALUE_SIZE_BYTES_MAX:  # checked early, because a value that repeats its parts doubles at each level
+        raise ValueError(f"it takes {len(data):,} bytes or more; at most {VALUE_SIZE_BYTES_MAX:,} can be sent at once")
+    return _new_tuple(msgpack.ExtType, (code, data))
+
+
+def _plain(value: Any) -> Any:
+    """Return the plain value that equals an instance of a subclass, or raise :class:`UnsupportedValue`."""
     if isinstance(value, dict):
         return dict(value)
     if isinstance(value, list):
@@ -109,7 +185,7 @@ def _other(depth: int, value: Any) -> Any:
         if isinstance(value, kind):
             plain = convert(value)
             if not plain == value and value == value:  # noqa: PLR0124  # NaN differs from itself
-                raise _UnsupportedValue(
+                raise UnsupportedValue(
                     f"a {type(value).__name__} would arrive as {short(plain)}, which does not equal it"
                 )
             return plain
@@ -117,7 +193,7 @@ def _other(depth: int, value: Any) -> Any:
         plain = value.item()  # a numpy scalar
         if type(plain) in (bool, int, float, str, bytes):
             return plain
-    raise _UnsupportedValue(f"a value of type {type(value).__name__} cannot be sent: {_instead(value)}")
+    raise UnsupportedValue(f"a value of type {type(value).__name__} cannot be sent: {_instead(value)}")
 
 
 def _instead(value: Any) -> str:
@@ -136,6 +212,8 @@ def _instead(value: Any) -> str:
         return "send its isoformat()"
     if isinstance(value, Iterable) and not isinstance(value, type):
         return "send list(...)"
+    if _sender[0].has_types:
+        return "send numbers, texts, bytes, None, lists, tuples, sets, dictionaries, enums and dataclasses of these"
     return "send numbers, texts, bytes, None, lists, tuples and dictionaries of these"
 
 
@@ -146,15 +224,52 @@ def _new_packer(depth: int) -> msgpack.Packer:
 _UNFIT: Final = (TypeError, ValueError, OverflowError, RecursionError)
 _BUFFER_BYTES: Final = 4096
 """The initial size of a packer's buffer, which grows as needed."""
-_packers: Final = [_new_packer(0)]
-"""One msgpack packer for each nesting depth of tuples, because a packer is not reentrant."""
+_packers: Final = [_new_packer(depth) for depth in range(_RECURSION_MAX + 2)]
+"""One msgpack packer for each nesting depth of extensions, because a packer is not reentrant."""
 _packer: Final = _packers[0]
+_sender: Final = [NO_CLASSES]
+"""Holds the classes of the running call of :func:`pack`."""
+_new_tuple: Final = tuple.__new__
+"""Constructs an ``ExtType`` without its slow validation."""
 
 
-def _extension(code: int, data: bytes) -> Any:
-    if code != _TUPLE:
+# deserializing
+
+
+def _extension(classes: ClassTable, depth: int, code: int, data: bytes) -> Any:
+    """Deserialize an extension that ``depth`` others enclose."""
+    if depth >= _RECURSION_MAX:
+        try:
+            return fold(msgpack.ExtType(code, data), partial(_expand_packed, classes))
+        except RecursionError:
+            raise ValueError(_TOO_DEEP) from None
+    parts = msgpack.unpackb(data, ext_hook=partial(_extension, classes, depth + 1), strict_map_key=False)
+    return tuple(parts) if code == TUPLE else _built(classes, code, parts)
+
+
+_without_classes: Final = partial(_extension, NO_CLASSES, 0)
+
+
+def _expand_packed(classes: ClassTable, part: Any) -> Opened | None:
+    if type(part) is msgpack.ExtType:
+        return partial(_built, classes, part.code), _parts_in(part.data)
+    return expand_collection(part)
+
+
+def _parts_in(data: bytes) -> list[Any]:
+    """Return the list in an extension, in which further extensions remain serialized."""
+    return list(msgpack.unpackb(data, strict_map_key=False))
+
+
+def _built(classes: ClassTable, code: int, parts: list[Any]) -> Any:
+    if DATACLASS <= code <= MIXED_ENUM and type(parts) is list:
+        return classes.decode(code, parts)
+    if code not in _COLLECTIONS:
         raise ValueError(f"unknown extension {code}")
-    return tuple(unpack(data))
+    return _COLLECTIONS[code](parts)
+
+
+_COLLECTIONS: Final[dict[int, Callable[[list[Any]], Any]]] = {TUPLE: tuple, SET: set, FROZENSET: frozenset}
 
 
 def _why(error: BaseException) -> str:
@@ -163,14 +278,14 @@ def _why(error: BaseException) -> str:
     if isinstance(error, UnicodeEncodeError):
         return f"the text {short(ascii(error.object), 40)} has characters without a code; send it as bytes"
     if isinstance(error, RecursionError) or "recursion" in str(error):
-        return "it is nested too deeply, or contains itself"
+        return _TOO_DEEP
     return str(error)
 
 
 def short(value: Any, characters: int = 80) -> str:
     """Format a value for display on one line of at most ``characters`` characters."""
     try:
-        text = value if isinstance(value, str) else repr(value)
+        text = value if isinstance(value, str) else stable_repr(value, 4 * characters)
     except Exception as error:  # a user-defined __repr__ may raise anything
         text = f"<{type(value).__name__}: repr raised {type(error).__name__}>"
     text = " ".join(text[: 4 * characters].split())

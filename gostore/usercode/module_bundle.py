@@ -41,6 +41,12 @@ def append_bundle(source: str, modules: Iterable[BundledModule]) -> str:
     return f"{source}{_BEGIN}{parts}" if parts else source
 
 
+def insert_before_bundle(source: str, statement: str) -> str:
+    """Return a class's ``source`` with one more line of code at its end."""
+    code, begin, modules = source.rpartition(_BEGIN) if _BEGIN in source else (source, "", "")
+    return f"{code}\n{statement}\n{begin}{modules}"
+
+
 def _written(module: BundledModule) -> str:
     head = f"#: {(module.name, module.file, module.folder)!r}\n"
     return head + "".join(f"{_LINE}{line}\n" for line in module.text.split("\n"))

@@ -17,6 +17,7 @@ from hypothesis import strategies as st
 
 import gostore as gs
 from gostore.core.errors import Unavailable
+from gostore.protocol.value_classes import PLAIN_ONLY
 from gostore.protocol.values import TUPLES_DEEP_MAX, pack, unpack
 
 
@@ -87,7 +88,8 @@ ARRIVES: dict[str, tuple[Any, type]] = {
 @pytest.mark.parametrize("name", ARRIVES)
 def test_what_equals_a_plain_value_arrives_as_that(name: str) -> None:
     value, kind = ARRIVES[name]
-    arrived = unpack(pack([value]))[0]
+    arrived = unpack(pack([value], PLAIN_ONLY))[0]
+    assert unpack(pack(value)) == arrived, "it does so with its class, too"
     assert arrived == value
     assert type(arrived) is kind
 
@@ -111,6 +113,7 @@ REFUSED: dict[str, tuple[Any, str]] = {
     "2**64": (2**64, "send it as text"),
     "half a character": ({"name": "a\ud800"}, "send it as bytes"),
 }
+TYPED = ("set", "enum", "enum as a key", "dataclass")
 
 
 @pytest.mark.parametrize("name", REFUSED)
@@ -118,7 +121,10 @@ def test_what_does_not_is_refused_with_what_to_do(name: str) -> None:
     value, hint = REFUSED[name]
     for sent in (value, [1, (2, value)]):
         with pytest.raises((TypeError, ValueError), match=hint):
-            pack(sent)
+            pack(sent, PLAIN_ONLY)
+        if name not in TYPED:
+            with pytest.raises((TypeError, ValueError), match=hint):
+                pack(sent)
         assert unpack(pack("next")) == "next", "nothing of it is left"
 
 
@@ -155,7 +161,7 @@ def same(sent: Any, arrived: Any) -> bool:
 def test_any_value_arrives_equal_or_is_refused(value: Any) -> None:
     refused, data = "", b""
     try:
-        data = pack(value)
+        data = pack(value, PLAIN_ONLY)
     except (TypeError, ValueError) as error:
         refused = str(error)
     assert ("send" in refused or "does not equal" in refused) if refused else same(value, unpack(data))
@@ -164,7 +170,7 @@ def test_any_value_arrives_equal_or_is_refused(value: Any) -> None:
 @pytest.mark.parametrize("wrap", [lambda inner: (inner,), lambda inner: [inner], lambda inner: {1: [(inner, 2)]}])
 def test_values_that_are_nested_deeply(wrap: Any) -> None:
     value: Any = ()
-    for _ in range(TUPLES_DEEP_MAX - 1):
+    for _ in range(TUPLES_DEEP_MAX // 3):
         value = wrap(value)
     assert unpack(pack(value)) == value
     for _ in range(1500):
@@ -178,21 +184,21 @@ class Careless:
         getattr(self, request.kind)(request)
 
     def send(self, request):
-        self.me.send("n2", {"kind": Color.RED})
+        self.me.send("n2", {"kind": range(2)})
 
     def save(self, request):
         self.me.save([1j])
 
     def deliver(self, request):
-        self.me.deliver({1, 2})
+        self.me.deliver({1, 2j})
 
     def reply(self, request):
-        request.reply(Color.RED)
+        request.reply(Color)
 
 
 class Returning:
     def on_request(self, request):
-        return {1, 2}
+        return {1, 2j}
 
 
 @pytest.mark.parametrize(

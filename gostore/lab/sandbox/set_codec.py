@@ -1,4 +1,4 @@
-"""Encode sets that a student's class returns. Sets are not serializable, but a missing ``sorted()`` is a minor bug.
+"""Encode sets that a student's class returns. Only protocols may use sets, but a missing ``sorted()`` is minor.
 
 The student's other objects receive such a value as a set. The checks see its members in sorted order but cannot
 serialize it. So only the check that measures or inspects the value itself fails, and the others are unaffected.
@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence, Set
 from typing import Any, Final
 
+from gostore.protocol.value_classes import PLAIN_ONLY
 from gostore.protocol.values import pack, unpack
 
 _MARK: Final = "\0set"
@@ -41,12 +42,12 @@ class Members(Sequence[Any]):
 def pack_with_sets(value: Any) -> bytes:
     """Serialize ``value`` like :func:`pack`, but also accept sets. Other unserializable values raise as usual."""
     try:
-        return pack(value)
+        return pack(value, PLAIN_ONLY)
     except TypeError:
         marked = _marked(value)
         if marked == value:
             raise
-        return pack((_MARK, marked))
+        return pack((_MARK, marked), PLAIN_ONLY)
 
 
 def unpack_with_sets(data: bytes, made: Callable[[list[Any]], Any]) -> Any:

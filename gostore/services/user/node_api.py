@@ -16,6 +16,7 @@ from gostore.config import NodeConfig
 from gostore.core.errors import BadRequest, Unavailable, Unreachable
 from gostore.env import Env
 from gostore.protocol.saved_value import SavedValue
+from gostore.protocol.value_classes import PLAIN_ONLY
 from gostore.protocol.values import pack, unpack
 
 T = TypeVar("T")
@@ -169,7 +170,7 @@ class ServiceNode:
 
     async def save(self, value: Any) -> None:
         """Store a value on this node's disk, replacing the previous one, and wait until it is durable."""
-        data = pack(value)
+        data = pack(value, PLAIN_ONLY)
         async with self._saving:
             try:
                 await self._store.write(data)

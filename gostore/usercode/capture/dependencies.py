@@ -140,6 +140,11 @@ class Collector:
         self._given: dict[str, str] = {}
         """Maps a name or attribute path to the statement that assigns its literal value."""
 
+    @property
+    def bindings(self) -> Mapping[str, object]:
+        """The live object for each global name that the generated source defines or imports."""
+        return self._seen
+
     def text(self) -> str:
         """Return the generated source: the imports, followed by the definitions."""
         return "".join(f"{part}\n" for part in (_FUTURE, *sorted(self.imports), *self.definitions))

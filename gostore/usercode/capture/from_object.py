@@ -2,16 +2,27 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Iterable, Mapping
+from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import PolicySource
-from gostore.usercode.capture.dependencies import Collector
+from gostore.usercode.capture.dependencies import Collector, NotSerializable, is_local
 from gostore.usercode.capture.module_collection import with_modules
 
 SOURCE_SIZE_BYTES_MAX: Final = 1024 * 1024
 """The maximum size, in bytes, of a class's source with its dependencies. A larger source is rejected before it is sent.
 """
+
+ROLE: Final = "__role__"
+"""The global name under which a protocol's source defines the roles of its cluster and its own parameters."""
+
+
+class Capture(NamedTuple):
+    """The source of a class, and the live object for each global name that this source defines or imports."""
+
+    source: PolicySource
+    definitions: Mapping[str, object]
 
 
 def _class_of(value: object) -> str:
@@ -24,13 +35,17 @@ def policy_source(cls: type | PolicySource) -> PolicySource:
 
     Raises :class:`PolicyError`, naming the cause, if the class or one of its dependencies cannot be serialized.
     """
-    if isinstance(cls, PolicySource):
-        return cls
+    return cls if isinstance(cls, PolicySource) else capture(cls).source
+
+
+def capture(cls: type, role: Mapping[str, Any] | None = None, also: Iterable[type] = ()) -> Capture:
+    """Capture ``cls`` like :func:`policy_source`. The source also defines the classes ``also``, and :data:`ROLE`."""
     if not isinstance(cls, type):
         raise PolicyError(f"{cls!r:.100} is not a class; give the class itself, e.g. {_class_of(cls)}")
     collector = Collector(cls.__name__)
     try:
         first_line, own = collector.define(cls)
+        own += _define_after(collector, cls, role, also)
     except RecursionError:
         raise PolicyError(f"{cls.__name__} uses a value that contains itself; make it inside the class") from None
     text, (body, *assigned) = collector.text(), collector.definitions[-own:]
@@ -43,4 +58,25 @@ def policy_source(cls: type | PolicySource) -> PolicySource:
     after = text.count("\n") - sum(part.count("\n") + 1 for part in assigned)
     prelude = after - body.count("\n") - 1
     places = ((prelude + 1, 0, first_line), (after + 1, 0, 0)) if assigned else ()
-    return PolicySource(cls.__name__, source, prelude, first_line, places)
+    return Capture(PolicySource(cls.__name__, source, prelude, first_line, places), collector.bindings)
+
+
+def _define_after(collector: Collector, cls: type, role: Mapping[str, Any] | None, also: Iterable[type]) -> int:
+    """Append the definitions of ``role`` and of the classes ``also`` to the source, and return their number."""
+    before = len(collector.definitions)
+    for other in also:
+        if collector.bindings.get(other.__name__, other) is other or not is_local(other):
+            collector.expression(other, cls, other.__name__)
+    if role is not None:
+        parameters = []
+        for name, value in role["parameters"].items():
+            try:
+                parameters.append(f"{name!r}: {collector.expression(value, cls, f'parameter_{len(parameters)}')}")
+            except NotSerializable:
+                raise PolicyError(
+                    f"the parameter {name} of {cls.__name__} is a {type(value).__name__}, which cannot travel to the "
+                    "nodes; make it inside the class"
+                ) from None
+        roles = role.get("roles", ())
+        collector.definitions.append(f"{ROLE} = {{'roles': {roles!r}, 'parameters': {{{', '.join(parameters)}}}}}")
+    return len(collector.definitions) - before

@@ -20,6 +20,7 @@ from gostore.core.policy_slots import SLOTS, PolicySource
 from gostore.usercode.literals import is_fixed, is_plain, same_value
 from gostore.usercode.module_bundle import install
 from gostore.usercode.runtime.error_reports import describe_failure, line_of
+from gostore.usercode.runtime.original_classes import ORIGINALS, use_originals
 from gostore.usercode.runtime.step_limit import UNCOUNTED, StepBudget, insert_step_counting
 
 VIRTUAL: Final = "__virtual__"
@@ -38,6 +39,8 @@ class Code:
         linecache.cache[source.filename] = (len(source.source), None, lines, source.filename)  # for tracebacks
         self.modules: dict[str, Any] = {}
         """The cache of compiled user modules that all nodes of this class share as ``IsolatedModules.known``."""
+        self.latest: dict[str, Any] = {}
+        """The global names of the copy that :meth:`load` has made last."""
         self._first: dict[int, tuple[Any, bytes]] = {}
         """Maps the index of a top-level assignment to the value that the first node computed, and its marshalled bytes.
         """
@@ -58,6 +61,8 @@ class Code:
         module = types.ModuleType(f"{kind}_{self.source.name}")
         # A real node loads the class once, in a process of its own. Its replay must not share values either.
         around[_SAME] = self._same if VIRTUAL in around else lambda number, value: value
+        around.setdefault(ORIGINALS, {})
+        self.latest = vars(module)
         vars(module)["__builtins__"] = around
         # `dataclass` looks up the module by name while it processes a class.
         sys.modules[module.__name__] = module
@@ -123,6 +128,7 @@ def _shared(tree: ast.Module) -> ast.Module:
     Each assignment that contains a call passes its value through :meth:`Code._same`, which returns the first node's
     value.
     """
+    use_originals(tree.body)
     for number, node in enumerate(tree.body):
         value = node.value if isinstance(node, ast.Assign | ast.AnnAssign) else None
         if value is not None and any(isinstance(part, ast.Call) for part in ast.walk(value)):

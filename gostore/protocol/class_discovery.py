@@ -1,0 +1,51 @@
+"""Finds the dataclasses, named tuples and enums that belong to a protocol's code."""
+
+from __future__ import annotations
+
+import sys
+import types
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from gostore.protocol.value_classes import is_standard
+from gostore.protocol.value_headers import code_of
+from gostore.usercode.module_origin import is_own
+
+
+def value_classes_in(definitions: Iterable[Any], modules: Iterable[types.ModuleType]) -> list[type]:
+    """Return the classes of typed values in a protocol's code, nested ones included.
+
+    ``definitions`` are the values of the global names in the protocol's source, and ``modules`` the user's own modules
+    that it imports. A protocol may also be installed as a package, so an installed module from which the source imports
+    something contributes the classes at its top level. Classes of the standard library and of GoStore never count.
+    """
+    definitions = list(definitions)
+    installed = dict.fromkeys(filter(None, map(_installed_module, definitions)))
+    waiting = [*definitions, *(value for module in modules for value in list(vars(module).values()))]
+    waiting += [cls for module in installed for cls in _classes(vars(module).values()) if code_of(cls)]
+    found = dict.fromkeys(_classes(waiting))
+    unvisited = list(found)
+    while unvisited:
+        for base in _classes(unvisited.pop().__mro__):
+            nested = [cls for cls in _classes(vars(base).values()) if cls not in found]
+            found |= dict.fromkeys(nested)
+            unvisited += nested
+    return [cls for cls in found if code_of(cls)]
+
+
+def _classes(values: Iterable[Any]) -> Iterator[type]:
+    # isinstance() would consult __class__, which a lazy proxy computes.
+    return (value for value in list(values) if issubclass(type(value), type) and not is_standard(value.__module__))
+
+
+def _installed_module(value: Any) -> types.ModuleType | None:
+    """Return the module of an installed package that is ``value`` or that defines it, or None."""
+    if type(value) is types.ModuleType:
+        name = value.__name__
+    elif issubclass(type(value), type | types.FunctionType):
+        name = value.__module__
+    else:
+        return None
+    module = sys.modules.get(name)
+    is_installed = name != "__main__" and hasattr(module, "__file__") and not is_own(name) and not is_standard(name)
+    return module if is_installed else None

@@ -1,0 +1,124 @@
+"""Prepares the protocol classes of a cluster with roles, and assigns one to each node.
+
+A role's parameters and the names of all roles become a statement at the end of the class's source. They thereby reach
+every place that the source reaches: real processes, recordings, and the hash in a counterexample's token.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Mapping
+from typing import Any
+
+from gostore.core.errors import ConfigError, PolicyError
+from gostore.core.policy_slots import PolicySource
+from gostore.protocol.class_loading import Program, Runnable, has_role, packed_role, prepared
+from gostore.protocol.roles import Role, node_names, role_of, roles_in
+from gostore.protocol.value_headers import code_of
+from gostore.usercode.capture.from_object import capture
+
+
+def prepare_role(given: Role, roles: tuple[str, ...] = (), shared: tuple[type, ...] = ()) -> Runnable:
+    """Compile and validate the class of a role with its parameters.
+
+    ``roles`` names all roles of the cluster. ``shared`` are classes that the source must define even if it does not use
+    them. Raises :class:`ConfigError` and :class:`PolicyError`.
+    """
+    protocol = given.protocol
+    if isinstance(protocol, type):
+        role = {"roles": roles, "parameters": dict(given.parameters)} if roles or given.parameters else None
+        return prepared(Program.of(protocol, role, shared))
+    if isinstance(protocol, PolicySource):
+        protocol = Program(protocol)
+    elif not callable(getattr(protocol, "core", None)):
+        raise PolicyError(f"{protocol!r:.100} is not a class; give the class itself, as in gs.role(Server, 3)")
+    program: Any = protocol
+    if not hasattr(program, "in_role"):  # an external program learns about the others from their names
+        if given.parameters:
+            raise ConfigError(f"{program.name} is no protocol class, so it takes no parameters")
+        return protocol  # type: ignore[no-any-return]
+    try:
+        in_role: Runnable = program.in_role(packed_role(roles, given.parameters))
+    except (TypeError, ValueError) as error:
+        raise ConfigError(f"the parameters of {program.name}: {error}") from None
+    return prepared(in_role) if isinstance(in_role, Program) else in_role
+
+
+class RolePrograms:
+    """The prepared classes of all roles of a cluster. ``names`` are the nodes with which it starts.
+
+    Raises :class:`ConfigError` and :class:`PolicyError`.
+    """
+
+    def __init__(self, protocol: Mapping[str, Any], others: Mapping[str, Any] | None = None) -> None:
+        self._roles = roles_in(protocol)
+        self.roles = tuple(self._roles)
+        self.names = node_names(self._roles)
+        for name, given in self._roles.items():
+            if given.protocol is None:
+                raise ConfigError(f"the role {name!r} has no class; only a lab's specification can leave it out")
+        others = {node: self._instead(node, other) for node, other in (others or {}).items()}
+        shared = _value_classes([one for one in (*self._roles.values(), *others.values()) if isinstance(one, Role)])
+        self._programs = {name: prepare_role(given, self.roles, shared) for name, given in self._roles.items()}
+        self.others: dict[str, Runnable] = {
+            node: prepare_role(other, self.roles, shared) if isinstance(other, Role) else other
+            for node, other in others.items()
+        }
+        """The nodes that run another class than that of their role."""
+
+    def _instead(self, node: str, other: Any) -> Any:
+        """Return the role for an entry of ``others``, whose class gets those parameters of the node that it accepts."""
+        if not isinstance(other, Role | type | PolicySource) and (not hasattr(other, "in_role") or has_role(other)):
+            return other if callable(getattr(other, "core", None)) else Role(other)
+        given = other if isinstance(other, Role) else Role(other)
+        role = role_of(str(node), self.roles)
+        if role is None or not isinstance(given.protocol, type):
+            return given
+        accepted = inspect.signature(given.protocol).parameters
+        takes_all = any(parameter.kind is parameter.VAR_KEYWORD for parameter in accepted.values())
+        inherited = {key: value for key, value in self._roles[role].parameters.items() if takes_all or key in accepted}
+        return Role(given.protocol, None, {**inherited, **given.parameters})
+
+    def program_of(self, node: str) -> Runnable:
+        """Return the class of the role to which ``node`` belongs. Raises :class:`ConfigError` if there is none."""
+        role = role_of(node, self.roles)
+        if role is None:
+            raise ConfigError(
+                f"the node {node!r} has no role: its name must be one of {', '.join(self.roles)}, or that and a number"
+            )
+        return self._programs[role]
+
+    def new_node(self, name: str | None, role: Any, used: Mapping[str, Any]) -> str:
+        """Return the name for ``add_node(name, role=role)`` in a cluster that has had the nodes ``used``."""
+        if role is not None and role not in self.roles:
+            raise ConfigError(f"role = {role!r:.100}: the roles are {', '.join(self.roles)}")
+        if name is not None:
+            self.program_of(name)
+            if role not in (None, role_of(name, self.roles)):
+                raise ConfigError(f"{name} is not a name of the role {role!r}; leave it out to get the next one")
+            if name in used:
+                raise ConfigError(f"the removed node {name} cannot return; use add_node(role=...) to get a new name")
+            return name
+        if role is None and len(self.roles) > 1:
+            raise ConfigError(
+                f"add_node needs one of the roles {', '.join(self.roles)}: add_node(role={self.roles[0]!r})"
+            )
+        role = role or self.roles[0]
+        numbers = [int(node[len(role) :] or 1) for node in used if role_of(node, self.roles) == role]
+        return f"{role}{max(numbers, default=0) + 1}"
+
+
+def _value_classes(roles: list[Role]) -> tuple[type, ...]:
+    """Return the classes that define the typed values of any of the roles, so that all roles can receive them."""
+    found: dict[type, None] = {}
+    for given in roles if len(roles) > 1 else ():
+        if isinstance(given.protocol, type):
+            definitions = capture(given.protocol, {"parameters": dict(given.parameters)}).definitions.values()
+            found |= {cls: None for cls in definitions if isinstance(cls, type) and _has_values(cls, given.protocol)}
+    return tuple(found)
+
+
+def _has_values(cls: type, protocol: type) -> bool:
+    """Return whether ``cls`` is the class of a typed value, or has one in its body."""
+    is_value = cls not in protocol.__mro__ and code_of(cls)
+    return bool(is_value) or any(isinstance(inner, type) and code_of(inner) for inner in vars(cls).values())

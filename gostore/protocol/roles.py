@@ -1,0 +1,130 @@
+"""Roles: groups of nodes that run the same class with the same parameters, such as three servers and one client.
+
+A node's name determines its role: it is the name of the role, optionally followed by a number. Every engine, and every
+node that is added later, therefore needs only the names of the roles.
+"""
+
+from __future__ import annotations
+
+import functools
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+
+from gostore.core.errors import ConfigError
+from gostore.core.user_arguments import from_numpy_scalar
+from gostore.protocol.peer_names import OtherNodes
+
+NODES_MAX: Final = 10_000
+
+_ROLE_NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_-]{0,31}")
+_NUMBER: Final = re.compile(r"(?:[1-9][0-9]*)?")
+_EXAMPLE: Final = "{'server': gs.role(Server, 3), 'client': Client}"
+
+
+@dataclass(frozen=True, slots=True)
+class Role:
+    """A protocol class with a number of nodes and the keyword arguments of its ``__init__``. See :func:`role`."""
+
+    protocol: Any
+    count: int | None = None
+    parameters: Mapping[str, Any] = field(default_factory=dict)
+
+    def __repr__(self) -> str:
+        count = [] if self.count is None else [str(self.count)]
+        keywords = [f"{name}={value!r}" for name, value in self.parameters.items()]
+        return f"role({', '.join([str(getattr(self.protocol, '__name__', self.protocol)), *count, *keywords])})"
+
+
+def role(protocol: Any, /, count: int | None = None, **parameters: Any) -> Role:
+    """Describe a group of nodes that run the class ``protocol``.
+
+    ``gs.simulate({"server": gs.role(Server, 3, timeout_s=0.3), "client": Client})``
+
+    With a ``count``, the nodes are numbered: ``server1`` to ``server3``. Without one, there is one node with the name
+    of the role. Each node is created as ``protocol(me, **parameters)`` with its own copy of the parameters, also after
+    a restart. ``me.nodes("server")`` lists the nodes of a role.
+
+    A role without a count can also stand wherever a class can, to pass parameters:
+    ``gs.simulate(3, protocol=gs.role(Server, timeout_s=0.3))``. In a lab's specification, ``protocol`` is None for the
+    roles that the student's class plays. Raises :class:`ConfigError`.
+    """
+    count = from_numpy_scalar(count)
+    if count is not None and (type(count) is not int or not 0 <= count <= NODES_MAX):
+        raise ConfigError(
+            f"role(..., {count!r:.100}): the count is a number of nodes from 0 to {NODES_MAX:,}; "
+            "pass parameters by keyword, as in gs.role(Server, 3, timeout_s=0.3)"
+        )
+    if isinstance(protocol, Role):
+        return Role(
+            protocol.protocol, protocol.count if count is None else count, {**protocol.parameters, **parameters}
+        )
+    return Role(protocol, count, parameters)
+
+
+def roles_in(protocol: Any) -> dict[str, Role]:
+    """Validate a mapping from role names to classes or roles, and return it with roles only.
+
+    Returns an empty dictionary if ``protocol`` is not a mapping. Raises :class:`ConfigError`.
+    """
+    if not isinstance(protocol, Mapping):
+        return {}
+    for name, given in protocol.items():
+        if not isinstance(name, str) or not _ROLE_NAME.fullmatch(name):
+            raise ConfigError(
+                f"the role {name!r:.100}: a name begins with a letter, and has at most 32 letters, digits, _ and -"
+            )
+        if isinstance(given, tuple | list | int | str):
+            raise ConfigError(f"the role {name!r} is {given!r:.100}: expected a class or a role, as in {_EXAMPLE}")
+    roles = {name: given if isinstance(given, Role) else Role(given) for name, given in protocol.items()}
+    by_lowercase: dict[str, str] = {}  # the folders of real nodes would be the same on Windows and macOS
+    for name in sorted(roles, key=len):
+        if (shorter := role_of(name.lower(), tuple(by_lowercase))) is not None:
+            raise ConfigError(
+                f"the roles {by_lowercase[shorter]!r} and {name!r} clash: {name} could be the name of a node of "
+                f"{by_lowercase[shorter]}; rename one of them"
+            )
+        by_lowercase[name.lower()] = name
+    total = sum(1 if one.count is None else one.count for one in roles.values())
+    if not 1 <= total <= NODES_MAX:
+        raise ConfigError(f"the roles have {total:,} nodes: allowed are 1 to {NODES_MAX:,}, as in {_EXAMPLE}")
+    return roles
+
+
+def node_names(roles: Mapping[str, Role]) -> tuple[str, ...]:
+    """Return the names of the nodes with which a cluster of these roles starts."""
+    return tuple(
+        f"{name}{number}"
+        for name, one in roles.items()
+        for number in ([""] if one.count is None else range(1, one.count + 1))
+    )
+
+
+def role_of(node: str, roles: Sequence[str]) -> str | None:
+    """Return the one of the role names ``roles`` to which ``node`` belongs, or None."""
+    return next((name for name in roles if node.startswith(name) and _NUMBER.fullmatch(node, len(name))), None)
+
+
+def nodes_of(name: str | None, roles: tuple[str, ...], own: str, peers: Sequence[str]) -> tuple[str, ...]:
+    """Return the nodes of the role ``name`` among the node ``own`` and its ``peers``, or all nodes if it is None.
+
+    The order is the same on every node. Raises ``ValueError`` if ``name`` is not one of ``roles``.
+    """
+    if name is not None and name not in roles:
+        known = f"the roles are {', '.join(roles)}" if roles else f"this cluster has none; start it with {_EXAMPLE}"
+        raise ValueError(f"me.nodes({name!r}): there is no such role; {known}")
+    return _in_order(peers.all_names if isinstance(peers, OtherNodes) else (own, *peers), roles, name)
+
+
+@functools.lru_cache(maxsize=256)
+def _in_order(nodes: tuple[str, ...], roles: tuple[str, ...], name: str | None) -> tuple[str, ...]:
+    places = {one: place for place, one in enumerate(roles)}
+    keyed = [(role_of(node, roles) or "", len(node), node) for node in nodes]
+    ordered = sorted((places.get(one, len(roles)), length, node) for one, length, node in keyed if name in (None, one))
+    return tuple(node for _, _, node in ordered)
+
+
+def with_protocol(roles: Mapping[str, Role], protocol: Any) -> dict[str, Role]:
+    """Return ``roles`` with ``protocol`` as the class of each role that has none."""
+    return {name: replace(one, protocol=protocol) if one.protocol is None else one for name, one in roles.items()}

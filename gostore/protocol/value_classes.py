@@ -1,0 +1,382 @@
+"""The table of classes through which typed values (dataclasses, named tuples and enums) are sent and received.
+
+A message only *names* a class. The receiver looks that name up in its own table, so it never imports or unpickles
+anything on a sender's behalf. A name that is not in the table gives a stand-in (:mod:`gostore.protocol.stand_ins`).
+
+An instance is rebuilt as ``copy`` does it: its fields are set directly, and neither ``__init__`` nor ``__post_init__``
+runs again. Fields are matched by name, so a saved value can still be read after the class has gained a field with a
+default.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+import functools
+import sys
+import types
+from collections.abc import Callable, Iterable
+from typing import Any, Final
+
+from gostore.protocol.stand_ins import StandIn, stand_in, values_of
+from gostore.protocol.value_headers import (
+    DATACLASS,
+    ENUM,
+    EXTRA,
+    HEADERS_CACHED,
+    MIXED_ENUM,
+    NAMED_TUPLE,
+    Header,
+    code_of,
+    declared_fields,
+    is_field_name,
+    name_of,
+    parse_header,
+)
+from gostore.usercode.module_origin import is_own
+
+Encoded = tuple[int, list[Any]]
+"""A typed value as its extension code and a list of its header and field values."""
+
+Encoder = Callable[[Any], Encoded]
+Decoder = Callable[[list[Any]], Any]
+
+_ENUM_VALUES: Final = frozenset({int, str, float, bytes, bool})
+"""The types of values that travel with an enum member, for readers without its class."""
+
+_TO_BASE: Final[dict[type, Callable[[Any], Any]]] = {
+    int: int.__int__, str: str.__str__, float: float.__float__, bytes: bytes, tuple: tuple
+}  # fmt: skip
+
+
+class UnsupportedValue(TypeError):
+    """Raised inside the packer for a value that cannot be serialized. Its message is ready to show to the user."""
+
+
+class _Misfit(ValueError):
+    """Raised when a class does not have the fields or the member that a header names."""
+
+
+class ClassTable:
+    """The classes of typed values that one party knows. The base class knows none, and can send values of any class."""
+
+    has_types = True
+    """Whether sets and typed values can be sent."""
+
+    def __init__(self) -> None:
+        self._encoders: dict[type, Encoder | None] = {}
+        self._decoders: dict[tuple[int, str], Decoder] = {}
+
+    def encode(self, value: Any) -> Encoded | None:
+        """Take a typed value apart. Return None for any other value, and for one that travels as its plain value.
+
+        Raises :class:`UnsupportedValue`.
+        """
+        cls = type(value)
+        if cls not in self._encoders:
+            if len(self._encoders) >= HEADERS_CACHED:
+                self._encoders.clear()
+            self._encoders[cls] = self._new_encoder(cls)
+        encoder = self._encoders[cls]
+        return None if encoder is None else encoder(value)
+
+    def decode(self, code: int, parts: list[Any]) -> Any:
+        """Rebuild a typed value from the result of :meth:`encode`. Raises ``ValueError`` if that is not possible."""
+        if not parts or type(parts[0]) is not str:
+            raise ValueError("a typed value has no header")
+        decoder = self._decoders.get(key := (code, parts[0]))
+        if decoder is None:
+            if len(self._decoders) >= HEADERS_CACHED:
+                self._decoders.clear()
+            decoder = self._decoders[key] = self._new_decoder(*key)
+        return decoder(parts[1:])
+
+    def _new_encoder(self, cls: type) -> Encoder | None:
+        if issubclass(cls, StandIn):
+            return lambda value: (cls.__wire__[0], [cls.__wire__[1], *values_of(value)])
+        if (code := code_of(cls)) is None:
+            return None
+        if (name := self._name_to_send(cls)) is not None:
+            return _encoder(code, name, cls)
+        if code in (NAMED_TUPLE, MIXED_ENUM):
+            return None
+        raise UnsupportedValue(
+            f"a value of type {cls.__name__} cannot be sent: {cls.__module__}.{cls.__qualname__} is not a class of the "
+            "protocol's own code; use a class that you define beside the protocol class or in its body, not in a method"
+        )
+
+    def _name_to_send(self, cls: type) -> str | None:
+        """Return the first word of the headers for ``cls``, or None if the class does not belong to the protocol."""
+        return None if is_standard(cls.__module__) else name_of(cls)
+
+    def _new_decoder(self, code: int, text: str) -> Decoder:
+        return functools.partial(stand_in, code, text)
+
+
+class _PlainTable(ClassTable):
+    has_types = False
+
+
+NO_CLASSES: Final = ClassTable()
+"""The table of a reader without the protocol's code, which gets stand-ins."""
+
+PLAIN_ONLY: Final[ClassTable] = _PlainTable()
+"""Sends only plain values: named tuples and ``IntEnum`` members lose their class, and sets and dataclasses raise."""
+
+
+class NodeClasses(ClassTable):
+    """The classes in the code of one incarnation of a node. Only these are constructed there, or sent as new values.
+
+    ``find`` lists them. It is called when the first typed value occurs, and again if a class is missing, because a
+    callback may import a module. Its argument is true if it should load the modules that are not imported yet.
+    """
+
+    def __init__(self, find: Callable[[bool], Iterable[type]]) -> None:
+        super().__init__()
+        self._find = find
+        self._by_name: dict[str, list[type]] = {}
+
+    def _add(self, classes: Iterable[type]) -> None:
+        for cls in classes:
+            if cls not in (namesakes := self._by_name.setdefault(name_of(cls), [])):
+                namesakes.append(cls)
+
+    def named(self, name: str) -> list[type]:
+        """Return the classes whose name in headers is ``name``."""
+        for loads_modules in (False, True):
+            if name not in self._by_name:
+                self._add(self._find(loads_modules))
+        return self._by_name.get(name, [])
+
+    def _name_to_send(self, cls: type) -> str | None:
+        name = name_of(cls)
+        if cls not in self._by_name.get(name, ()):
+            self._add(self._find(False))
+        namesakes = self._by_name.get(name, [])
+        if cls not in namesakes:
+            return None
+        module = _module_of(cls)
+        if any(other is not cls and _module_of(other) == module and _is_alike(cls, other) for other in namesakes):
+            if code_of(cls) in (NAMED_TUPLE, MIXED_ENUM):
+                return None
+            raise UnsupportedValue(f"a value of type {name} cannot be sent: two classes have that name; rename one")
+        return f"{name}@{module}" if module and len(namesakes) > 1 else name
+
+    def _new_decoder(self, code: int, text: str) -> Decoder:
+        try:
+            return self._class_decoder(code, parse_header(code, text)) or super()._new_decoder(code, text)
+        except _Misfit:
+            if code in (NAMED_TUPLE, MIXED_ENUM):  # the stand-in still serves as the plain value
+                return super()._new_decoder(code, text)
+            raise
+
+    def _class_decoder(self, code: int, header: Header) -> Decoder | None:
+        """Return the decoder for the class that ``header`` names, or None if there is no class of that name."""
+        classes = [cls for cls in self.named(header.name) if header.module in ("", _module_of(cls))]
+        fitting: dict[type, Decoder] = {}
+        misfit = None
+        for cls in classes:
+            try:
+                fitting[cls] = _decoder(code, header, cls)
+            except _Misfit as error:
+                misfit = misfit or error
+        if misfit and not fitting:
+            raise misfit
+        if len(fitting) > 1:
+            fitting = {cls: decoder for cls, decoder in fitting.items() if not _module_of(cls)}
+            if len(fitting) != 1:
+                raise _Misfit(f"a {header.name} cannot be received: two classes here have that name; rename one")
+        return next(iter(fitting.values()), None)
+
+
+class ClientClasses(NodeClasses):
+    """The classes of the user's own program, in which clients and checks receive replies and deliveries.
+
+    A class that a client sends is added to the table. A value that fits no class arrives as a stand-in.
+    """
+
+    def __init__(self, find: Callable[[], Iterable[type]]) -> None:
+        super().__init__(lambda _: ())
+        self._find_first: Callable[[], Iterable[type]] = find
+
+    def named(self, name: str) -> list[type]:
+        self._add(self._find_first())
+        self._find_first = tuple
+        return super().named(name)
+
+    def _name_to_send(self, cls: type) -> str | None:
+        if is_standard(cls.__module__):
+            return None
+        if cls not in self.named(name_of(cls)):
+            self._adopt(cls)
+        return super()._name_to_send(cls)
+
+    def _adopt(self, cls: type) -> None:
+        """Add a class, in place of an older definition of it."""
+        others = [other for other in self.named(name_of(cls)) if _module_of(other) != _module_of(cls)]
+        self._by_name[name_of(cls)] = [*others, cls]
+        self._encoders.clear()
+        self._decoders.clear()
+
+    def decode(self, code: int, parts: list[Any]) -> Any:
+        value = super().decode(code, parts)
+        cls = type(value)
+        # After a notebook cell has run again, the user compares the value with instances of the new class.
+        latest = getattr(sys.modules.get(cls.__module__), cls.__qualname__, cls)
+        is_newer = latest is not cls and isinstance(latest, type) and name_of(latest) == name_of(cls)
+        if not is_newer or isinstance(value, StandIn) or not code_of(latest):
+            return value
+        self._adopt(latest)
+        return super().decode(code, parts)
+
+    def _class_decoder(self, code: int, header: Header) -> Decoder | None:
+        try:
+            return super()._class_decoder(code, header)
+        except _Misfit:
+            return None
+
+
+def is_standard(module: object) -> bool:
+    """Return whether ``module`` names a part of Python's standard library or of GoStore."""
+    top = str(module).partition(".")[0]
+    return top == "gostore" or (top in sys.stdlib_module_names and not is_own(top))
+
+
+def _module_of(cls: type) -> str:
+    """Return the module from which every process imports ``cls``, or "" if its source travels with the protocol."""
+    has_file = cls.__module__ != "__main__" and hasattr(sys.modules.get(cls.__module__), "__file__")
+    return cls.__module__ if has_file and "<locals>" not in cls.__qualname__ else ""
+
+
+def _is_alike(one: type, other: type) -> bool:
+    """Return whether the headers of two classes of one name may be equal."""
+    code = code_of(one)
+    return code == code_of(other) and (code in (ENUM, MIXED_ENUM) or declared_fields(one) == declared_fields(other))
+
+
+def fields_of(value: Any) -> dict[str, Any] | None:
+    """Return the fields of a dataclass, a named tuple or a stand-in for one, by name; None for any other value."""
+    cls = type(value)
+    code = cls.__wire__[0] if issubclass(cls, StandIn) else code_of(cls)
+    if code == NAMED_TUPLE:
+        return dict(zip(value._fields, value, strict=False))
+    if code != DATACLASS:
+        return None
+    if isinstance(value, StandIn):
+        marks = value.__header__.marks
+        return {name: part for (name, part), mark in zip(vars(value).items(), marks, strict=True) if mark != EXTRA}
+    return {name: getattr(value, name) for name in declared_fields(cls) if hasattr(value, name)}
+
+
+# sending
+
+
+def _encoder(code: int, name: str, cls: type) -> Encoder:
+    if code in (ENUM, MIXED_ENUM):
+        convert = next((convert for base, convert in _TO_BASE.items() if issubclass(cls, base)), _shown_value)
+        return lambda member: (code, [f"{name} {member._name_ or ''}", convert(member)])
+    words = declared_fields(cls)
+    header = " ".join((name, *words.values()))
+    if code == NAMED_TUPLE:
+        return lambda value: (code, [header, *value])
+
+    def encode(value: Any) -> Encoded:
+        if getattr(value, "__dict__", words).keys() <= words.keys():
+            try:
+                return code, [header, *[getattr(value, field) for field in words]]
+            except AttributeError:  # a field with init=False has not been set
+                pass
+        parts = {word: getattr(value, field) for field, word in words.items() if hasattr(value, field)}
+        for attribute, part in sorted(getattr(value, "__dict__", {}).items()):
+            is_cache = isinstance(getattr(cls, attribute, None), functools.cached_property)
+            if attribute not in words and is_field_name(attribute) and not is_cache:
+                parts[EXTRA + attribute] = part
+        return code, [" ".join((name, *parts)), *parts.values()]
+
+    return encode
+
+
+def _shown_value(member: enum.Enum) -> Any:
+    return member._value_ if type(member._value_) in _ENUM_VALUES else None
+
+
+# receiving
+
+
+def _decoder(code: int, header: Header, cls: Any) -> Decoder:
+    """Return the function that builds an instance of ``cls`` from the values that follow ``header``."""
+    if code_of(cls) != code:
+        raise _changed(header, "is another kind of class")
+    if code in (ENUM, MIXED_ENUM):
+        if issubclass(cls, enum.Flag):
+            return lambda values: cls(*values[:1])
+        if header.member not in cls.__members__:
+            raise _changed(header, f"has no member {header.member}")
+        return lambda values: cls[header.member]
+    declared = declared_fields(cls)
+    for name, mark in zip(header.fields, header.marks, strict=True):
+        if name not in declared and mark != EXTRA:
+            raise _changed(header, f"has no field {name!r}")
+    defaults = _defaults(header, cls)
+    return _tuple_decoder(header, cls, defaults) if code == NAMED_TUPLE else _dataclass_decoder(header, cls, defaults)
+
+
+def _changed(header: Header, what: str) -> _Misfit:
+    return _Misfit(
+        f"a {header.name} cannot be received: the class {header.name} here {what}, so the value comes from another "
+        "version or another class of that name; give new fields a default and keep the old ones, or start a new cluster"
+    )
+
+
+def _defaults(header: Header, cls: Any) -> dict[str, Callable[[], Any]]:
+    """Return a function that makes the default value for each field of ``cls`` that ``header`` lacks."""
+    defaults: dict[str, Callable[[], Any]] = {}
+    for name in declared_fields(cls):
+        if name in header.fields:
+            continue
+        field = getattr(cls, "__dataclass_fields__", {}).get(name)
+        default = field.default if field else cls._field_defaults.get(name, dataclasses.MISSING)
+        if default is not dataclasses.MISSING:
+            defaults[name] = functools.partial(lambda value: value, default)
+        elif field and field.default_factory is not dataclasses.MISSING:
+            defaults[name] = field.default_factory
+        elif not field or field.init:
+            raise _changed(header, f"has a field {name!r} that the value lacks")
+    return defaults
+
+
+def _tuple_decoder(header: Header, cls: Any, defaults: dict[str, Callable[[], Any]]) -> Decoder:
+    def decode(values: list[Any]) -> Any:
+        if header.fields != cls._fields or len(values) != len(header.fields):
+            given = dict(zip(header.fields, values, strict=True))
+            values = [given[name] if name in given else defaults[name]() for name in cls._fields]
+        return tuple.__new__(cls, values)
+
+    return decode
+
+
+def _dataclass_decoder(header: Header, cls: Any, defaults: dict[str, Callable[[], Any]]) -> Decoder:
+    # A __new__ that the user wrote may require arguments. That of a built-in base, such as Exception, is needed.
+    new = next(base.__new__ for base in cls.__mro__ if not isinstance(base.__new__, types.FunctionType))
+    if EXTRA in header.marks and not hasattr(new(cls), "__dict__"):
+        raise _changed(header, "has slots for its fields only")
+    names, assign = header.fields, object.__setattr__
+
+    def decode(values: list[Any]) -> Any:
+        instance = new(cls)
+        for name, value in zip(names, values, strict=True):
+            assign(instance, name, value)
+        for name, default in defaults.items():
+            assign(instance, name, default())
+        return instance
+
+    return decode
+
+
+def table_of(programs: Iterable[object]) -> ClientClasses:
+    """Return the table in which the user's program receives values from nodes that run ``programs``.
+
+    A program that was given as source, as a submission is, contributes no class.
+    """
+    finders = dict.fromkeys(finder for program in programs if (finder := getattr(program, "user_classes", None)))
+    return ClientClasses(lambda: [cls for finder in finders for cls in finder()])

@@ -1,0 +1,93 @@
+"""Walks over nested values without recursion, because a value may be nested more deeply than Python's stack allows."""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Callable, Iterable, Iterator
+from itertools import chain
+from operator import itemgetter
+from typing import Any, Final
+
+from gostore.protocol.value_classes import fields_of
+
+DEPTH_MAX: Final = 500
+"""The maximum number of lists, tuples, dictionaries, sets and dataclasses that may enclose each other in one value."""
+
+STEPS_MAX: Final = 1 << 21
+"""The maximum number of containers that :func:`fold` opens. A value that repeats its parts can have billions."""
+
+ATOMS: Final = frozenset({str, int, float, bool, bytes, type(None)})
+PLAIN_TYPES: Final = ATOMS | {list, tuple, dict}
+
+Opened = tuple[Callable[[list[Any]], Any], list[Any]]
+"""A container as the function that builds its result from the results of its parts, and these parts."""
+
+
+def fold(value: Any, expand: Callable[[Any], Opened | None], depth_max: int = DEPTH_MAX + 1) -> Any:
+    """Transform a nested value from the inside out. ``expand`` opens a container, or returns None to keep a value.
+
+    Raises ``RecursionError`` beyond ``depth_max`` levels, and ``ValueError`` beyond :data:`STEPS_MAX` containers.
+    """
+    stack: list[tuple[Callable[[list[Any]], Any], list[Any], list[Any]]] = []
+    build: Callable[[list[Any]], Any] = itemgetter(0)
+    waiting, done = [value], list[Any]()
+    for _ in range(2 * STEPS_MAX):
+        while waiting and (opened := expand(waiting[-1])) is None:
+            done.append(waiting.pop())
+        if waiting and opened is not None:
+            if len(stack) >= depth_max:
+                raise RecursionError
+            waiting.pop()
+            stack.append((build, waiting, done))
+            build, waiting, done = opened[0], opened[1][::-1], []
+        elif stack:
+            result = build(done)
+            build, waiting, done = stack.pop()
+            done.append(result)
+        else:
+            return build(done)
+    raise ValueError(f"it has more than {STEPS_MAX:,} parts")
+
+
+def expand_collection(value: Any) -> Opened | None:
+    """Open a list or a dictionary for :func:`fold`, which then builds a plain one. Return None for other values."""
+    if isinstance(value, list):
+        return list, list(value)
+    if isinstance(value, dict):
+        return _dict_of, list(chain.from_iterable(value.items()))
+    return None
+
+
+def _dict_of(parts: list[Any]) -> dict[Any, Any]:
+    return dict(zip(parts[::2], parts[1::2], strict=True))
+
+
+def types_by_level(value: Any) -> Iterator[set[type]]:
+    """Yield the types that occur at each level of a value without cycles, from the outside to the innermost parts."""
+    level = [value]
+    while True:
+        yield (kinds := set(map(type, level)))
+        if kinds <= ATOMS:
+            return
+        if kinds <= PLAIN_TYPES:
+            level = gc.get_referents(*level)  # the items of all containers, ten times as fast as a loop
+        elif containers := [parts for parts in map(_parts_of, level) if parts is not None]:
+            level = list(chain.from_iterable(containers))
+        else:
+            return
+
+
+def _parts_of(value: Any) -> Iterable[Any] | None:
+    if type(value) in ATOMS:
+        return None
+    if isinstance(value, list | tuple | set | frozenset):
+        return value
+    if isinstance(value, dict):
+        return chain(value, value.values())
+    fields = fields_of(value)
+    return None if fields is None else fields.values()
+
+
+def is_plain_value(value: Any) -> bool:
+    """Return whether a value without cycles consists only of JSON values, bytes and tuples."""
+    return all(kinds <= PLAIN_TYPES for kinds in types_by_level(value))
