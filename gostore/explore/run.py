@@ -25,9 +25,11 @@ from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.transitions import CallbackLimitReached
 from gostore.explore.report import DOUBLES, INTERRUPTED, AnySearch, SearchReport
 from gostore.explore.result import Exploration
-from gostore.explore.search.deadlock import always_retries, early_messages, find_livelock
+from gostore.explore.search.deadlock import always_retries, cyclic_deliveries, early_messages, find_livelock
 from gostore.explore.search.duplicating_search import DuplicatingSearch
 from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
+from gostore.explore.search.fifo_search import FifoSearch
+from gostore.explore.search.live_messages import LiveMessageSearch
 from gostore.explore.search.message_idempotence import is_duplicate_independent
 from gostore.explore.search.random_independence import is_random_independent
 from gostore.explore.search.reference import ReferenceSearch
@@ -210,7 +212,7 @@ class _SearchSession:
         checker = StateChecker(rules, always, symmetry)
         rules.rescue.end_s, self._exact = self.end_s, None
         if config.channels == "fifo":
-            return [ReferenceSearch(rules, checker=checker)]
+            return [FifoSearch(rules, checker=checker)]
         growing = DuplicatingSearch(rules, checker=checker)
         # Without crashes, one search without subsumption finds both safety violations and deadlocks.
         if config.check is not None and not self.budget.crashes and rules.steering.groups is None:
@@ -228,11 +230,9 @@ class _SearchSession:
         """
         with self._within_limits():
             search = self._exhaustive(ended)
-            if search is None:
-                return None
-            if (failure := search.failure or find_livelock(search)) is not None:
+            if search is not None and (failure := search.failure or find_livelock(search)) is not None:
                 return search, failure
-            if undecided := search.rules.rescue.undecided:
+            if (undecided := ended.rules.rescue.undecided) and not self.stopped and not self.deadlocks_open:
                 self.stopped = self._why_stop()
                 self.deadlocks_open = f"the nodes keep reaching new states in a possible deadlock ({undecided})"
         return None
@@ -250,9 +250,17 @@ class _SearchSession:
         if search.failure is None and not search.complete and always_retries(ended):
             return None
         most = max(search.worlds + self.worlds_max - self._searched(), min(STUCK_WORLDS_MAX, self.worlds_max))
+        too_many = f"the search for requests that wait for ever needs more than {most:,} worlds"
+        if search.failure is None and not search.complete and not cyclic_deliveries(rules.nodes):
+            reduced = LiveMessageSearch(rules, ended.checker.without_invariant())
+            if not self._visit(reduced, most):
+                return None
+            if reduced.failure is None:
+                self.deadlocks_open = self.deadlocks_open if reduced.complete else too_many
+                return None
         while self._visit(search, most):
             if search.failure is None and not search.complete:
-                self.deadlocks_open = f"the search for requests that wait for ever needs more than {most:,} worlds"
+                self.deadlocks_open = too_many
                 break
             if search.failure is not None or not (early := early_messages(search)):
                 return search
@@ -266,7 +274,7 @@ class _SearchSession:
     def _advance(self) -> AnySearch | None:
         """Advance the searches in turn, and return the first to finish, or None if a limit stops them all."""
         with self._within_limits():
-            for index, most in turns(self.searches):
+            for index, most in turns(self.searches, self.worlds_max):
                 search = self.searches[index]
                 if not self._visit(search, search.worlds + min(most, self.worlds_max - self._searched())):
                     break
@@ -410,7 +418,7 @@ class _SearchSession:
         rules = search.rules.again(search.rules.network, budget)
         below = len(failure.steps)
         checker = self.searches[0].checker
-        again = (ReferenceSearch if rules.network == "fifo" else Search)(rules, below=below, checker=checker)
+        again = (FifoSearch if rules.network == "fifo" else Search)(rules, below=below, checker=checker)
         most = SHORTER_MAX * (search.worlds + SLICE_WORLDS)
         try:
             while again.failure is None and not again.complete and again.worlds < most:

@@ -11,14 +11,16 @@ visiting one, and this module makes up for each, after the search for safety vio
 The last two are decided from the memoized transitions. Most protocols have neither kind, and need no further search.
 
 Retransmissions multiply the states of an exact search, but usually make it unnecessary; see :func:`always_retries`.
+Late messages multiply them too; see :mod:`gostore.explore.search.live_messages`.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Callable
 
 from gostore.explore.model.global_state import PEEK
-from gostore.explore.model.transitions import NodeTransitions
+from gostore.explore.model.transitions import NodeTransitions, Outcome
 from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import Failure, Search
@@ -50,14 +52,22 @@ def early_messages(search: ExactlyOnceSearch) -> frozenset[Delivery]:
     ignored = list(search.ignored())
     if not ignored:
         return frozenset()
+    effective = messages_ahead(search.rules.nodes, lambda state, outcome: not outcome.is_idle_in(state))
+    return frozenset((state, message) for state, message in ignored if effective.get(state, 0) >> message & 1)
+
+
+def messages_ahead(nodes: NodeTransitions, matters: Callable[[int, Outcome], bool]) -> dict[int, int]:
+    """Map each node state to the bit set of the messages whose outcome ``matters`` in it or in a later state.
+
+    The later states are those that the memoized transitions reach without a crash.
+    """
     effective: dict[int, int] = defaultdict(int)
-    """Maps a state to the bit set of the messages that have an effect in it or in a later state."""
     predecessors: dict[int, set[int]] = defaultdict(set)
-    for state, event, outcome in search.rules.nodes.callbacks_run():
+    for state, event, outcome in nodes.callbacks_run():
         if event.kind == "start" or (event.kind == "request" and event.what == PEEK):
             continue
         predecessors[outcome.state].add(state)
-        if event.kind == "message" and not outcome.is_idle_in(state):
+        if event.kind == "message" and matters(state, outcome):
             effective[state] |= 1 << event.what
     changed = dict.fromkeys(sorted(effective))
     while changed:
@@ -66,7 +76,7 @@ def early_messages(search: ExactlyOnceSearch) -> frozenset[Delivery]:
             if effective[state] & ~effective[earlier]:
                 effective[earlier] |= effective[state]
                 changed[earlier] = None
-    return frozenset((state, message) for state, message in ignored if effective[state] >> message & 1)
+    return effective
 
 
 def cyclic_deliveries(nodes: NodeTransitions) -> set[Delivery]:

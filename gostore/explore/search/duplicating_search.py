@@ -34,7 +34,7 @@ class DuplicatingSearch(Search):
         """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""
         keys, masks, parents, seen, states = self._keys, self._masks, self._parents, self._seen, self._states
         top, inbox, nodes_only, passed = self._top, self._inbox, self._nodes_only, self._passed
-        asks, told, representatives, everyone = self._asks, self._told, self._representatives, self._everyone
+        asks, told, reduce, everyone = self._asks, self._told, self._reduce, self._everyone
         position, commutes, prunes, touched_by = self._position, self._commutes, self._prunes, self._touched
         while position < len(waiting) and len(keys) < end and self.failure is None:
             index = waiting[position]
@@ -86,8 +86,8 @@ class DuplicatingSearch(Search):
                                 if change is None:
                                     break
                             after += change
-                        if representatives is not None:
-                            after, now, _ = representatives.of(after, now)
+                        if reduce is not None:
+                            after, now, _ = reduce(after, now)
                         known_masks = seen.get(after)
                         if known_masks is None:
                             seen[after] = now

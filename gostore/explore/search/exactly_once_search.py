@@ -29,6 +29,8 @@ class ExactlyOnceSearch(Search):
     A message that a node ignores stays in flight, unless ``consumed`` has that pair of node state and message.
     """
 
+    _nodes_recur = True
+
     def __init__(self, *args: Any, consumed: frozenset[tuple[int, int]] = frozenset(), **options: Any) -> None:
         self.consumed = consumed
         self._stops_at_deadlock = False
@@ -78,8 +80,8 @@ class ExactlyOnceSearch(Search):
         return world & (1 << width) - 1, world >> width
 
     def _enqueue(self, key: int, mask: int, index: int) -> None:
-        if self._representatives is not None and index >= 0:
-            key, mask, _ = self._representatives.of(key, mask)
+        if self._reduce is not None and index >= 0:
+            key, mask, _ = self._reduce(key, mask)
         world = mask << self._top + FRONT_BITS | key
         if world not in self._known:
             self._known.add(world)
@@ -93,7 +95,7 @@ class ExactlyOnceSearch(Search):
         """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""
         worlds, parents, known, states, quick = self._worlds, self._parents, self._known, self._states, self._quick
         top, inbox, nodes_only, passed = self._top, self._inbox, self._nodes_only, self._passed
-        asks, told, representatives, everyone = self._asks, self._told, self._representatives, self._everyone
+        asks, told, reduce, everyone = self._asks, self._told, self._reduce, self._everyone
         position, commutes, prunes = self._position, self._commutes, self._prunes
         width, has_faults = top + FRONT_BITS, self._crashes | self._doubles
         key_bits = (1 << width) - 1
@@ -137,8 +139,8 @@ class ExactlyOnceSearch(Search):
                                 if change is None:
                                     break
                             after += change
-                        if representatives is not None:
-                            after, now, _ = representatives.of(after & key_bits, after >> width)
+                        if reduce is not None:
+                            after, now, _ = reduce(after & key_bits, after >> width)
                             after |= now << width
                         if after in known:
                             continue

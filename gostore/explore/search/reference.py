@@ -1,7 +1,6 @@
 """The reference search: a breadth-first search of global states, without any reductions but symmetry.
 
-It is used for FIFO channels, where messages cannot be reordered and no state subsumes another. Tests compare the
-optimized searches with it.
+The search for FIFO channels builds on it. Tests compare the optimized searches with it.
 """
 
 from __future__ import annotations

@@ -15,6 +15,9 @@ from gostore.explore.symmetry.renaming import Symmetry
 HALVES_MAX: Final = 8_192
 """The number of cached arguments for each half of the nodes. Each takes about 300 bytes; a full cache is emptied."""
 
+SHARED_MAX: Final = 75_000
+"""The number of verdicts that are kept only in case another search needs them. Its first turn is shorter than this."""
+
 Invariant = Callable[[Mapping[str, Any]], object]
 
 
@@ -71,10 +74,11 @@ class StateChecker:
         groups = tuple(tuple(names[node] for node in members) for members in self.symmetry.members)
         return SymmetryReduction(groups, max((invariance.sampled for invariance in self._invariances), default=0))
 
-    def violation(self, key: int) -> str:
+    def violation(self, key: int, *, recurs: bool = True) -> str:
         """Return how the node states in ``key`` violate the invariant; otherwise add them to ``passed``, and return "".
 
-        Raises :class:`ConfigError` if the property depends on the names of interchangeable nodes.
+        ``recurs`` is false if the caller will not ask about them again. Raises :class:`ConfigError` if the property
+        depends on the names of interchangeable nodes.
         """
         violation = ""
         if self._always is not None:
@@ -86,7 +90,7 @@ class StateChecker:
                 violation = evaluate_invariant(self._always, {**low, **high})
         for invariance in self._invariances:
             invariance.verify(nodes_in(key, self._rules.count))
-        if not violation:
+        if not violation and (recurs or len(self.passed) < SHARED_MAX):
             self.passed.add(key)
         return violation
 

@@ -13,7 +13,7 @@ so on. For equal totals, a timer and a crash come before two timers, because tha
 from __future__ import annotations
 
 from array import array
-from collections.abc import Iterator, MutableSequence
+from collections.abc import Callable, Iterator, MutableSequence
 from dataclasses import dataclass
 from itertools import pairwise, product
 from typing import Any, Final
@@ -73,6 +73,9 @@ class Search(PackedTransitions):
     higher-numbered node. The argument fails if that state may be pruned or renamed, so the reduction is off then.
     """
 
+    _nodes_recur = False
+    """Whether the search checks the same node states again even if the clients have only one state."""
+
     def __init__(
         self,
         rules: Rules,
@@ -92,9 +95,10 @@ class Search(PackedTransitions):
         self._passed = self.checker.passed if self.checker.is_needed else None
         self._nodes_only = (1 << self._top) - 1
         symmetry = self.checker.symmetry
-        self._representatives = symmetry and PackedRepresentatives(
-            symmetry, self._head, self._node_timers, self._number_messages
-        )
+        self._reduce: Callable[[int, int], tuple[int, int, Renaming]] | None = None
+        """Maps a key and a mask to those of the state that stands for them, and to the renaming of the nodes."""
+        if symmetry is not None:
+            self._reduce = PackedRepresentatives(symmetry, self._head, self._node_timers, self._number_messages).of
         self._prunes = rules.steering.prune is not None
         self._commutes = symmetry is None and not self._prunes
         self._judges_end = rules.judges_end
@@ -207,7 +211,7 @@ class Search(PackedTransitions):
         """
         keys, masks, parents, seen, states = self._keys, self._masks, self._parents, self._seen, self._states
         top, inbox, again, nodes_only, passed = self._top, self._inbox, self._again, self._nodes_only, self._passed
-        asks, told, representatives, everyone = self._asks, self._told, self._representatives, self._everyone
+        asks, told, reduce, everyone = self._asks, self._told, self._reduce, self._everyone
         position, shortest, commutes, prunes = self._position, self._below is not None, self._commutes, self._prunes
         while position < len(waiting) and len(keys) < end and self.failure is None:
             index = waiting[position]
@@ -254,8 +258,8 @@ class Search(PackedTransitions):
                                 if change is None:
                                     break
                             after += change
-                        if representatives is not None:
-                            after, now, _ = representatives.of(after, now)
+                        if reduce is not None:
+                            after, now, _ = reduce(after, now)
                         if self._ends and (passed is None or after & nodes_only in passed):
                             continue
                         known_masks = seen.get(after)
@@ -334,8 +338,8 @@ class Search(PackedTransitions):
 
     def _enqueue(self, key: int, mask: int, index: int) -> None:
         """Queue a global state unless it is known or subsumed. :meth:`_expand` inlines the same logic for speed."""
-        if self._representatives is not None and index >= 0:
-            key, mask, _ = self._representatives.of(key, mask)
+        if self._reduce is not None and index >= 0:
+            key, mask, _ = self._reduce(key, mask)
         if self._ends and (self._passed is None or key & self._nodes_only in self._passed):
             return
         known_masks = self._seen.get(key)
@@ -430,7 +434,7 @@ class Search(PackedTransitions):
             key &= self._nodes_only
         if key in self.checker.passed:
             return False
-        violation = self.checker.violation(key)
+        violation = self.checker.violation(key, recurs=self._nodes_recur or len(self.rules.clients.fronts) > 1)
         if violation:
             self._fail(violation, "always", self.worlds - 1)
         return bool(violation)
@@ -479,8 +483,8 @@ class Search(PackedTransitions):
             except ViolationFound:
                 continue
             renaming: Renaming = ()
-            if self._representatives is not None:
-                key, mask, renaming = self._representatives.of(key, mask)
+            if self._reduce is not None:
+                key, mask, renaming = self._reduce(key, mask)
             if (key, mask) == wanted:
                 return step, renaming
         raise AssertionError("the search and its rules differ")

@@ -29,21 +29,44 @@ SLICE_WORLDS: Final = 10_000
 BEHIND_FACTOR: Final = 16
 """The turns of a search that is evidently behind are this many times shorter. It still finishes if the other cannot."""
 
-SYMMETRY_FACTOR: Final = 50
-"""With symmetry, the first turn is this many times shorter, as each state stands for many and takes longer."""
+EARLY_WORLDS: Final = 4_000
+"""The number of states after which the ``growing`` network gets a first glance, if the limit on states allows that."""
+
+EARLY_LIMIT_MIN: Final = 4 * FIRST_WORLDS
+"""The smallest limit on states with an early glance. A smaller one, as in a lab, is left to the first search."""
+
+SYMMETRY_FACTOR: Final = 10
+"""With symmetry, all turns are this many times shorter, as each state stands for many and takes longer."""
+
+_AnySearch = Search | ReferenceSearch
 
 
-def turns(searches: Sequence[Search | ReferenceSearch]) -> Iterator[tuple[int, int]]:
+def turns(searches: Sequence[_AnySearch], worlds_max: int) -> Iterator[tuple[int, int]]:
     """Yield (index of a search, states to visit) for ever. The caller may replace a search between two turns."""
-    last, is_symmetric = len(searches) - 1, searches[0].checker.symmetry is not None
-    if searches[0].rules.budget.crashes and isinstance(searches[last], DuplicatingSearch):
-        yield last, GLANCE_WORLDS
-    first = FIRST_WORLDS // SYMMETRY_FACTOR if is_symmetric else FIRST_WORLDS
-    yield 0, first
-    race, usual = _Race(), min(first, SLICE_WORLDS)
+    is_symmetric = searches[0].checker.symmetry is not None
+    for index, worlds in _turns(searches, is_early=is_symmetric or worlds_max >= EARLY_LIMIT_MIN):
+        yield index, worlds // SYMMETRY_FACTOR if is_symmetric else worlds
+
+
+def _turns(searches: Sequence[_AnySearch], *, is_early: bool) -> Iterator[tuple[int, int]]:
+    last, race, first = len(searches) - 1, _Race(), FIRST_WORLDS
+    if isinstance(searches[last], DuplicatingSearch):
+        if searches[0].rules.budget.crashes:
+            yield last, GLANCE_WORLDS
+        if is_early:
+            yield 0, EARLY_WORLDS
+            yield last, GLANCE_WORLDS
+            first -= EARLY_WORLDS
+            while first > 0 and race.is_behind(searches[0], searches[last]):
+                yield last, SLICE_WORLDS
+                yield 0, SLICE_WORLDS // BEHIND_FACTOR
+                first -= SLICE_WORLDS // BEHIND_FACTOR
+    if first > 0:
+        yield 0, first
     while True:
         for index in (last, 0):
-            yield index, usual // BEHIND_FACTOR if race.is_behind(searches[index], searches[last - index]) else usual
+            is_behind = race.is_behind(searches[index], searches[last - index])
+            yield index, SLICE_WORLDS // BEHIND_FACTOR if is_behind else SLICE_WORLDS
 
 
 class _Race:
@@ -58,8 +81,8 @@ class _Race:
         self._callbacks = 0
         """The number of callbacks that had run when the transitions were examined last."""
 
-    def is_behind(self, search: Search | ReferenceSearch, other: Search | ReferenceSearch) -> bool:
-        # The search for deadlocks has to finish anyway, so its turns are not wasted.
+    def is_behind(self, search: _AnySearch, other: _AnySearch) -> bool:
+        # The exact search keeps its share, because it is the only one that finds every deadlock.
         if self._acts_twice or isinstance(search, ExactlyOnceSearch) or not isinstance(other, DuplicatingSearch):
             return False
         if other.worlds == 1 or search.worlds * other.states <= other.worlds * search.states:

@@ -166,7 +166,10 @@ class Symmetry:
         if not self._are_alike(swap, one, other):
             raise _Difference(self._attribute_difference(swap, one, other))
         if not _bind(swap.states, one, other):
-            raise _Difference("one of them reaches a state that it also reaches in another way, and the other does not")
+            raise _Difference(
+                "only one of them reaches a state that it also reaches in another way, as when a list or dictionary "
+                "is filled in the order of the names in one callback, and in the order of arrival in another"
+            )
 
     def _match_messages(self, swap: Swap, sent: Sequence[int], images: Sequence[int]) -> None:
         messages, names = self._nodes.messages, self._nodes.names

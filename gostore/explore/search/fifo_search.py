@@ -1,0 +1,91 @@
+"""The search for FIFO channels, in which no state subsumes another.
+
+It visits the same states as :class:`ReferenceSearch`, but applies cached deliveries directly to the queues, and uses
+the partial-order reduction of :class:`~gostore.explore.search.subsumption_search.Search`. States in which a crash is
+still possible or a node is down take the general path, as do all states with symmetry or pruning.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import Any, Final
+
+from gostore.explore.model.clients import REQUESTS_MAX
+from gostore.explore.model.global_state import GlobalState, Step, ViolationFound
+from gostore.explore.model.transitions import Event
+from gostore.explore.search.packed_transitions import is_externally_visible
+from gostore.explore.search.reference import ReferenceSearch
+from gostore.explore.search.subsumption_search import Failure
+
+_Delivery = tuple[Step, int, tuple[tuple[int, tuple[int, ...]], ...], bool]
+"""(the step, the node's next state, the messages that it appends to each channel, whether clients can observe it)."""
+
+_new_state: Final = tuple.__new__
+"""Constructs a :class:`GlobalState` in half the time that calling the class takes."""
+
+
+class FifoSearch(ReferenceSearch):
+    """A breadth-first search of all reachable global states of the network model ``fifo``."""
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        self._deliveries: dict[int, dict[int, _Delivery]] = defaultdict(dict)
+        """Maps a node state, and then a message, to its delivery."""
+        super().__init__(*args, **options)
+        self._is_general = self._representatives is not None or self.rules.steering.prune is not None
+
+    def _search(self, world: GlobalState) -> None:  # noqa: PLR0912 - calls are slow
+        rules, states = self.rules, self.rules.nodes.states
+        nodes, clients, queues, left, node_timers = world
+        if left.crashes or self._is_general or any(states[number].app < 0 for number in nodes):
+            return super()._search(world)
+        if self._below is not None and self._depth_of(world) + 1 >= self._below:
+            return None
+        count, known, came_from = rules.count, self._from, self._from[world]
+        before, last = (world, 0) if came_from is None else (came_from[0], came_from[1].node)
+        quiet = True
+        for node, number in enumerate(nodes):
+            deliveries = self._deliveries[number]
+            for channel in range(node, count * count, count):
+                if not (queue := queues[channel]):
+                    continue
+                quiet = False
+                step, state, sent, is_visible = deliveries.get(queue[0]) or self._delivery(node, number, queue[0])
+                if is_visible:
+                    self._take(world, step)
+                elif node >= last or not before.under_way[channel]:
+                    under_way, after = list(queues), list(nodes)
+                    under_way[channel], after[node] = queue[1:], state
+                    for target, messages in sent:
+                        under_way[target] += messages
+                    successor = _new_state(GlobalState, (tuple(after), clients, tuple(under_way), left, node_timers))
+                    if successor not in known:
+                        self._enqueue(successor, (world, step))
+                if self.failure is not None:
+                    return None
+            if left.timers and states[number].timers and (not node_timers or node_timers[node]):
+                for index in states[number].due():
+                    self._take(world, Step("timer", node, states[number].timers[index][0]))
+        for client in rules.clients.can_ask(clients):
+            ask = rules.clients.asks[client][rules.clients.request(clients, client) % REQUESTS_MAX]
+            self._take(world, Step("request", ask.node, client))
+        if quiet and self.failure is None and rules.is_stuck(world):
+            self.failure = Failure(rules.clients.at_end(clients), "waits", self.path_to(world))
+        return None
+
+    def _take(self, world: GlobalState, step: Step) -> None:
+        """Queue the state that follows ``step``, or record its violation. Do nothing after a violation."""
+        if self.failure is None:
+            try:
+                self._enqueue(self.rules.after(world, step), (world, step))
+            except ViolationFound as error:
+                self.failure = Failure(str(error), error.kind, [*self.path_to(world), step])
+
+    def _delivery(self, node: int, number: int, message: int) -> _Delivery:
+        rules = self.rules
+        outcome = rules.nodes.after(number, Event("message", message))
+        sent: dict[int, tuple[int, ...]] = defaultdict(tuple)
+        for one in rules.travelling(outcome.sent):
+            sent[node * rules.count + rules.nodes.messages[one].to] += (one,)
+        delivery = Step("message", node, message), outcome.state, tuple(sent.items()), is_externally_visible(outcome)
+        self._deliveries[number][message] = delivery
+        return delivery
