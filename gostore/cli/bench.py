@@ -9,20 +9,24 @@ from gostore.core.errors import BadRequest
 
 
 @click.command()
-@click.argument("what", type=click.Choice(["launch", "sim", "db", "rpc", "fs"]))
+@click.argument("what", type=click.Choice(["launch", "sim", "db", "rpc", "fs", "explore"]))
 @click.option(
     "--vs",
     default="",
     help="Other systems to compare with, separated by commas (launch: dask; db: etcd, redis, pysyncobj; "
-    "rpc: aiorpcx, rpyc, pyzmq, grpc, raw).",
+    "rpc: aiorpcx, rpyc, pyzmq, grpc, raw; explore: spin).",
 )
 @click.option("--rounds", default=5, show_default=True, type=click.IntRange(1, 100))
-@click.option("--full", is_flag=True, help="For sim: also measure memory growth and 1,000 members (half an hour).")
+@click.option(
+    "--full",
+    is_flag=True,
+    help="For sim: also measure memory growth and 1,000 members (half an hour). For explore: also 12 managers.",
+)
 @command
 def bench(what: str, vs: str, rounds: int, full: bool) -> None:
     """Run a benchmark, comparing GoStore with other systems in the same run. A ratio above 1 favours GoStore."""
     peers = [peer for peer in vs.split(",") if peer]
-    if full and what != "sim":
+    if full and what not in ("sim", "explore"):
         raise BadRequest(f"--full: `bench {what}` has no extended version; leave it out")
     if what == "sim":
         from gostore.bench.sim import bench_sim
@@ -32,6 +36,10 @@ def bench(what: str, vs: str, rounds: int, full: bool) -> None:
                 f"--vs {vs}: no peer simulates this node; `bench sim` compares with the targets it was set"
             )
         cases = bench_sim(rounds=rounds, full=full, progress=say)
+    elif what == "explore":
+        from gostore.bench.explore import bench_explore
+
+        cases = bench_explore(peers, rounds=rounds, full=full, progress=say)
     else:
         from gostore.bench.db import bench_db
         from gostore.bench.fs import bench_fs

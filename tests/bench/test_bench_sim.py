@@ -30,7 +30,7 @@ def test_what_takes_long_is_measured_on_request(monkeypatch: pytest.MonkeyPatch)
     ]  # fmt: skip
 
 
-def test_only_the_simulated_world_has_a_longer_form() -> None:
+def test_a_benchmark_without_a_longer_form_refuses_full() -> None:
     refused = CliRunner().invoke(main, ["bench", "rpc", "--full"])
     assert refused.exit_code != 0
     assert "--full: `bench rpc` has no extended version" in refused.output
