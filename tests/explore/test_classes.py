@@ -500,7 +500,9 @@ def test_the_command(tmp_path):
     result = CliRunner().invoke(main, ["explore", f"{file}:Turn", *asks, "--json"])
     found = json.loads(result.stdout)
     assert result.exit_code == 1
-    assert list(found) == ["found", "steps", "worlds", "complete", "token", "wall_s", "outcome", "reason", "checked"]
+    assert list(found) == [
+        "found", "steps", "worlds", "complete", "token", "wall_s", "distinct_states", "outcome", "reason", "checked",
+    ]  # fmt: skip
     assert found["found"] == "n1 and n2 are both inside"
     assert found["token"].startswith("gx1.")
     assert "has no class" in CliRunner().invoke(main, ["explore", f"{file}:Tern"]).output
