@@ -23,6 +23,7 @@ from gostore.explore.counterexample_token import (
 from gostore.explore.model.fixed_random import KINDS
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.transitions import CallbackLimitReached
+from gostore.explore.progress import WATCHED_WORLDS, SearchProgress
 from gostore.explore.report import DOUBLES, INTERRUPTED, AnySearch, SearchReport
 from gostore.explore.result import Exploration
 from gostore.explore.search.deadlock import always_retries, cyclic_deliveries, early_messages, find_livelock
@@ -39,19 +40,9 @@ from gostore.explore.search.turns import FIRST_WORLDS, GLANCE_WORLDS, SLICE_WORL
 from gostore.explore.search_config import Setup, setup_for
 from gostore.explore.symmetry.renaming import OutOfTime, Symmetry
 from gostore.system.gc_tuning import fewer_collections
-from gostore.system.progress_line import StatusLine, is_interactive
 from gostore.usercode.runtime.resource_limits import MEMORY_BYTES_MAX, ResourceLimits, data_bytes, lift
 
-__all__ = ["FIRST_WORLDS", "GLANCE_WORLDS", "SLICE_WORLDS", "search"]
-
-WATCHED_WORLDS: Final = 50_000
-"""The number of states after which a search starts to show its progress.
-
-This threshold is not a time, so that a saved notebook looks the same on every machine.
-"""
-
-WATCHED_S: Final = 3.0
-"""The CPU time after which a search with fewer, but slower states shows its progress too."""
+__all__ = ["FIRST_WORLDS", "GLANCE_WORLDS", "SLICE_WORLDS", "WATCHED_WORLDS", "search"]
 
 SHORTER_MAX: Final = 4
 """The search for a shorter counterexample may visit this many times as many states as the original search."""
@@ -146,8 +137,7 @@ class _SearchSession:
     """The search that visits every state without duplicates and crashes, once it has begun."""
     _memory: int = 0
     """The bytes that the process used before the search."""
-    _line: StatusLine = field(default_factory=StatusLine)
-    _began_s: float = field(default_factory=time.process_time)
+    _line: SearchProgress = field(default_factory=SearchProgress)
     _looked_s: float = 0.0
     _look_worlds: int = 1
 
@@ -308,22 +298,8 @@ class _SearchSession:
             if (stopped := self._why_stop()) and search.failure is None and not search.complete:
                 self.stopped = stopped
                 return False
-            self._show_progress(search)
+            self._line.update(search, self._searched() + (0 if search in self.searches else search.worlds), self.end_s)
         return True
-
-    def _show_progress(self, search: AnySearch) -> None:
-        """Show how far a long search has come, if a person is watching."""
-        worlds = self._searched() + (0 if search in self.searches else search.worlds)
-        if (worlds < WATCHED_WORLDS and time.process_time() - self._began_s < WATCHED_S) or not is_interactive():
-            return
-        facts = [f"{worlds:,} worlds so far", f"{search.queued:,} queued"]
-        if search.level:
-            facts.append(
-                f"now with {search.level} timers and faults" if search.level > 1 else "now with 1 timer or fault"
-            )
-        if math.isfinite(self.end_s):
-            facts.append(f"at most {max(self.end_s - time.monotonic(), 0):,.0f} s more")
-        self._line.show(", ".join(facts))
 
     @contextmanager
     def _within_limits(self) -> Iterator[None]:

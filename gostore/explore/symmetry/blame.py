@@ -11,14 +11,14 @@ import linecache
 import random
 import sys
 from collections import defaultdict
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from itertools import pairwise
 from types import CodeType, FrameType
 from typing import Any, Final
 
 from gostore.core.policy_slots import PolicySource
 from gostore.explore.model.transitions import NodeTransitions
-from gostore.explore.symmetry.shapes import leaves_of
+from gostore.explore.symmetry.shapes import shape_of
 from gostore.usercode.runtime.error_reports import line_below
 
 LINES_MAX: Final = 20_000
@@ -38,7 +38,7 @@ def asymmetric_line(
     nodes: NodeTransitions,
     source: PolicySource,
     runs: Sequence[Callable[[], object]],
-    names: Collection[str],
+    names: frozenset[str],
     callback: str,
 ) -> str:
     """Return the line of a class that makes two ``runs`` of a callback differ, formatted to follow an error message.
@@ -55,7 +55,7 @@ def asymmetric_line(
     return line_below(source.place(line), source.source.splitlines()[line - 1].strip()) if line else ""
 
 
-def asymmetric_function(runs: Sequence[Callable[[], object]], names: Collection[str]) -> tuple[str, str]:
+def asymmetric_function(runs: Sequence[Callable[[], object]], names: frozenset[str]) -> tuple[str, str]:
     """Return the name of the user's function that two ``runs`` call, and the line that makes them differ.
 
     The line is formatted to follow an error message. It is "" if the source is not available.
@@ -89,7 +89,7 @@ def _run_traced(run: Callable[[], object], tracer: Callable[[FrameType, str, Any
 class _Tracer:
     """Runs code of the file ``filename``, whose syntax is ``tree``, and rates each line that it executes."""
 
-    def __init__(self, filename: str, tree: ast.AST, names: Collection[str]) -> None:
+    def __init__(self, filename: str, tree: ast.AST, names: frozenset[str]) -> None:
         self._filename, self._names = filename, names
         self._expressions: dict[int, list[ast.expr]] = defaultdict(list)
         for node in ast.walk(tree):
@@ -141,7 +141,7 @@ class _Tracer:
         """Return whether a variable that an expression uses holds the name of an interchangeable node."""
         value = _value_of(node, frame)
         if value is not _UNKNOWN:
-            return any(leaf in self._names for _, leaf in leaves_of(value, self._names))
+            return bool(shape_of(value, self._names).names)
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "len":
             return False
         return any(self._has_name(child, frame) for child in ast.iter_child_nodes(node))

@@ -9,12 +9,13 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Hashable, Sequence
 from itertools import pairwise
+from typing import Any
 
 from gostore.core.errors import ConfigError
 from gostore.explore.model.global_state import Rules
 from gostore.explore.model.monitors import PlannedRequest
-from gostore.explore.symmetry.shapes import shape_of
 from gostore.explore.symmetry.swap import Swap
+from gostore.protocol.values import map_scalars, pack
 
 
 def swaps_of(rules: Rules, named: Sequence[Sequence[str]]) -> list[list[Swap]]:
@@ -71,10 +72,10 @@ def _counterparts(rules: Rules, first: int, second: int) -> tuple[int, ...] | No
     renamed = {names[first]: names[second], names[second]: names[first]}
 
     def plan(asks: Sequence[PlannedRequest], exchange: dict[str, str]) -> Hashable:
-        return tuple(
-            (exchange.get(names[ask.node], names[ask.node]), ask.kind, *(shape_of(arg, exchange) for arg in ask.args))
-            for ask in asks
-        )
+        def rename(value: Any) -> Any:
+            return exchange.get(value, value) if type(value) is str else value
+
+        return tuple((rename(names[ask.node]), ask.kind, map_scalars(pack(ask.args), rename)) for ask in asks)
 
     by_plan: dict[Hashable, list[int]] = defaultdict(list)
     for client, asks in enumerate(rules.clients.asks):

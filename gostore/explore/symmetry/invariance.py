@@ -204,9 +204,8 @@ class InvarianceCheck:
         return probe
 
     def _refuse(self, swap: Swap | None, one: Arrangement, other: Arrangement) -> NoReturn:
-        names = {name for each in self._symmetry.swaps for name in each.names}
         runs = [partial(self._verdict, self._argument(each)) for each in (one, other)]
-        function, line = asymmetric_function(runs, names)
+        function, line = asymmetric_function(runs, self._symmetry.names)
         verdict = runs[0]() or runs[1]()
         said = f" ({verdict:.200})" if isinstance(verdict, str) else ""
         nodes = " and ".join(swap.names) if swap else "the interchangeable nodes"

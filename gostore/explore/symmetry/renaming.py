@@ -30,7 +30,7 @@ from gostore.explore.model.object_states import NAMES
 from gostore.explore.model.transitions import Event, NodeTransitions, Outcome, TrackedStateParts, VisibleEffects
 from gostore.explore.symmetry.blame import asymmetric_line
 from gostore.explore.symmetry.groups import swaps_of
-from gostore.explore.symmetry.shapes import attributes_in, leaves_of, shape_of
+from gostore.explore.symmetry.shapes import Shape, attributes_in, shape_of
 from gostore.explore.symmetry.swap import Swap
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.node import Deliver
@@ -61,7 +61,7 @@ class Symmetry:
 
     ``rules`` is that system with transition functions that verify each new transition. They raise
     :class:`ConfigError` if it does not commute with a swap, as does the constructor. ``groups`` holds the swaps of each
-    group's neighbours. ``end_s`` is a limit on ``time.monotonic()``.
+    group's neighbours, and ``names`` the names of all their nodes. ``end_s`` is a limit on ``time.monotonic()``.
     """
 
     def __init__(self, rules: Rules, named: Sequence[Sequence[str]], parts: TrackedStateParts) -> None:
@@ -71,11 +71,11 @@ class Symmetry:
         self.is_verifying = True
         """Whether new transitions are verified. This ends with the search, before its result is explained."""
         self._nodes, self._clients, self._parts = rules.nodes, rules.clients, parts
-        self._names = frozenset(name for swap in self.swaps for name in swap.names)
+        self.names = frozenset(name for swap in self.swaps for name in swap.names)
         self._verified: set[Transition] = set()
         self._verified_clients: set[ClientTransition] = set()
-        self._shapes: dict[int | bytes, tuple[int, list[tuple[int, str]]]] = {}
-        """Maps a node state or a packed value to the hash of its other atoms, and the names in it with their paths."""
+        self._shapes: dict[int | bytes, Shape] = {}
+        """Caches the shapes of node states and packed values."""
         self.rules = rules.over(_VerifiedTransitions(rules.nodes, self), _VerifiedClients(rules.clients, self))
         for swap in self.swaps:
             swap.fronts[rules.clients.first] = rules.clients.first
@@ -213,25 +213,19 @@ class Symmetry:
 
     def _are_alike(self, swap: Swap, one: int | bytes, other: int | bytes) -> bool:
         """Return whether two node states, or two packed values, hold the same data with the two names exchanged."""
-        (atoms, names), (other_atoms, other_names) = self._shape(one), self._shape(other)
-        first, second = swap.names
-        renamed = [(path, second if name == first else first if name == second else name) for path, name in names]
-        return (atoms == other_atoms or self._is_random) and sorted(renamed) == other_names
+        return self._shape(one).matches(self._shape(other), *swap.names, only_names=self._is_random)
 
-    def _shape(self, of: int | bytes) -> tuple[int, list[tuple[int, str]]]:
+    def _shape(self, of: int | bytes) -> Shape:
         shape = self._shapes.get(of)
         if shape is None:
-            leaves = list(leaves_of(self._nodes.view(of) if isinstance(of, int) else unpack(of), self._names))
-            names = sorted(leaf for leaf in leaves if leaf[1] in self._names)
-            shape = self._shapes[of] = sum(hash(leaf) for leaf in leaves if leaf[1] not in self._names), names
+            shape = self._shapes[of] = shape_of(self._nodes.view(of) if isinstance(of, int) else unpack(of), self.names)
         return shape
 
     def _attribute_difference(self, swap: Swap, one: int, other: int) -> str:
         own, image = (attributes_in(self._nodes.view(number)) for number in (one, other))
-        options: dict[str, Any] = {"names": self._names, "only_names": self._is_random}
-        exchange = dict(zip(swap.names, swap.names[::-1], strict=True))
         for name in {**own, **image}:
-            if shape_of(own.get(name), exchange, **options) != shape_of(image.get(name), {}, **options):
+            shapes = [shape_of(attributes.get(name), self.names) for attributes in (own, image)]
+            if not shapes[0].matches(shapes[1], *swap.names, only_names=self._is_random):
                 return f"self.{name} becomes {short(repr(own.get(name)))} and {short(repr(image.get(name)))}"
         return "their attributes differ"
 
@@ -241,7 +235,7 @@ class Symmetry:
         node = -1 - transition[0] if transition[0] < 0 else self._nodes.states[transition[0]].node
         source = self._nodes.source_of(node)
         runs = [partial(self._outcome, *one) for one in (transition, twin)]
-        line = asymmetric_line(self._nodes, source, runs, self._names, _CALLBACKS.get(transition[1].kind, ""))
+        line = asymmetric_line(self._nodes, source, runs, self.names, _CALLBACKS.get(transition[1].kind, ""))
         raise ConfigError(
             f"symmetric: {source.name} does not treat {first} and {second} alike. When {events}, {difference}.{line}\n"
             "Interchangeable nodes may test names for equality, but must not order them, spell them out, or choose "

@@ -9,65 +9,83 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+import functools
 import re
 from collections import deque
-from collections.abc import Collection, Iterator, Mapping
-from typing import Any, Final
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+from gostore.protocol.stand_ins import StandIn
 
 DEPTH_MAX: Final = 12
 """The depth to which nested values are compared."""
 
 ITEMS_MAX: Final = 10_000
-"""The number of nested values that are compared in one value."""
+"""The number of nested values that are compared in one value. A larger value is not compared at all."""
 
-_WORD: Final = re.compile(r"[A-Za-z]+[0-9]*")
 _COLLECTIONS: Final = (tuple, list, set, frozenset, deque)
 
 
-def shape_of(value: Any, exchange: Mapping[str, str], *, names: Collection[str] = (), only_names: bool = False) -> int:
-    """Return a hash of ``value`` after replacing the node names in it according to ``exchange``.
+class Shape(NamedTuple):
+    """The node ``names`` in a value, each with a hash of its path, and a hash of the value's other ``atoms``."""
 
-    Within a longer text, such as the ID ``"n2:7"``, all ``names`` count as the same. With ``only_names``, values other
-    than ``names`` are ignored, because they may have been drawn at random.
-    """
-    total = 0
-    for path, leaf in leaves_of(value, names):
-        if type(leaf) is str and (leaf in names or leaf in exchange):
-            total += hash((path, exchange.get(leaf, leaf)))
-        elif not only_names:
-            total += hash((path, leaf))
-    return total
+    atoms: int
+    names: list[tuple[int, str]]
+
+    def matches(self, other: Shape, first: str, second: str, *, only_names: bool) -> bool:
+        """Return whether ``other`` is this shape with the names ``first`` and ``second`` exchanged."""
+        if self.atoms != other.atoms and not only_names:
+            return False
+        renamed = [(path, second if name == first else first if name == second else name) for path, name in self.names]
+        return sorted(renamed) == other.names
 
 
-def leaves_of(value: Any, names: Collection[str]) -> Iterator[tuple[int, Any]]:
-    """Yield the numbers, texts and other atoms in ``value``, each with a hash of its path of attribute names."""
-    stack, seen = [(value, 0, 0)], set()
-    for _ in range(ITEMS_MAX):
-        if not stack:
-            return
-        item, path, depth = stack.pop()
+def shape_of(value: Any, names: frozenset[str]) -> Shape:
+    """Return the shape of ``value``. Within a longer text, such as the ID ``"n2:7"``, all ``names`` are equal."""
+    atoms, found = 0, []
+    for count, (path, atom) in enumerate(_atoms_in(value)):
+        if count == ITEMS_MAX:
+            return Shape(0, [])
+        if not isinstance(atom, str):
+            atoms += hash((path, repr(atom)))
+        elif atom in names:
+            found.append((path, atom))
+        else:
+            atoms += hash((path, _pattern(names).sub("", atom)))
+    return Shape(atoms, sorted(found))
+
+
+@functools.lru_cache(maxsize=16)
+def _pattern(names: frozenset[str]) -> re.Pattern[str]:
+    return re.compile("|".join(map(re.escape, sorted(names, key=len, reverse=True))))
+
+
+def _atoms_in(value: Any) -> Iterator[tuple[int, Any]]:
+    """Yield each atom in ``value`` with a hash of its path of attribute names, and None for each other value."""
+    stack: list[tuple[Any, int, tuple[int, ...]]] = [(value, 0, ())]
+    while stack:
+        item, path, outer = stack.pop()
         if isinstance(item, enum.Enum):
-            yield path, item.name
-        elif isinstance(item, str):
-            yield path, item if item in names else _WORD.sub(lambda word: "" if word[0] in names else word[0], item)
-        elif item is None or isinstance(item, int | float):
-            yield path, repr(item).encode()
-        elif depth == DEPTH_MAX:
-            continue
-        elif isinstance(item, dict):
-            stack += [(part, path, depth + 1) for pair in item.items() for part in pair]
-        elif isinstance(item, _COLLECTIONS):
-            stack += [(part, path, depth + 1) for part in item]
-        elif id(item) not in seen or dataclasses.is_dataclass(item):  # a layer may refer back to its node
-            seen.add(id(item))
-            stack += [(part, hash((path, name)), depth + 1) for name, part in attributes_in(item).items()]
+            yield path, (item.name,)
+        elif item is None or isinstance(item, str | bytes | int | float):
+            yield path, item
+        elif len(outer) < DEPTH_MAX and id(item) not in outer:  # a layer may refer back to its node
+            yield hash((path, type(item).__name__)), None
+            outer += (id(item),)
+            if isinstance(item, dict):
+                stack += [(part, path, outer) for pair in item.items() for part in pair]
+            elif isinstance(item, _COLLECTIONS):
+                stack += [(part, path, outer) for part in item]
+            else:
+                stack += [(part, hash((path, name)), outer) for name, part in attributes_in(item).items()]
 
 
 def attributes_in(value: Any) -> Mapping[str, Any]:
-    """Return the attributes of an instance of a user's class. Functions, classes and GoStore's handles have none."""
-    kind = type(value)
-    if callable(value) or kind.__module__ in ("builtins", "random") or kind.__module__.startswith("gostore.protocol"):
+    """Return the attributes of an instance of a user's class. Functions, modules and GoStore's handles have none."""
+    module = type(value).__module__
+    is_ours = module.startswith(("gostore.protocol.", "gostore.explore.")) and not isinstance(value, StandIn)
+    if is_ours or callable(value) or module in ("builtins", "random"):
         return {}
     if dataclasses.is_dataclass(value):
         return {one.name: getattr(value, one.name, None) for one in dataclasses.fields(value)}
-    return {} if kind.__module__.startswith("gostore.explore") else getattr(value, "__dict__", {})
+    return getattr(value, "__dict__", {})

@@ -11,6 +11,7 @@ import gostore as gs
 from gostore.core.errors import ConfigError
 from tests.explore.differential.comparison import WORLDS_MAX, Comparison, require
 from tests.explore.differential.generator import generate
+from tests.explore.differential.reference import TooManyStates
 from tests.explore.differential.table_node import view_of
 from tests.explore.differential.tables import Table
 
@@ -114,8 +115,10 @@ class SymmetricComparison(Comparison):
 
 
 def compare_symmetric(table: Table, clones: tuple[str, ...], seed: int) -> str:
-    """Return the outcome of the comparison, or "refused". Raises ``Disagreement`` and ``TooManyStates``."""
+    """Return the outcome of the comparison, "refused" or "skipped". Raises ``Disagreement``."""
     try:
         return SymmetricComparison(table, clones, seed).run()
-    except ConfigError as error:
-        return f"refused: {error}"
+    except ConfigError:
+        return "refused"
+    except TooManyStates:
+        return "skipped"

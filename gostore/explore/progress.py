@@ -1,0 +1,41 @@
+"""The line that shows the progress of a long search in a terminal or a notebook."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+from gostore.explore.search.reference import ReferenceSearch
+from gostore.explore.search.subsumption_search import Search
+from gostore.system.progress_line import StatusLine, is_interactive
+
+WATCHED_WORLDS: Final = 50_000
+"""The number of states after which a search starts to show its progress.
+
+This threshold is not a time, so that a saved notebook looks the same on every machine.
+"""
+
+WATCHED_S: Final = 3.0
+"""The CPU time after which a search with fewer, but slower states shows its progress too."""
+
+SHOWN_LIMIT_S_MAX: Final = 86_400.0
+"""A time limit above this stands for none, and is not shown."""
+
+
+class SearchProgress(StatusLine):
+    """Shows how far a search has come, once it is long and if a person is watching."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._began_s = time.process_time()
+
+    def update(self, search: Search | ReferenceSearch, worlds: int, end_s: float) -> None:
+        """Show the state of the running ``search``. ``worlds`` counts all searches, which stop at ``end_s``."""
+        if (worlds < WATCHED_WORLDS and time.process_time() - self._began_s < WATCHED_S) or not is_interactive():
+            return
+        facts = [f"{worlds:,} worlds so far", f"{search.queued:,} queued"]
+        if search.level:
+            facts.append(f"timers and faults used: {search.level}")
+        if (left_s := end_s - time.monotonic()) < SHOWN_LIMIT_S_MAX:
+            facts.append(f"at most {max(left_s, 0):,.0f} s more")
+        self.show(", ".join(facts))
