@@ -1,0 +1,50 @@
+"""A long search shows its progress to a person who is watching, and removes the line afterwards."""
+
+from __future__ import annotations
+
+import re
+import sys
+
+import pytest
+
+import gostore as gs
+from gostore.bench.explore import TWO_PHASE, Instance
+from gostore.explore import progress
+from gostore.system import progress_line
+
+SPEC = Instance(TWO_PHASE, 3).specification()
+LINE = r"[\d,]+ worlds so far, \d+ queued, at most \d+ s more"
+
+
+@pytest.mark.parametrize("threshold", ["WATCHED_WORLDS", "WATCHED_S"])
+def test_a_terminal_shows_a_large_or_slow_search(monkeypatch, capsys, threshold):
+    monkeypatch.setattr(progress, threshold, 0)
+    gs.explore(SPEC)
+    assert not capsys.readouterr().err
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
+    gs.explore(SPEC)
+    assert re.fullmatch(rf"(\r{LINE} *)+\r +\r", capsys.readouterr().err)
+
+
+def test_a_short_search_shows_nothing(monkeypatch, capsys):
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
+    gs.explore(SPEC)
+    assert not capsys.readouterr().err
+
+
+def test_a_notebook_updates_one_output_and_empties_it(monkeypatch):
+    shown = []
+
+    class Output:
+        def __init__(self, html, display_id):
+            self.update(html)
+
+        def update(self, html):
+            shown.append(html.data)
+
+    monkeypatch.setattr(progress, "WATCHED_WORLDS", 0)
+    monkeypatch.setattr(progress_line, "is_notebook", lambda: True)
+    monkeypatch.setattr("IPython.display.display", Output)
+    gs.explore(SPEC)
+    assert re.fullmatch(LINE, shown[0])
+    assert not shown[-1]
