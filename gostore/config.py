@@ -30,9 +30,10 @@ KIB = 1024
 MIB = 1024 * KIB
 # These GOSTORE_* variables are not settings and are ignored. Kubernetes announces each service to every container
 # through variables, so a service named gostore sets GOSTORE_PORT=tcp://10.0.0.1:7000 and others. The README stores the
-# repository's address in GOSTORE_URL.
+# repository's address in GOSTORE_URL, and GOSTORE_START selects how a launch starts its nodes.
 _SERVICE = re.compile(
-    r"url=.*|(\w+_)?(service_host=.*|service_port(_\w+)?=\d+|port(_\d+_\w+)?=\w+://.*|port_\d+_\w+_(proto|port|addr)=.*)"
+    r"url=.*|start=.*|"
+    r"(\w+_)?(service_host=.*|service_port(_\w+)?=\d+|port(_\d+_\w+)?=\w+://.*|port_\d+_\w+_(proto|port|addr)=.*)"
 )
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
 

@@ -33,7 +33,9 @@ from gostore.system.descriptors import CONNECTIONS_MAX, DescriptorReserve, conne
 from gostore.system.files import durability, locks
 from gostore.system.files.binary_io import append, open_directory, open_file, read_at
 from gostore.system.files.durability import sync_and_close_directory, sync_directory, sync_file
+from gostore.system.files.local_paths import extended_path, is_forbidden_name
 from gostore.system.net_interfaces import own_address
+from gostore.system.platforms import WINDOWS
 from gostore.system.private_dirs import make_private
 from gostore.system.process.usage import memory_bytes
 
@@ -312,9 +314,9 @@ class Worker:
 
     def sync(self, descriptor: int) -> None:
         """Sync an open file and update the average sync duration. Any thread may call this."""
-        start_s = time.monotonic()
+        start_s = time.perf_counter()
         sync_file(descriptor)
-        self._sync_s += _SHARE * (time.monotonic() - start_s - self._sync_s)
+        self._sync_s += _SHARE * (time.perf_counter() - start_s - self._sync_s)
 
     def shutdown(self) -> None:
         """Wait until all queued calls have finished, and stop the thread."""
@@ -370,7 +372,7 @@ class RealDisk:
 
     def __init__(self, root: str | os.PathLike[str]) -> None:
         self.root = Path(root).absolute()
-        self._top = str(self.root)
+        self._top = extended_path(str(self.root))
         self._files: dict[RealFile, None] = {}
         self._workers: dict[str, Worker] = {}
         _make_durably(self.root)
@@ -465,11 +467,15 @@ class RealDisk:
     def _path(self, name: str) -> str:
         # Avoid ``Path`` here: creating one takes as long as a rename in the kernel.
         parts = name.split("/") if name else []
-        if "\0" in name or any(part in ("", ".", "..") for part in parts):
+        if (
+            "\0" in name
+            or (WINDOWS and any(map(is_forbidden_name, parts)))
+            or any(part in ("", ".", "..") for part in parts)
+        ):
             raise ValueError(
                 f"{name!r} is not a valid name in a data directory: give a relative name without '.' and '..'"
             )
-        return f"{self._top}/{name}" if name else self._top
+        return os.sep.join([self._top, *parts])
 
 
 def _make_durably(root: Path) -> None:

@@ -6,7 +6,6 @@ import asyncio
 import json
 import logging
 import os
-import signal
 import socket
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
@@ -16,6 +15,7 @@ from gostore.config import NodeConfig
 from gostore.core.errors import GoStoreError
 from gostore.env import LOG_FORMAT, Env, real_env
 from gostore.system import event_loop
+from gostore.system.process.signals import on_stop_request
 
 EXIT_CONFIG: Final = 1
 
@@ -40,7 +40,7 @@ N = TypeVar("N", bound=StoppableNode)
 
 
 def run_forked(serve: Callable[[Callable[[Figures], None]], Coroutine[Any, Any, int]], ready_fd: int) -> int:
-    """Run a node's coroutine ``serve(on_ready)`` in a process forked by the launcher, and return the exit status.
+    """Run a node's coroutine ``serve(on_ready)`` in a child of the cluster's supervisor, and return the exit status.
 
     One JSON line on ``ready_fd`` reports either that the node answers calls (``{"ready": {...}}``) or why it could not
     start (``{"error": [...]}``, in the format of ``GoStoreError.to_wire``).
@@ -63,9 +63,8 @@ async def open_real_node(
     """Yield a new node with a real clock and disk. SIGTERM and SIGINT ask it to stop; exiting closes its disk."""
     logging.basicConfig(format=LOG_FORMAT, level=logging.INFO)
     env = real_env(config.name, config.data_dir, sockets=sockets)
-    node, loop = make(config, env), asyncio.get_running_loop()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, node.request_stop)
+    node = make(config, env)
+    on_stop_request(node.request_stop)
     try:
         yield node
     finally:

@@ -326,7 +326,7 @@ def test_a_lone_command_on_a_quick_disk_is_synced_at_once(disk: RealDisk, monkey
         syncs.append((threading.current_thread() is threading.main_thread(), content[-1:]))
 
     monkeypatch.setattr(env_module, "sync_file", sync)
-    monkeypatch.setattr(env_module.time, "monotonic", lambda: now_s)
+    monkeypatch.setattr(env_module.time, "perf_counter", lambda: now_s)
     file = disk.open("f", create=True)
 
     def write(*parts: bytes) -> list[bool]:

@@ -25,9 +25,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
-import resource
 import statistics
-import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -328,9 +326,6 @@ def memory_growth_mb(seeds: int, progress: Callable[[str], None]) -> float:
 
 
 def _rss_mb() -> float:
-    """Return the current resident memory in MB, or the peak if the system does not report the current value."""
+    """Return the current resident memory in MB."""
     gc.collect()
-    if (resident := memory_bytes()) is not None:
-        return resident / 2**20
-    peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    return peak / (2**20 if sys.platform == "darwin" else 2**10)
+    return (memory_bytes() or 0) / 2**20

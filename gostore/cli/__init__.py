@@ -4,6 +4,9 @@ Each command is defined in the module for its topic and registered here. A comma
 runs.
 """
 
+import sys
+from typing import Any
+
 import click
 
 from gostore.cli.bench import bench
@@ -22,11 +25,22 @@ from gostore.cli.sim import sim
 from gostore.cli.status import status
 from gostore.cli.trace import trace
 from gostore.cli.workload import test
+from gostore.system.process.children import use_utf8_output
 
 __all__ = ["accessors", "main"]
 
 
-@click.group(context_settings={"help_option_names": ["-h", "--help"]})
+class _Program(click.Group):
+    """The top-level command, which adapts its arguments and its output on Windows."""
+
+    def main(self, *args: Any, **options: Any) -> Any:  # type: ignore[override]
+        use_utf8_output()
+        # Click expands *, ~ and $NAME on Windows, even within quotes. That would corrupt keys, values and remote paths.
+        options.setdefault("windows_expand_args", sys.argv[1:2] not in (["db"], ["fs"]))
+        return super().main(*args, **options)
+
+
+@click.group(cls=_Program, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(package_name="gostore")
 def main() -> None:
     """GoStore: learn, teach and research distributed systems with a real cluster."""

@@ -7,7 +7,6 @@ import contextlib
 import json
 import os
 import shlex
-import signal
 import sys
 from dataclasses import asdict
 from pathlib import Path
@@ -79,6 +78,8 @@ def up(nodes: int | None, path: Path, services: tuple[str, ...], pairs: tuple[st
     from gostore.client.cluster_file import read_record
     from gostore.config import read_settings
     from gostore.launch.cluster_dir import members_in
+    from gostore.system import event_loop
+    from gostore.system.process.signals import on_stop_request
 
     try:
         from gostore.viz.live.web_page import LiveViewServer
@@ -93,8 +94,7 @@ def up(nodes: int | None, path: Path, services: tuple[str, ...], pairs: tuple[st
 
     async def stay() -> None:
         stop = asyncio.Event()
-        for number in (signal.SIGINT, signal.SIGTERM):
-            asyncio.get_running_loop().add_signal_handler(number, stop.set)
+        on_stop_request(stop.set)
         async with (
             gs.launch(initial_nodes, path=path, services=services, **settings) as cluster,
             LiveViewServer(cluster) as page,
@@ -110,7 +110,7 @@ def up(nodes: int | None, path: Path, services: tuple[str, ...], pairs: tuple[st
             sys.stdout.flush()
             await _report_crashes(cluster, stop)
 
-    asyncio.run(stay())
+    event_loop.run(stay())
 
 
 async def _report_crashes(cluster: Any, stop: asyncio.Event) -> None:

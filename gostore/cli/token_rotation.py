@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import fcntl
-import os
 import secrets
 from pathlib import Path
 
 from gostore.client.cluster_file import read_record, write_record
 from gostore.core.errors import BadRequest
+from gostore.system.files import locks
 
 
 def change_token(root: Path) -> None:
@@ -19,13 +18,13 @@ def change_token(root: Path) -> None:
             f"--at {root}: there is no cluster.json in it; for nodes with configurations of their own set rest.token "
             "(GOSTORE_REST__TOKEN) in each, and start them again one by one"
         )
-    lock = os.open(root / "lock", os.O_RDWR | os.O_CREAT, 0o600)
     try:
-        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        lock = locks.open_locked(root / "lock")
+    except BlockingIOError:
+        raise BadRequest(f"--at {root}: the cluster runs; stop it first: nodes learn the token at start") from None
+    try:
         record["settings"].setdefault("rest", {})["token"] = secrets.token_hex(20)
         record.pop("version")
         write_record(root, record, durable=True)
-    except BlockingIOError:
-        raise BadRequest(f"--at {root}: the cluster runs; stop it first: nodes learn the token at start") from None
     finally:
-        os.close(lock)
+        locks.release(lock)

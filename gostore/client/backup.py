@@ -47,7 +47,7 @@ from gostore.core.errors import (
 from gostore.core.keyvalue import Write
 from gostore.core.limits import WIDEST
 from gostore.core.values import unpack
-from gostore.system.files.durability import sync_directory
+from gostore.system.files.durability import replace, sync_directory, sync_file
 
 FILES: Final = ("fs", "fs.intents")
 """The containers that hold the file system's metadata. Backups exclude them."""
@@ -120,9 +120,9 @@ async def backup(
         statistics = await _fill_draft(connection, wanted, draft, target)
         with _file_errors(target, "written"):
             draft.flush()
-            os.fsync(draft.fileno())
+            sync_file(draft.fileno())
             draft.close()
-            os.replace(draft.name, target)
+            replace(draft.name, target)
             sync_directory(target.parent)
     finally:
         _discard(draft)

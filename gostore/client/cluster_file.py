@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from gostore.core.errors import ConfigError
-from gostore.system.files.durability import sync_directory
+from gostore.system.files.durability import replace, sync_directory, sync_file
 
 RECORD = "cluster.json"
 RECORD_VERSION = 1
@@ -49,11 +49,11 @@ def write_record(root: Path, record: dict[str, Any], *, durable: bool) -> None:
     """
     draft = root / f"{RECORD}.new"
     descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with os.fdopen(descriptor, "w", encoding="utf-8") as file:
+    with os.fdopen(descriptor, "w", encoding="utf-8", newline="\n") as file:
         json.dump({"version": RECORD_VERSION, **record}, file, indent=1)
         if durable:
             file.flush()
-            os.fsync(file.fileno())
-    draft.replace(root / RECORD)
+            sync_file(file.fileno())
+    replace(draft, root / RECORD)
     if durable:
         sync_directory(root)

@@ -44,10 +44,15 @@ def parse_seeds(name: str, text: str) -> tuple[Address, ...]:
     return tuple(Address(*split_host_port(name, part), 0) for part in parts if part or len(parts) == 1)
 
 
+def _looks_like_address(text: str) -> bool:
+    """Return whether the text is HOST:PORT rather than a path, which has a colon after its drive on Windows."""
+    return ":" in text and "/" not in text and os.sep not in text
+
+
 def absolute(at: str | os.PathLike[str]) -> str:
     """Return ``at`` in a form that is independent of the working directory: HOST:PORT, or an absolute path."""
     text = os.fspath(at)
-    is_address = ":" in text and os.sep not in text and not os.path.exists(os.path.join(text, RECORD))
+    is_address = _looks_like_address(text) and not os.path.exists(os.path.join(text, RECORD))
     return text if is_address else os.path.realpath(text)
 
 
@@ -67,7 +72,7 @@ def read_connection(at: str | os.PathLike[str]) -> Target:
         chosen = record["settings"].get("rest", {}).get("token", "")
         return Target(record["cluster"], record["secret"], members, chosen_token=chosen, at=absolute(at))
     text = os.fspath(at)
-    if ":" not in text or os.sep in text:
+    if not _looks_like_address(text):
         raise ConfigError(
             f"at = {text!r}: there is no {RECORD} in it; name the directory of a cluster (gostore up --path DIR), "
             f"or HOST:PORT with the secret in {SECRET_VARIABLE}"

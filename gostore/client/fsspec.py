@@ -34,7 +34,7 @@ from gostore.client.cluster_location import absolute
 from gostore.client.files import FsHandle
 from gostore.client.fsspec_connection import LazyConnection
 from gostore.client.fsspec_literal_paths import LiteralPaths
-from gostore.client.transfer.local_files import LINK_TYPE
+from gostore.client.transfer.local_files import LINK_TYPE, NAME_NOT_ALLOWED
 from gostore.core.errors import (
     AlreadyExists,
     GoStoreError,
@@ -45,6 +45,7 @@ from gostore.core.errors import (
     NotSupported,
     PreconditionFailed,
 )
+from gostore.system.files.local_paths import is_forbidden_name, long_path
 
 SPOOL_SIZE_BYTES_MAX: Final = 8 * 1024 * 1024
 """The amount of data written to an open file that is buffered in memory. More is spooled to a temporary file."""
@@ -198,11 +199,15 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_AbsoluteLocationMeta):
 
     async def _get_file(self, rpath: str, lpath: Any, callback: Any = None, **_: Any) -> None:
         path = self._strip_protocol(rpath)
+        name = path.rpartition("/")[2]
+        # fsspec derives the local name from the stored one, which could then denote a device or another directory.
+        if is_forbidden_name(name) and os.fspath(lpath).endswith(name.replace("\\", "/")):
+            raise OSError(errno.EINVAL, NAME_NOT_ALLOWED, os.fspath(lpath))
         with _as_os_errors(path):
             fs = await self._fs()
             header = await fs.header(path)
             if header["directory"]:
-                os.makedirs(lpath, exist_ok=True)
+                os.makedirs(long_path(os.fspath(lpath)), exist_ok=True)
                 return
             if callback is not None:
                 callback.set_size(header["size"])
@@ -222,7 +227,7 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_AbsoluteLocationMeta):
             if os.path.isdir(lpath):
                 await fs.mkdir(path)
                 return
-            with open(lpath, "rb") as content:
+            with open(long_path(os.fspath(lpath)), "rb") as content:
                 header = await fs.write(path, content, if_none_match="*" if mode == "create" else "")
             if callback is not None:
                 callback.set_size(header["size"])

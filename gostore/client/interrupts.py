@@ -8,10 +8,10 @@ work runs in another thread and the kernel's loop is idle. :func:`wake_on_signal
 from __future__ import annotations
 
 import asyncio
-import signal
-from contextlib import suppress
 from typing import Final
 from weakref import WeakSet
+
+from gostore.system import event_loop
 
 _woken: Final[WeakSet[asyncio.AbstractEventLoop]] = WeakSet()
 
@@ -34,10 +34,7 @@ def wake_on_signals() -> None:
     if loop in _woken:
         return
     _woken.add(loop)
-    if signal.getsignal(signal.SIGURG) in (signal.SIG_DFL, signal.SIG_IGN):
-        # Installing a handler for any signal makes asyncio wake up for all signals.
-        with suppress(RuntimeError, ValueError):  # Raised outside the main thread.
-            loop.add_signal_handler(signal.SIGURG, lambda: None)
+    event_loop.wake_on_signals(loop)
 
 
 def explain(error: BaseException, name: str) -> None:

@@ -18,6 +18,7 @@ from typing import Any, Generic, TypeVar
 from gostore.client.interrupts import explain, wake_on_signals
 from gostore.core.errors import Unavailable
 from gostore.core.tracebacks import hide_internal_frames
+from gostore.system.descriptors import raise_descriptor_limit
 from gostore.system.event_loop import new_loop
 
 T = TypeVar("T")
@@ -26,6 +27,9 @@ T = TypeVar("T")
 importlib.import_module("concurrent.futures.thread")
 
 START_TIMEOUT_S = 30.0
+
+DESCRIPTORS_MIN = 1024
+"""The limit on open descriptors that a client of a large cluster needs. It is Linux's default; that of macOS is 256."""
 
 SIGNAL_CHECK_S = 0.2
 """The interval at which a blocked caller wakes up to check for Ctrl-C, in seconds.
@@ -67,6 +71,7 @@ class ClientThread:
             )
 
     def _main(self) -> None:
+        raise_descriptor_limit(DESCRIPTORS_MIN)
         loop = new_loop()
         asyncio.set_event_loop(loop)
         self._loop = loop

@@ -18,6 +18,7 @@ from typing import Any, Final, cast
 
 from gostore.comm.stream_framing import Buffers, StreamDecoder
 from gostore.comm.wire import LENGTH_PREFIX_SIZE_BYTES, ProtocolError, length_prefix, read_refusal, refusal
+from gostore.system.socket_options import KEEPALIVE_IDLE_OPTION, STALL_OPTION, STALL_TICKS_PER_S
 
 UNPROVEN_SIZE_BYTES_MAX: Final = 1024
 # Backpressure: above this many queued bytes, senders wait if they can. Casts are dropped above four times as many.
@@ -226,9 +227,7 @@ class Stream(asyncio.BufferedProtocol):
         if self.closed:
             cast(asyncio.Transport, transport).abort()
             return
-        _set_option(
-            transport, socket.IPPROTO_TCP, getattr(socket, "TCP_USER_TIMEOUT", None), int(STREAM_STALL_S * 1000)
-        )
+        _set_option(transport, socket.IPPROTO_TCP, STALL_OPTION, int(STREAM_STALL_S * STALL_TICKS_PER_S))
         enable_keepalive(transport)
         self._transport = cast(asyncio.Transport, transport)
         if self.reader is not None:
@@ -303,8 +302,8 @@ class Stream(asyncio.BufferedProtocol):
 
 def enable_keepalive(transport: asyncio.BaseTransport) -> None:
     """Enable TCP keepalive, so that the kernel detects a dead peer on an idle connection within minutes."""
-    for option, value in (("TCP_KEEPIDLE", KEEPALIVE_S), ("TCP_KEEPINTVL", KEEPALIVE_S)):
-        _set_option(transport, socket.IPPROTO_TCP, getattr(socket, option, None), value)
+    for option in (KEEPALIVE_IDLE_OPTION, getattr(socket, "TCP_KEEPINTVL", None)):
+        _set_option(transport, socket.IPPROTO_TCP, option, KEEPALIVE_S)
     _set_option(transport, socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
 
 

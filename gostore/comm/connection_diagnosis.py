@@ -8,6 +8,7 @@ from enum import Enum
 from typing import Final
 
 from gostore.core.address import Address
+from gostore.system.event_loop import refusal_delay_s
 
 PROBE_S: Final = 1.0
 """Timeout of the diagnostic connection attempt. Longer: slow hosts count as reachable. Shorter: errors come sooner."""
@@ -26,7 +27,7 @@ async def probe(address: Address) -> ProbeOutcome:
     """Try to connect to the address's TCP port, close the connection, and return the outcome."""
     loop = asyncio.get_running_loop()
     try:
-        async with asyncio.timeout(PROBE_S):
+        async with asyncio.timeout(PROBE_S + refusal_delay_s(loop)):
             transport, _ = await loop.create_connection(asyncio.Protocol, address.host, address.tcp_port)
     except socket.gaierror:
         return ProbeOutcome.UNKNOWN_HOST

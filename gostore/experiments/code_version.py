@@ -52,7 +52,7 @@ def code_hash() -> str:
     """
     root = Path(gostore.__file__).parent
     digest = hashlib.sha256()
-    for file in sorted(root.rglob("*.py")):
+    for file in sorted(root.rglob("*.py"), key=lambda file: file.parts):
         name = file.relative_to(root)
         if name.parts[0] not in NOT_SIMULATED:
             digest.update(name.as_posix().encode())

@@ -63,7 +63,7 @@ def real_files(root: Path) -> list[tuple[str, Path]]:
         for name in sorted(names):
             file = Path(folder, name)
             if file.is_file() and not file.is_symlink():
-                files.append((str(file.relative_to(root)), file))
+                files.append((file.relative_to(root).as_posix(), file))
     if not files:
         raise ConfigError(f"path = {str(root)!r}: holds no files; name a directory tree to store")
     return files

@@ -63,7 +63,7 @@ class Explanation:
             "violations.txt": "\n".join([*self.violations, "", self.text()]),
         }
         for name, text in files.items():
-            (folder / name).write_text(text)
+            (folder / name).write_text(text, encoding="utf-8")
         self.journal.save(folder / "journal.jsonl")
         export_shiviz(self.journal, folder / "shiviz.log")
         export_perfetto(self.journal, folder / "perfetto.json")

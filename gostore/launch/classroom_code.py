@@ -175,7 +175,7 @@ async def redeem_short_code(code: JoinCode) -> str:
                 await _send(writer, _encrypt(key, THANKS))
             finally:
                 await _close(writer)
-    except (asyncio.IncompleteReadError, ConnectionResetError, BrokenPipeError):
+    except (asyncio.IncompleteReadError, ConnectionResetError, ConnectionAbortedError, BrokenPipeError):
         raise Unauthorized(
             "the classroom takes no short codes any more, as too many were wrong; ask the teacher for the long one"
         ) from None

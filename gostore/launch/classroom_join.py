@@ -17,12 +17,13 @@ from gostore.client.io_thread import client_thread
 from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
 from gostore.cluster.classroom_placement import is_anchor
 from gostore.core.address import Address
-from gostore.core.errors import AlreadyExists, BadRequest, Timeout, Unauthorized, Unreachable
+from gostore.core.errors import AlreadyExists, BadRequest, ConfigError, Timeout, Unauthorized, Unreachable
 from gostore.core.sync_wrappers import sync_twin
 from gostore.launch.classroom import CLUSTER, SETTINGS
 from gostore.launch.classroom_code import LOOPBACK, JoinCode, redeem_short_code
-from gostore.launch.cluster_dir import FILES, ClusterDirectory
+from gostore.launch.cluster_dir import ClusterDirectory, check_node_name
 from gostore.launch.process_cluster import ProcessCluster
+from gostore.system.net_interfaces import LOCAL_NETWORK_ADVICE
 from gostore.testbed.connect import Client
 
 JOIN_TIMEOUT_S: Final = 120.0
@@ -141,7 +142,7 @@ def _hint(host: str) -> str:
         )
     return (
         "the classroom has ended, or the network keeps computers apart, as many Wi-Fis do: then use notebooks on "
-        "one JupyterHub"
+        f"one JupyterHub{LOCAL_NETWORK_ADVICE}"
     )
 
 
@@ -200,15 +201,15 @@ def node_name(name: Any) -> str:
         raise BadRequest(f'name = {text!r}: write it with the letters A to Z, e.g. gs.join(code, name="anna")')
     if is_anchor(short):
         raise BadRequest(f"name = {text!r}: the teacher's nodes have such names; choose another one")
-    if short in FILES:
-        raise BadRequest(
-            f'name = {text!r}: a file of the cluster has this name; choose another one: gs.join(code, name="{short}-2")'
-        )
+    try:
+        check_node_name(short)
+    except ConfigError as error:
+        raise BadRequest(f'{error.message}: gs.join(code, name="{short}-2")') from None
     return short
 
 
 def _login() -> str:
     try:
         return os.environ.get("JUPYTERHUB_USER") or getpass.getuser()
-    except (KeyError, OSError):  # A container may have no user names.
+    except (KeyError, OSError, ImportError):  # A container may have no user names, and Windows no USERNAME.
         return ""

@@ -1,8 +1,8 @@
-"""Cleans up a launched cluster: its zygote (fork server) with all nodes, its connection and its directory.
+"""Cleans up a launched cluster: its supervisor with all nodes, its connection and its directory.
 
 There are four cases. If the cluster is stopped, everything is shut down and awaited. If the cluster object is
 garbage-collected, the same happens in the background. If the interpreter exits, an ``atexit`` handler does it. If the
-interpreter is killed, none of this code runs, and the zygote cleans up (:mod:`gostore.launch.zygote`).
+interpreter is killed, none of this code runs, and the supervisor cleans up (:mod:`gostore.launch.supervisor`).
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from typing import Final
 from gostore.client.connection import Connection
 from gostore.client.io_thread import ClientThread
 from gostore.launch.cluster_dir import ClusterDirectory
-from gostore.launch.zygote_client import ZygoteClient
+from gostore.launch.supervisor_client import SupervisorClient
 
 AT_EXIT_TIMEOUT_S: Final = 20.0
-"""How long the interpreter waits at exit for one cluster to shut down, before it kills the zygote and so the nodes."""
+"""How long the interpreter waits at exit for one cluster to shut down, before it kills the supervisor."""
 
 
 class ClusterResources:
-    """The resources of a launched cluster that need cleanup: its fork server, its connection and its directory.
+    """The resources of a launched cluster that need cleanup: its supervisor, its connection and its directory.
 
     They are kept apart from the cluster object, so that they can be released after it is garbage-collected.
     """
@@ -31,7 +31,7 @@ class ClusterResources:
         self.place = place
         self.thread = thread
         self.pid = os.getpid()
-        self.control: ZygoteClient | None = None
+        self.control: SupervisorClient | None = None
         self.connection: Connection | None = None
         self._ending: asyncio.Task[None] | None = None
         _LIVE[id(self)] = self
@@ -87,7 +87,7 @@ _LIVE: dict[int, ClusterResources] = {}
 def _end_all() -> None:
     """Shut down all launched clusters at interpreter exit.
 
-    If the interpreter is killed, each cluster's zygote (the fork server that starts its nodes) does this instead.
+    If the interpreter is killed, each cluster's supervisor does this instead.
     """
     for belongings in list(_LIVE.values()):
         if belongings.ours:

@@ -1,33 +1,51 @@
-"""The directory of a launched cluster: its layout, its lock, and its zygote (the nodes' fork server).
+"""The directory of a launched cluster: its layout, its lock, and its supervisor.
 
 ::
 
     <path>/cluster.json   see gostore.client.cluster_file
     <path>/lock           locked while the cluster runs
     <path>/anchor         a marker file that detects copies of the directory (gostore.recovery.copy_detection)
-    <path>/zygote.log     the zygote's output
+    <path>/zygote.log     the supervisor's output
     <path>/<node>/        the data of one node, and its node.log
 """
 
 from __future__ import annotations
 
-import fcntl
 import os
 import subprocess
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
 from gostore.core.errors import ConfigError
-from gostore.launch.zygote_start import NODE_ENTRY, explain_fork_error, start_zygote
+from gostore.launch.supervisor_start import NODE_ENTRY, explain_start_error, start_supervisor
 from gostore.recovery.removed_marker import has_left
+from gostore.system.files import locks
+from gostore.system.files.local_paths import is_forbidden_name, long_path, remove_tree, temporary_folder
+from gostore.system.platforms import LINUX, SYSTEM_NAME
 from gostore.system.private_dirs import check_owner, make_private
 
 RECORD = "cluster.json"
 
 FILES = ("anchor", RECORD, f"{RECORD}.new", "lock", "zygote.log")
 """The files in a cluster's directory. Node directories are their siblings, so no node can have one of these names."""
+
+_PATH_LENGTH_BELOW = 110
+"""The length of the longest relative path in a cluster's directory, apart from those that a node's disk handles."""
+
+
+def check_node_name(name: str, others: Iterable[str] = ()) -> None:
+    """Raise :class:`ConfigError` if a node's directory cannot have this name, next to those of the nodes ``others``."""
+    # The disks of Windows and macOS ignore case.
+    folded = name if LINUX else name.casefold()
+    if folded in FILES:
+        raise ConfigError(f"name = {name!r}: the cluster's directory has a file of this name; choose another one")
+    if is_forbidden_name(name):
+        raise ConfigError(f"name = {name!r}: {SYSTEM_NAME} allows no directory of this name; choose another one")
+    for other in () if LINUX else others:
+        if other != name and other.casefold() == folded:
+            raise ConfigError(f"name = {name!r}: its directory would be that of the node {other}; choose another one")
 
 
 def members_in(root: Path, record: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
@@ -40,15 +58,15 @@ def members_in(root: Path, record: Mapping[str, Any]) -> dict[str, dict[str, Any
 
 
 class ClusterDirectory:
-    """The locked directory of one cluster, with its zygote (the fork server that starts the nodes).
+    """The locked directory of one cluster, with its supervisor.
 
-    Without a path, the directory is temporary. Call :meth:`boot` before any slow imports, so that the zygote starts in
-    parallel with them.
+    Without a path, the directory is temporary. Call :meth:`boot` before any slow imports, so that the supervisor starts
+    in parallel with them.
     """
 
     def __init__(self, path: str | os.PathLike[str] | None, *, entry: str = NODE_ENTRY) -> None:
         self.temporary = path is None
-        self.root = _temporary() if path is None else Path(path).absolute()
+        self.root = _temporary() if path is None else Path(long_path(str(Path(path).absolute()), _PATH_LENGTH_BELOW))
         self.begun_s = time.monotonic()
         self._entry = entry
         self._lock = self._kept = -1
@@ -64,7 +82,7 @@ class ClusterDirectory:
         return self._process
 
     def boot(self) -> None:
-        """Lock the directory and start its zygote (the fork server that starts the nodes).
+        """Lock the directory and start its supervisor.
 
         Raises :class:`ConfigError` if it is in use or not usable.
         """
@@ -72,28 +90,32 @@ class ClusterDirectory:
             make_private("path", self.root)
             check_owner("path", self.root / RECORD)
             try:
-                self._lock = _locked(self.root / "lock", os.O_RDWR | os.O_CREAT, fcntl.LOCK_EX)
+                self._lock = locks.open_locked(self.root / "lock")
             except BlockingIOError:
                 raise ConfigError(
                     f"path = {str(self.root)!r}: a cluster runs there already; stop it, or take another path"
                 ) from None
             _TAKEN[id(self)] = self
-            if self.temporary:
+            if self.temporary and LINUX:
                 # systemd-tmpfiles removes old entries of /tmp, but spares locked directories.
-                self._kept = _locked(self.root, os.O_RDONLY, fcntl.LOCK_SH)
-            self._process = start_zygote(
+                self._kept = os.open(self.root, os.O_RDONLY)
+                locks.lock(self._kept)
+            self._process = start_supervisor(
                 self.zygote_log, entry=self._entry, remove=self.root if self.temporary else None
             )
+        except ConfigError:
+            self.leave()
+            raise
         except OSError as error:
             self.leave()
             if error.filename is None:  # The error comes from starting the process, not from the directory.
-                raise ConfigError(explain_fork_error(error)) from None
+                raise ConfigError(explain_start_error(error)) from None
             raise ConfigError(
                 f"path = {str(self.root)!r}: {error.strerror}; expected a directory that can be read and written"
             ) from None
 
     def abandon(self) -> None:
-        """Cancel a launch: kill the nodes' fork server, which has had no request yet, and release the directory."""
+        """Cancel a launch: kill the supervisor, which has had no request yet, and release the directory."""
         if self._process is not None and self._process.stdin is not None and self._process.stdout is not None:
             # It has no children yet, and its imports may keep it from reacting to a gentler request for seconds.
             self._process.kill()
@@ -107,12 +129,10 @@ class ClusterDirectory:
         _TAKEN.pop(id(self), None)
         for descriptor in (self._lock, self._kept):
             if descriptor >= 0:
-                fcntl.flock(descriptor, fcntl.LOCK_UN)  # Unlock explicitly: a fork may hold a copy.
+                locks.unlock(descriptor)  # Unlock explicitly: a fork may hold a copy.
         self._close()
         if self.temporary:
-            import shutil
-
-            shutil.rmtree(self.root, ignore_errors=True)
+            remove_tree(self.root)
 
     def _close(self) -> None:
         for descriptor in (self._lock, self._kept):
@@ -131,27 +151,13 @@ def _close_in_fork() -> None:
     _TAKEN.clear()
 
 
-os.register_at_fork(after_in_child=_close_in_fork)
-
-
-def _locked(path: Path, flags: int, how: int) -> int:
-    """Open and lock a path, and return the descriptor.
-
-    Raises ``OSError``, in particular ``BlockingIOError`` if another process holds the lock.
-    """
-    descriptor = os.open(path, flags, 0o600)
-    try:
-        fcntl.flock(descriptor, how | fcntl.LOCK_NB)
-    except OSError as error:
-        os.close(descriptor)
-        error.filename = str(path)
-        raise
-    return descriptor
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_close_in_fork)
 
 
 def _temporary() -> Path:
-    """Create a private temporary directory, without the dozen imports that ``tempfile`` would cost."""
-    root = Path(os.environ.get("TMPDIR") or "/tmp", f"gostore-{os.urandom(8).hex()}")  # noqa: S108
+    """Create a private temporary directory."""
+    root = Path(temporary_folder(), f"gostore-{os.urandom(8).hex()}")
     try:
         root.mkdir(mode=0o700)
     except OSError as error:

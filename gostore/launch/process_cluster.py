@@ -1,6 +1,6 @@
 """The testbed backend that runs a cluster as real processes on this machine.
 
-The nodes are children of a fork server (the zygote, :mod:`gostore.launch.zygote`), which is a child of this process.
+The nodes are children of a supervisor (:mod:`gostore.launch.supervisor`), which is a child of this process.
 Resources that need cleanup are kept in a separate :class:`ClusterResources` object, because the cluster object may be
 garbage-collected, and the interpreter may exit or be killed.
 """
@@ -9,8 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-import shutil
-import signal
 import time
 import weakref
 from collections.abc import Callable, Mapping
@@ -29,12 +27,14 @@ from gostore.core.errors import BadRequest, ConfigError, GoStoreError, Timeout, 
 from gostore.env import resolve
 from gostore.faults.injector import cover_new_nodes
 from gostore.launch.cleanup import ClusterResources
-from gostore.launch.cluster_dir import FILES, RECORD, ClusterDirectory, members_in
+from gostore.launch.cluster_dir import RECORD, ClusterDirectory, check_node_name, members_in
 from gostore.launch.copy_rekeying import choose_secret
 from gostore.launch.faults import ProcessFaults
-from gostore.launch.zygote_client import ZygoteClient, tail
+from gostore.launch.supervisor_client import SupervisorClient, tail
 from gostore.recovery.copy_detection import read_anchor_identity
 from gostore.recovery.removed_marker import has_left
+from gostore.system.files.local_paths import remove_tree
+from gostore.system.process import signals
 from gostore.testbed import Cluster, Testbed
 from gostore.testbed.transport_faults import send_link_faults
 from gostore.testbed.user_class_validation import checked_policies
@@ -163,6 +163,7 @@ class ProcessClusterBase(Cluster):
         # An existing cluster has its own policies. New ones are installed after the start.
         self._to_install = dict(policies) if record is not None else {}
         for name, facts in members.items():
+            check_node_name(name, members)
             self._add_process(name, facts.get("settings", {}), facts.get("ports", {}))
             config = self._config(name, ())  # Validate the settings before anything runs.
         if record is not None:
@@ -218,9 +219,9 @@ class ProcessClusterBase(Cluster):
             raise Unavailable(
                 "this cluster was stopped; launch another one (with the same path, if its data were kept)"
             )
-        # The zygote must not keep the cluster object alive.
-        on_event = weak_callback(self._on_zygote)
-        control = self._belongings.control = ZygoteClient(self._place.process, self._place.zygote_log, on_event)
+        # The supervisor must not keep the cluster object alive.
+        on_event = weak_callback(self._on_supervisor)
+        control = self._belongings.control = SupervisorClient(self._place.process, self._place.zygote_log, on_event)
         await control.open()
         self._connection = self._belongings.connection = await self._connect()
         await control.hello(self.start_timeout_s)
@@ -234,7 +235,7 @@ class ProcessClusterBase(Cluster):
         new = not any((self._place.root / name / "wal").exists() for name in self._processes)
         for name in self._processes:
             join = self._others(name) if self._born else () if name == first else seeds
-            await self._fork(name, join, new=new and not self._born)
+            await self._start_process(name, join, new=new and not self._born)
         await self._wait_started(list(self._processes.values()))
 
     async def _convert_former(self) -> None:
@@ -297,7 +298,7 @@ class ProcessClusterBase(Cluster):
         here = (str(other.address) for other in self._processes.values() if other.name != name)
         return (*self._contacts.get(name, ()), *here)
 
-    async def _fork(self, name: str, join: tuple[str, ...], *, new: bool = False) -> None:
+    async def _start_process(self, name: str, join: tuple[str, ...], *, new: bool = False) -> None:
         process, connection = self._processes[name], self._connection
         assert connection is not None
         config = self._config(name, join, new=new)
@@ -318,7 +319,7 @@ class ProcessClusterBase(Cluster):
         connection.env.tasks.start(self._follow(name), name=f"follow {name}")
 
     @property
-    def _control(self) -> ZygoteClient:
+    def _control(self) -> SupervisorClient:
         if self._belongings.control is None or self._belongings.ended:
             raise Unavailable(self._why_not_running())
         return self._belongings.control
@@ -339,35 +340,35 @@ class ProcessClusterBase(Cluster):
                 resumed = process.life is ProcessState.PAUSED
                 process.life = ProcessState.STOPPED
                 if resumed:
-                    await self._signal(process, signal.SIGCONT)
-                await self._signal(process, signal.SIGTERM)
+                    await self._signal(process, signals.SIGCONT)
+                await self._signal(process, signals.SIGTERM)
             async with asyncio.timeout(STOP_TIMEOUT_S):
                 for process in alive:
                     await process.ended.wait()
         except (TimeoutError, GoStoreError):
-            pass  # The zygote kills the remaining nodes.
+            pass  # The supervisor kills the remaining nodes.
 
     # single nodes
 
-    async def _signal(self, process: Process, number: signal.Signals) -> None:
+    async def _signal(self, process: Process, number: int) -> None:
         known = process.ended.is_set()
         try:
-            await self._control.request("signal", node=process.name, signal=int(number))
+            await self._control.request("signal", node=process.name, signal=number)
         except BadRequest:
             # The process may have exited just before.
-            if known or not process.ended.is_set() or number not in (signal.SIGKILL, signal.SIGTERM):
+            if known or not process.ended.is_set() or number not in (signals.SIGKILL, signals.SIGTERM):
                 raise
 
     async def _kill_node(self, name: str) -> None:
         process = self._processes[name]
         process.life = ProcessState.KILLED
-        await self._signal(process, signal.SIGKILL)
+        await self._signal(process, signals.SIGKILL)
         await self._wait_ended(process)
 
     async def _lose_disk(self, name: str) -> None:
         if self._processes[name].life.alive:
             await self._kill_node(name)
-        await asyncio.to_thread(shutil.rmtree, self._place.root / name, ignore_errors=True)
+        await asyncio.to_thread(remove_tree, self._place.root / name)
 
     async def _wait_ended(self, process: Process) -> None:
         try:
@@ -386,7 +387,7 @@ class ProcessClusterBase(Cluster):
         await self._bind(process)
         if process.ports != before:
             self._write_record()
-        await self._fork(name, self._others(name))
+        await self._start_process(name, self._others(name))
         await self._wait_started([process])
         await self._tell_links(name)
 
@@ -397,11 +398,11 @@ class ProcessClusterBase(Cluster):
     async def _pause_node(self, name: str) -> None:
         process = self._processes[name]
         process.life = ProcessState.PAUSED
-        await self._signal(process, signal.SIGSTOP)
+        await self._signal(process, signals.SIGSTOP)
 
     async def _resume_node(self, name: str) -> None:
         process = self._processes[name]
-        await self._signal(process, signal.SIGCONT)
+        await self._signal(process, signals.SIGCONT)
         if process.life is ProcessState.PAUSED:  # It may have exited meanwhile.
             process.life = ProcessState.RUNNING
         await self._tell_links(name)
@@ -409,8 +410,8 @@ class ProcessClusterBase(Cluster):
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
         if len(self._processes) >= NODES_MAX:
             raise BadRequest(f"there are {NODES_MAX} nodes already, the most allowed on one machine")
-        if name in FILES:
-            raise ConfigError(f"name = {name!r}: the cluster's directory has a file of this name; choose another one")
+        if name is not None:
+            check_node_name(name, self._processes)
         number = len(self._processes) + 1
         while name is None or name in self._processes:
             name, number = f"n{number}", number + 1
@@ -419,7 +420,7 @@ class ProcessClusterBase(Cluster):
             self._check_shards(self._config(name, ()).db.shards, self._settings["db"]["shards"])
             await self._bind(process)
             self._write_record()
-            await self._fork(name, self._others(name))
+            await self._start_process(name, self._others(name))
             await self._wait_started([process])
         except GoStoreError:
             await self._forget_if_ended(process)
@@ -445,14 +446,14 @@ class ProcessClusterBase(Cluster):
         self.nodes.remove(name)
         self._write_record()
 
-    # events from the zygote
+    # events from the supervisor
 
-    def _on_zygote(self, event: dict[str, Any]) -> None:
+    def _on_supervisor(self, event: dict[str, Any]) -> None:
         if event["event"] == "gone":
             if not event["expected"]:
                 for process in self._processes.values():
                     if process.life.alive:
-                        self._on_exit(process, -signal.SIGKILL)
+                        self._on_exit(process, -signals.SIGKILL)
             return
         if event["node"] not in self._processes:
             return  # The node was removed and took long to exit.
@@ -484,7 +485,7 @@ class ProcessClusterBase(Cluster):
         if process.life is not ProcessState.CRASHED or process.status is None:
             return f"is {process.life}"
         if process.status < 0:
-            return f"was ended by the signal {signal.Signals(-process.status).name}"
+            return f"was ended by the signal {signals.signal_name(-process.status)}"
         return f"ended with status {process.status}"
 
     # the testbed interface

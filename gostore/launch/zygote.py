@@ -1,36 +1,13 @@
-"""The zygote: a small fork server that starts the nodes of a cluster.
+"""The zygote: the supervisor that starts each node with ``fork``, which is the default on Linux.
 
-Theory of operation
--------------------
 Starting an interpreter and importing a node's modules takes longer than all the rest of the start-up, so it is done
-once. ``python -m gostore.launch.zygote`` imports the node's code and then forks a child for each requested node, which
-takes milliseconds and shares the imported memory. (The standard library's forkserver keeps its caller's process group
-and standard input, so an interrupt in a notebook would reach the nodes.)
+once. The zygote imports the node's code and then forks a child for each requested node, which takes milliseconds and
+shares the imported memory. (The standard library's forkserver keeps its caller's process group and standard input, so
+an interrupt in a notebook would reach the nodes.)
 
-Protocol. The zygote's owner, the client process, writes one JSON object per line to the zygote's standard input.
-Replies and events are lines on its standard output:
-
-    {"id": 1, "do": "bind", "node": "n1", "host": "127.0.0.1", "tcp": 0, "udp": 0, "rest": 0}
-                                                                ->  {"id": 1, "ports": {"tcp": 40123, ...}}
-    (an optional "otherwise": {"tcp": 0, ...} gives fallbacks for ports that are taken)
-    {"id": 2, "do": "start", "node": "n1", "config": {...}}     ->  {"id": 2, "pid": 4711}
-    {"id": 3, "do": "signal", "node": "n1", "signal": 9}        ->  {"id": 3}
-    {"id": 4, "do": "release", "node": "n1"}                    ->  {"id": 4}      (closes unused bound sockets)
-    {"event": "hello"}   {"event": "ready", "node": "n1", ...}   {"event": "failed", "node": "n1", "error": [...]}
-    {"event": "exit", "node": "n1", "pid": 4711, "status": -9}   (negative: the signal that terminated it)
-
-Ports. ``bind`` comes before ``start``, so the real ports are known before any node runs, and no other process can take
-one in between. The child inherits its sockets. The zygote and the other children close their copies, so that a killed
-node's port refuses connections.
-
-Termination. No process may outlive the owner, however the owner exits:
-  * If the owner sends SIGTERM, or exits (detected with a pidfd), or the zygote's standard input is closed (which a fork
-    of the owner may delay forever), the zygote kills its children, waits for them, and exits. SIGKILL terminates a
-    stopped child too.
-  * If the zygote itself is killed, the kernel kills the children (PR_SET_PDEATHSIG). Each child checks its parent's id
-    afterwards, in case the parent was already dead. On systems without this call, each child has a thread that waits
-    for the closing of a pipe whose other end only the zygote holds.
-The zygote runs in a separate session, so no interrupt from a terminal or notebook reaches it or the nodes.
+The zygote detects its owner's exit with a pidfd. If the zygote itself is killed, the kernel kills the children
+(PR_SET_PDEATHSIG). Each child checks its parent's id afterwards, in case the parent was already dead. In a sandbox
+without this call, each child has a thread that waits for the closing of a pipe whose other end only the zygote holds.
 
 The zygote has one thread and no event loop, because the children would inherit either in an inconsistent state.
 """
@@ -38,7 +15,6 @@ The zygote has one thread and no event loop, because the children would inherit 
 from __future__ import annotations
 
 import gc
-import json
 import os
 import pkgutil
 import select
@@ -47,28 +23,24 @@ import signal
 import socket
 import sys
 import time
-import traceback
 from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any, NoReturn
+from typing import Any
 
 from gostore.config import NodeConfig
-from gostore.core.errors import BadRequest, ConfigError, GoStoreError, InternalError
 from gostore.launch.lazy_ca_certificates import defer_certificate_loading
-from gostore.launch.zygote_start import explain_fork_error
+from gostore.launch.supervisor import (
+    LINE_SIZE_BYTES_MAX,
+    OWNER_POLL_S,
+    REAP_TIMEOUT_S,
+    Supervisor,
+    run_node_and_exit,
+    serve,
+)
 from gostore.system.parent_death import die_with_parent
 
-LINE_SIZE_BYTES_MAX = 16 * 1024 * 1024
-"""The maximum length of a command. A longer line means that the stream is corrupt, and the zygote exits."""
-
-REAP_TIMEOUT_S = 10.0
-"""How long to wait for killed children to exit, in seconds. One that is stuck on a dead disk can take longer."""
-
-OWNER_POLL_S = 1.0
-"""The interval at which the zygote checks that its owner is alive, in seconds, if the kernel has no pidfd."""
-
-STATUS_CRASHED = 70
+assert sys.platform != "win32", "Windows has no fork"
 
 Entry = Callable[[NodeConfig, dict[str, socket.socket], int], int]
 
@@ -83,50 +55,19 @@ class Child:
     unread: bytearray = field(default_factory=bytearray)
 
 
-class Zygote:
-    """The fork server: binds sockets, forks nodes and signals them at its owner's request.
-
-    ``commands`` and ``answers`` are file descriptors. ``owner`` is the id of the process that it must not outlive.
-    """
+class Zygote(Supervisor):
+    """A supervisor that forks its nodes. Each child calls ``entry(config, sockets, ready_fd)``."""
 
     def __init__(self, entry: Entry, commands: int, answers: int, owner: int) -> None:
+        super().__init__(commands, answers, owner)
         self._entry = entry
-        self._commands = commands
-        self._answers = answers
-        self._owner = owner
         self._pid = os.getpid()
         self._owner_fd = -1
-        self._bound: dict[str, dict[str, socket.socket]] = {}
         self._children: dict[str, Child] = {}
         self._selector = selectors.DefaultSelector()
         self._unread = bytearray()
-        self._ended = False
         self._wake_read, self._wake_write = os.pipe()
         self._life_read, self._life_write = os.pipe()
-        self._do: dict[str, Callable[[dict[str, Any]], dict[str, Any]]] = {
-            "bind": self._bind,
-            "start": self._start,
-            "signal": self._signal,
-            "release": self._release,
-        }
-
-    def run(self) -> None:
-        """Serve requests until the process that launched this fork server exits or terminates it.
-
-        All child processes, the nodes, are then killed.
-        """
-        self._listen()
-        try:
-            self._send({"event": "hello", "pid": os.getpid()})
-            while not self._ended:
-                for key, _ in self._selector.select(OWNER_POLL_S if self._owner_fd < 0 else None):
-                    key.data()
-                if self._owner_fd < 0 and os.getppid() != self._owner:
-                    self._end()
-        except BrokenPipeError:
-            pass  # The owner has closed its end of the pipe.
-        finally:
-            self._kill_all()
 
     def _listen(self) -> None:
         for descriptor in (self._commands, self._wake_read, self._wake_write):
@@ -147,10 +88,11 @@ class Zygote:
         if os.getppid() != self._owner:
             self._end()
 
-    def _end(self) -> None:
-        self._ended = True
-
-    # commands and replies
+    def _handle_next(self) -> None:
+        for key, _ in self._selector.select(OWNER_POLL_S if self._owner_fd < 0 else None):
+            key.data()
+        if self._owner_fd < 0 and os.getppid() != self._owner:
+            self._end()
 
     def _on_commands(self) -> None:
         lines, closed = _read_lines(self._commands, self._unread)
@@ -159,104 +101,34 @@ class Zygote:
         if closed or len(self._unread) > LINE_SIZE_BYTES_MAX:
             self._end()
 
-    def _command(self, line: bytearray) -> None:
-        request = json.loads(line)
-        try:
-            do = self._do.get(request["do"])
-            if do is None:
-                raise BadRequest(f"do = {request['do']!r}: known are {', '.join(self._do)}")
-            answer = do(request)
-        except GoStoreError as error:
-            answer = {"error": error.to_wire()}
-        except Exception as error:
-            traceback.print_exc()
-            answer = {"error": InternalError(f"{type(error).__name__}: {error}").to_wire()}
-        self._send({"id": request.get("id"), **answer})
-
-    def _send(self, message: dict[str, Any]) -> None:
-        data = memoryview(json.dumps(message).encode() + b"\n")
-        while data:
-            data = data[os.write(self._answers, data) :]
-
-    def _bind(self, request: dict[str, Any]) -> dict[str, Any]:
-        node, host = request["node"], request["host"]
-        if node in self._children:
-            raise BadRequest(f"{node} has its sockets already")
-        self._release(request)  # Close sockets left by a start that failed.
-        sockets: dict[str, socket.socket] = {}
-        try:
-            for name in ("tcp", "udp", "rest"):
-                port = request[name]
-                if port >= 0:
-                    otherwise = request.get("otherwise", {}).get(name, port)
-                    sockets[name] = _bind_one(node, name, host, port, otherwise)
-        except BaseException:
-            for bound in sockets.values():
-                bound.close()
-            raise
-        self._bound[node] = sockets
-        return {"ports": {name: bound.getsockname()[1] for name, bound in sockets.items()}}
-
-    def _release(self, request: dict[str, Any]) -> dict[str, Any]:
-        for bound in self._bound.pop(request["node"], {}).values():
-            bound.close()
-        return {}
-
-    def _signal(self, request: dict[str, Any]) -> dict[str, Any]:
-        child = self._children.get(request["node"])
-        if child is None:
-            raise BadRequest(f"{request['node']} is not running")
+    def _send_signal(self, node: str, number: int) -> None:
         # The pid cannot have been reused: an exited child stays a zombie until it is reaped here.
-        os.kill(child.pid, request["signal"])
-        return {}
+        os.kill(self._pids[node], number)
 
-    # children
-
-    def _start(self, request: dict[str, Any]) -> dict[str, Any]:
-        node, config = request["node"], request["config"]
-        sockets = self._bound.pop(node, None)
-        if sockets is None:
-            raise BadRequest(f"{node} has no sockets: bind them first")
-        with ExitStack() as ends:  # Closes the parent's copies of the child's descriptors.
-            for bound in sockets.values():
-                ends.callback(bound.close)
-            log = _open_log(node, config["data_dir"])
-            ends.callback(os.close, log)
-            try:
-                ready_read, ready_write = os.pipe()
-                ends.callback(os.close, ready_write)
-                pid = _fork(ready_read)
-            except OSError as error:
-                raise ConfigError(f"{node}: {explain_fork_error(error)}") from None
+    def _create(self, node: str, config: dict[str, Any], sockets: dict[str, socket.socket], log: int) -> int:
+        ready_read, ready_write = os.pipe()
+        try:
+            pid = _fork(ready_read)
             if pid == 0:
-                self._child(config, sockets, log, ready_write)
+                run_node_and_exit(lambda: self._run_child(config, sockets, log, ready_write))
+        finally:
+            os.close(ready_write)
         os.set_blocking(ready_read, False)
         child = self._children[node] = Child(node, pid, ready_read)
         self._selector.register(ready_read, selectors.EVENT_READ, lambda: self._on_report(child))
-        return {"pid": pid}
+        return pid
 
-    def _child(self, config: dict[str, Any], sockets: dict[str, socket.socket], log: int, ready_fd: int) -> NoReturn:
-        """Set up a freshly forked child (signals, output, descriptors), run the node in it, and exit."""
-        status = STATUS_CRASHED
-        try:
-            signal.set_wakeup_fd(-1)
-            for number in (signal.SIGCHLD, signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-                signal.signal(number, signal.SIG_DFL)
-            os.dup2(log, 1)
-            os.dup2(log, 2)
-            keep = [0, 1, 2, ready_fd, self._life_read, *(bound.fileno() for bound in sockets.values())]
-            _close_all_but(keep)
-            die_with_parent(self._pid, self._life_read)
-            gc.enable()
-            status = self._entry(NodeConfig.from_dict(config), sockets, ready_fd)
-        except SystemExit as stop:
-            status = stop.code if isinstance(stop.code, int) else STATUS_CRASHED
-        except BaseException:
-            traceback.print_exc()
-        finally:
-            sys.stdout.flush()
-            sys.stderr.flush()
-            os._exit(status)
+    def _run_child(self, config: dict[str, Any], sockets: dict[str, socket.socket], log: int, ready_fd: int) -> int:
+        """Set up a freshly forked child (signals, output, descriptors), run the node in it, and return its status."""
+        signal.set_wakeup_fd(-1)
+        for number in (signal.SIGCHLD, signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+            signal.signal(number, signal.SIG_DFL)
+        os.dup2(log, 1)
+        os.dup2(log, 2)
+        _close_all_but([0, 1, 2, ready_fd, self._life_read, *(bound.fileno() for bound in sockets.values())])
+        die_with_parent(self._pid, self._life_read)
+        gc.enable()
+        return self._entry(NodeConfig.from_dict(config), sockets, ready_fd)
 
     def _on_report(self, child: Child) -> None:
         """Read a child's startup report (ready, or why it failed) and forward it to the launching process."""
@@ -264,11 +136,7 @@ class Zygote:
             return  # Its exit was handled in the same iteration, which also drained the pipe.
         lines, closed = _read_lines(child.ready_fd, child.unread)
         for line in lines:
-            report = json.loads(line)
-            if "error" in report:
-                self._send({"event": "failed", "node": child.node, "error": report["error"]})
-            else:
-                self._send({"event": "ready", "node": child.node, **report.get("ready", {})})
+            self._reported(child.node, line)
         if closed:
             self._forget_pipe(child)
 
@@ -295,8 +163,7 @@ class Zygote:
                     self._on_report(child)
                 self._forget_pipe(child)
                 del self._children[child.node]
-                status = os.waitstatus_to_exitcode(wait_status)
-                self._send({"event": "exit", "node": child.node, "pid": child.pid, "status": status})
+                self._exited(child.node, os.waitstatus_to_exitcode(wait_status))
 
     def _kill_all(self) -> None:
         for child in self._children.values():
@@ -334,47 +201,6 @@ def _fork(ready_read: int) -> int:
         raise
 
 
-def _bind_one(node: str, name: str, host: str, port: int, otherwise: int) -> socket.socket:
-    """Create a non-blocking socket bound to ``port``, or to the fallback port ``otherwise`` if that fails."""
-    kind = socket.SOCK_DGRAM if name == "udp" else socket.SOCK_STREAM
-    try:
-        family, *_, address = socket.getaddrinfo(host, port, type=kind, flags=socket.AI_PASSIVE)[0]
-    except OSError as error:
-        reason = error.strerror or error
-        raise ConfigError(f"{node}: host = {host!r}: {reason}; expected an address of this machine") from None
-    bound = socket.socket(family, kind)
-    try:
-        if kind is socket.SOCK_STREAM:
-            # Connections in TIME_WAIT must not keep a restarted node from binding its port.
-            bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        bound.bind(address)
-        if kind is socket.SOCK_STREAM:
-            # Listen now, so that peers that start sooner wait in the backlog instead of being refused.
-            bound.listen(128)
-        bound.setblocking(False)
-    except OSError as error:
-        bound.close()
-        if otherwise != port:
-            return _bind_one(node, name, host, otherwise, otherwise)
-        setting = {"tcp": "tcp_port", "udp": "udp_port", "rest": "rest.port"}[name]
-        raise ConfigError(
-            f"{node}: {setting} = {port}: cannot be bound on {host}: {error.strerror}; "
-            f"free the port, name another, or take {setting} = 0 for any free one"
-        ) from None
-    return bound
-
-
-def _open_log(node: str, data_dir: str) -> int:
-    try:
-        os.makedirs(data_dir, exist_ok=True)
-        os.listdir(data_dir)
-        return os.open(os.path.join(data_dir, "node.log"), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
-    except OSError as error:
-        raise ConfigError(
-            f"{node}: data_dir = {data_dir!r}: {error.strerror}; expected a directory that can be read and written"
-        ) from None
-
-
 def _close_all_but(keep: list[int]) -> None:
     """Close all descriptors except ``keep``, such as other nodes' inherited sockets and the fork server's pipes."""
     for name in os.listdir("/dev/fd"):
@@ -386,40 +212,17 @@ def _close_all_but(keep: list[int]) -> None:
                 pass
 
 
-def _private_streams() -> tuple[int, int]:
-    """Move the fork server's command and reply pipes off stdin and stdout, and return their new descriptors.
-
-    A stray ``print`` or read then cannot corrupt the protocol.
-    """
-    commands, answers = os.dup(0), os.dup(1)
-    nothing = os.open(os.devnull, os.O_RDWR)
-    os.dup2(nothing, 0)
-    os.dup2(2, 1)
-    os.close(nothing)
-    return commands, answers
-
-
-def main() -> None:
-    """Run the zygote (the fork server that starts the nodes).
-
-    Its only argument is a JSON object of options (see :mod:`gostore.launch.zygote_start`).
-
-    ``owner``: the process that it must not outlive. ``entry``: the ``MODULE:FUNCTION`` that runs a node in the child.
-    ``remove``: a directory to delete on exit, or null. ``path``: directories to append to the module search path.
-    """
-    gc.disable()  # Imported objects stay alive, so collecting now would be wasted work.
-    options = json.loads(sys.argv[1])
-    commands, answers = _private_streams()
-    sys.path.extend(directory for directory in options["path"] if directory not in sys.path)
+def _create_zygote(options: dict[str, Any], commands: int, answers: int) -> Zygote:
     with defer_certificate_loading():
         entry: Entry = pkgutil.resolve_name(options["entry"])
     gc.freeze()  # Skip the usual collection first: it would take longer than forking five nodes.
-    # If this raises, the directory is kept, because the owner needs to read the log in it.
-    Zygote(entry, commands, answers, options["owner"]).run()
-    if options["remove"]:
-        import shutil
+    return Zygote(entry, commands, answers, options["owner"])
 
-        shutil.rmtree(options["remove"], ignore_errors=True)
+
+def main() -> None:
+    """Run the supervisor that forks the nodes."""
+    gc.disable()  # Imported objects stay alive, so collecting now would be wasted work.
+    serve(_create_zygote)
 
 
 if __name__ == "__main__":

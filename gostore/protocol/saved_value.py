@@ -34,7 +34,7 @@ async def begin_incarnation(disk: Disk) -> int:
     if not text.isdigit():
         raise Corrupt(f"{LIFE}: expected a number, found {text[:40]!r}", file=LIFE)
     life = int(text) + 1
-    await _replace(disk, LIFE, [str(life).encode()])
+    (await _replace(disk, LIFE, [str(life).encode()])).close()
     return life
 
 
@@ -97,10 +97,10 @@ class SavedValue:
             self._disk.mkdir(self._directory)
             for parent in ("", self._directory.rpartition("/")[0]):
                 await self._disk.sync_dir(parent)
-        file = await _replace(self._disk, self._name, [_HEAD.pack(MAGIC, VERSION), record, data])
         if self._file is not None:
-            self._file.close()
-        self._file = file
+            self._file.close()  # Windows replaces no file that is open.
+            self._file = None
+        self._file = await _replace(self._disk, self._name, [_HEAD.pack(MAGIC, VERSION), record, data])
 
 
 def _last(data: bytes) -> tuple[bytes | None, int]:

@@ -21,6 +21,8 @@ from typing import Any, Final, NamedTuple
 import msgpack
 
 from gostore.core.errors import Corrupt
+from gostore.system.files.binary_io import map_removable, open_file
+from gostore.system.files.durability import remove
 
 FOLDER: Final = ".notes"
 """The folder of the input logs, next to the nodes' directories. No node can have this name."""
@@ -115,19 +117,19 @@ class FileInputLog:
     def _begin(self) -> None:
         self._number += 1
         path = self._folder / f"{self._life:08}.{self._number:08}"
-        self._file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
+        self._file = open_file(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC)
         self._map(FIRST_BYTES)
         self._memory[: _HEAD.size] = _HEAD.pack(MAGIC, VERSION, _HEAD.size)
         self._at = _HEAD.size
 
     def _map(self, size: int) -> None:
         # Allocate the space first: writing to a hole in a mapped file on a full disk would kill the process.
+        if self._memory is not None and not self._memory.closed:
+            self._memory.close()  # Windows resizes no file that is mapped.
         if hasattr(os, "posix_fallocate"):
             os.posix_fallocate(self._file, 0, size)
         else:
             os.ftruncate(self._file, size)
-        if self._memory is not None and not self._memory.closed:
-            self._memory.close()
         self._memory = mmap.mmap(self._file, size)
         self._end = size
 
@@ -150,7 +152,7 @@ class FileInputLog:
             if total <= NODE_BYTES_MAX:
                 return
             total -= file.stat().st_size
-            os.unlink(file.path)
+            remove(file.path)
 
     def _stop(self) -> None:
         self._memory = None
@@ -187,7 +189,7 @@ class InputLogFile(NamedTuple):
 def read_input_logs(root: Path) -> list[InputLogFile]:
     """Return the files in which the nodes of the cluster in the directory ``root`` have logged their inputs for replay.
 
-    The files are memory-mapped, so they stay readable after the cluster removes its directory.
+    The files stay readable after the cluster removes its directory.
     """
     files = []
     folder = root / FOLDER
@@ -196,7 +198,7 @@ def read_input_logs(root: Path) -> list[InputLogFile]:
             life, _, number = path.name.partition(".")
             try:
                 with open(path, "rb") as file:
-                    memory = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+                    memory = map_removable(file)
             except (OSError, ValueError):
                 continue  # the file was just removed, or is still empty
             files.append(InputLogFile(node.name, int(life), int(number), memory))

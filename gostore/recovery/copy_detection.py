@@ -8,7 +8,8 @@ matches, because some network file systems renumber their inodes and ``chown`` c
 
 File systems reuse the inode numbers of deleted files, so a restored backup may well get the old number. The inode
 *generation* distinguishes the two, because it changes whenever a number is reused. If the file system has no
-generations, the inode number alone is compared.
+generations, the inode number alone is compared. On Windows, only the inode number (the file id) counts, which
+includes a generation on NTFS: Python reports the creation time as ctime there, and robocopy preserves that.
 
 Two cases are not detected, because the anchor is preserved: files copied over the existing ones, and a volume that is
 rolled back.
@@ -23,12 +24,13 @@ from __future__ import annotations
 
 import json
 import os
-import sys
 from pathlib import Path
 from typing import Final
 
 from gostore.core.errors import ConfigError
-from gostore.system.files.durability import sync_directory
+from gostore.system.files.durability import replace, sync_directory, sync_file
+from gostore.system.files.local_metadata import inode_generation
+from gostore.system.platforms import WINDOWS
 
 ANCHOR: Final = "anchor"
 PLACE: Final = "place"
@@ -39,9 +41,6 @@ AnchorIdentity = list[int]
 
 Earlier releases wrote only the first two.
 """
-
-_GET_GENERATION: Final = 0x80087601
-"""The request number of Linux's ``FS_IOC_GETVERSION`` ioctl on 64-bit machines, which reads an inode's generation."""
 
 
 def read_anchor_identity(root: Path) -> AnchorIdentity:
@@ -55,22 +54,7 @@ def read_anchor_identity(root: Path) -> AnchorIdentity:
     except FileExistsError:
         pass
     status = anchor.stat()
-    return [status.st_ino, status.st_ctime_ns, _generation(anchor)]
-
-
-def _generation(file: Path) -> int:
-    """Return the inode generation of ``file``, or 0 if the operating system or file system does not provide one."""
-    if sys.platform != "linux":
-        return 0
-    import fcntl
-
-    descriptor = os.open(file, os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        return int.from_bytes(fcntl.ioctl(descriptor, _GET_GENERATION, bytes(8))[:4], sys.byteorder)
-    except OSError:
-        return 0
-    finally:
-        os.close(descriptor)
+    return [status.st_ino, status.st_ctime_ns, inode_generation(anchor)]
 
 
 def is_copy(root: Path, known: object) -> bool:
@@ -84,7 +68,7 @@ def is_copy(root: Path, known: object) -> bool:
     inode, changed_ns, generation = read_anchor_identity(root)
     before = known[2] if len(known) == 3 else 0
     same_file = inode == known[0] and (generation == before or 0 in (generation, before))
-    return not same_file and changed_ns != known[1]
+    return not same_file and (WINDOWS or changed_ns != known[1])
 
 
 def refuse_copy(root: Path) -> None:
@@ -117,8 +101,8 @@ def _write_durably(file: Path, text: str) -> None:
     with draft.open("w", encoding="ascii") as out:
         out.write(text)
         out.flush()
-        os.fsync(out.fileno())
-    draft.replace(file)
+        sync_file(out.fileno())
+    replace(draft, file)
     sync_directory(file.parent)
 
 

@@ -213,7 +213,7 @@ class Network:
         """Resolve a host and port like ``socket.getaddrinfo``, but only among the simulated hosts."""
         name = host.decode("ascii") if isinstance(host, bytes) else host
         if family not in (0, socket.AF_INET):
-            raise socket.gaierror(socket.EAI_ADDRFAMILY, "only IPv4 is simulated")
+            raise socket.gaierror(getattr(socket, "EAI_ADDRFAMILY", socket.EAI_FAMILY), "only IPv4 is simulated")
         address = LOOPBACK if name is None else "0.0.0.0" if name in ANY else self.resolve(source, name)  # noqa: S104
         try:
             number = int(port or 0)

@@ -12,6 +12,8 @@ import socket
 from bisect import insort
 from typing import TYPE_CHECKING, Final
 
+from gostore.system.socket_options import STALL_OPTION, STALL_TICKS_PER_S
+
 if TYPE_CHECKING:
     from gostore.sim.net import Network
     from gostore.sim.tcp_streams import SimStream
@@ -23,7 +25,8 @@ Segment = tuple[int, bytes, bool]
 # though its timer has not expired.
 OVERTAKEN_MAX = 3
 
-USER_TIMEOUT: Final = getattr(socket, "TCP_USER_TIMEOUT", 18)
+USER_TIMEOUT: Final = STALL_OPTION
+"""``TCP_USER_TIMEOUT``, or its counterpart on this system, so that a seed gives the same run everywhere."""
 """The socket option that limits how long sent data may stay unacknowledged, in milliseconds (RFC 5482, ``man 7 tcp``).
 """
 
@@ -160,7 +163,8 @@ class Flow:
 
     def _user_timeout_s(self) -> float:
         """Return the sending socket's ``TCP_USER_TIMEOUT`` in seconds, or 0 if the option is not set."""
-        return float(self.source.get_extra_info("socket").getsockopt(socket.IPPROTO_TCP, USER_TIMEOUT)) / 1000
+        ticks = self.source.get_extra_info("socket").getsockopt(socket.IPPROTO_TCP, USER_TIMEOUT)
+        return float(ticks) / STALL_TICKS_PER_S
 
     def _gives_up_at(self) -> float:
         return self._silent_since + (self._user_timeout_s() or self.net.config.tcp_timeout_s)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import sys
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -27,19 +28,17 @@ def pin_to_one_cpu(others: Sequence[int]) -> Iterator[None]:
     try:
         yield
     finally:
-        if allowed:
+        if sys.platform == "linux" and allowed:
             with contextlib.suppress(OSError):  # The container may have been given other cores meanwhile.
                 os.sched_setaffinity(0, allowed)
 
 
 def _bind(others: Sequence[int]) -> set[int]:
     """Pin this thread and ``others`` to the current core. Return its previous affinity, or an empty set on failure."""
-    if not others or _current_cpu is None:
-        return set()
-    try:
-        allowed, here = os.sched_getaffinity(0), {_current_cpu()}
-        for process in (*others, 0):
-            os.sched_setaffinity(process, here)
-    except (OSError, ValueError):  # The process belongs to another user, or has exited.
-        return set()
-    return allowed
+    if sys.platform == "linux" and others and _current_cpu is not None:
+        with contextlib.suppress(OSError, ValueError):  # The process belongs to another user, or has exited.
+            allowed, here = os.sched_getaffinity(0), {_current_cpu()}
+            for process in (*others, 0):
+                os.sched_setaffinity(process, here)
+            return allowed
+    return set()

@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import sys
 from collections.abc import Callable
 from typing import Final, TypeVar
 
@@ -30,25 +31,33 @@ It exceeds what a node opens at once: 64 chunks being written, a log segment, an
 _EXHAUSTED: Final = (errno.EMFILE, errno.ENFILE)
 
 
+def raise_descriptor_limit(wanted: int = WANTED) -> int:
+    """Raise this process's limit on open descriptors toward ``wanted`` as far as allowed, and return the limit."""
+    if sys.platform == "win32":
+        return WANTED  # Sockets are not limited, and files only at 8,192.
+    import resource
+
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if soft == resource.RLIM_INFINITY:
+        return WANTED
+    attempt = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
+    while attempt > soft:
+        try:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (attempt, hard))
+            return attempt
+        except (OSError, ValueError):  # macOS starts at 256, and rejects values above a limit that it hides.
+            attempt //= 2
+    return soft
+
+
 def connections_max() -> int:
     """Raise this process's descriptor limit as far as allowed, and return how many connections it may accept.
 
     The result is half of the limit, because outgoing connections need descriptors too, and a burst of new connections
-    is accepted before the oldest ones are closed.
+    is accepted before the oldest ones are closed. It is less if the reserve would take most of the other half.
     """
-    try:
-        import resource
-    except ImportError:  # Windows has no such module.
-        return CONNECTIONS_MAX
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = WANTED if hard == resource.RLIM_INFINITY else min(WANTED, hard)
-    if soft != resource.RLIM_INFINITY and soft < wanted:
-        # macOS rejects values above a limit that it does not report.
-        with contextlib.suppress(OSError, ValueError):
-            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
-            soft = wanted
-    allowed = WANTED if soft == resource.RLIM_INFINITY else soft
-    return max(16, min(CONNECTIONS_MAX, allowed // 2))
+    allowed = raise_descriptor_limit()
+    return max(16, min(CONNECTIONS_MAX, allowed // 2, allowed - 2 * RESERVE))
 
 
 class DescriptorReserve:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import sys
 from typing import Any
+
+from gostore.system.platforms import LINUX
 
 
 def function(name: str) -> Any:
     """Return the C library's function with this name, or None if it is missing or the system is not Linux."""
-    if not sys.platform.startswith("linux"):
+    if not LINUX:
         return None
     try:
         import ctypes

@@ -4,19 +4,30 @@ from __future__ import annotations
 
 import ipaddress
 import socket
-import struct
-from collections.abc import Iterator
-from pathlib import Path
 from typing import Final
+
+from gostore.system.platforms import MACOS, WINDOWS
 
 ALL: Final = ("0.0.0.0", "::")  # noqa: S104 - what a user may write for "everywhere"
 
-_SIOCGIFADDR: Final = 0x8915  # This ioctl and the table below exist only on Linux.
-_TABLE_V6: Final = Path("/proc/net/if_inet6")
-_GLOBAL_SCOPE: Final = "00"
+LOCAL_NETWORK_ADVICE: Final = (
+    ". On macOS, also allow your terminal or editor under System Settings, Privacy & Security, Local Network"
+    if MACOS
+    else ". On Windows, also allow Python in Windows Defender Firewall"
+    if WINDOWS
+    else ""
+)
+"""A sentence to append to a message about an unreachable computer, if this system blocks the network by default."""
 
-_INNER: Final = ("lo", "docker", "br-", "veth", "virbr", "cni", "flannel")
+_INNER: Final = (
+    "lo", "docker", "br-", "veth", "virbr", "cni", "flannel",
+    "Loopback", "vEthernet", "VirtualBox", "VMware",
+    *(("awdl", "llw", "bridge", "utun", "vmnet", "vboxnet") if MACOS else ()),
+)  # fmt: skip
 """Name prefixes of the interfaces that other hosts cannot reach: loopback, containers and virtual machines."""
+
+_HOST_ONLY: Final = "192.168.56.1"
+"""The address of VirtualBox's host-only adapter, which Windows names like a real one."""
 
 
 def own_address(host: str) -> str:
@@ -27,41 +38,29 @@ def own_address(host: str) -> str:
     """
     if host not in ALL:
         return host
-    if host == "::":
-        return next(_addresses_v6(), "::1")
-    return next(_addresses_v4(), "127.0.0.1")
+    family, loopback = (socket.AF_INET6, "::1") if host == "::" else (socket.AF_INET, "127.0.0.1")
+    return next(iter(_external_addresses(family)), loopback)
 
 
-def _addresses_v4() -> Iterator[str]:
+def _external_addresses(family: int) -> list[str]:
+    """Return this machine's addresses of one family, with the most promising first."""
+    import psutil
+
     try:
-        import fcntl
-
-        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asker:
-            for _, name in socket.if_nameindex():
-                if name.startswith(_INNER):
-                    continue
-                try:
-                    answer = fcntl.ioctl(asker.fileno(), _SIOCGIFADDR, struct.pack("256s", name.encode()[:15]))
-                except OSError:  # The interface has no IPv4 address.
-                    continue
-                yield socket.inet_ntoa(answer[20:24])
-    except (ImportError, OSError, AttributeError):
-        pass
-    # Fallback for systems other than Linux: resolve the host name.
-    try:
-        for entry in socket.getaddrinfo(socket.gethostname(), None, socket.AF_INET):
-            if not ipaddress.ip_address(entry[4][0]).is_loopback:
-                yield str(entry[4][0])
+        interfaces = psutil.net_if_addrs()
     except OSError:
-        return
-
-
-def _addresses_v6() -> Iterator[str]:
+        return []
     try:
-        lines = _TABLE_V6.read_text(encoding="ascii").splitlines()
-    except OSError:
-        return
-    for line in lines:
-        raw, _, _, scope, _, name = line.split()
-        if scope == _GLOBAL_SCOPE and not name.startswith(_INNER):
-            yield str(ipaddress.IPv6Address(bytes.fromhex(raw)))
+        down = {name for name, state in psutil.net_if_stats().items() if not state.isup}
+    except OSError:  # Some sandboxes do not implement the query.
+        down = set()
+    ranked = []
+    for name, entries in interfaces.items():
+        for entry in entries:
+            if entry.family != family or name.startswith(_INNER):
+                continue
+            address = ipaddress.ip_address(entry.address.partition("%")[0])
+            # A link-local IPv6 address is useless without its zone. A link-local IPv4 address means that DHCP failed.
+            if not address.is_loopback and not (address.is_link_local and family == socket.AF_INET6):
+                ranked.append(((name in down, address.is_link_local, str(address) == _HOST_ONLY), str(address)))
+    return [address for _, address in sorted(ranked, key=lambda pair: pair[0])]

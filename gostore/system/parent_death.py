@@ -9,7 +9,7 @@ import threading
 from time import sleep  # Bound at import, because the simulator replaces the function in its module.
 
 from gostore.system import libc
-from gostore.system.platforms import LINUX
+from gostore.system.platforms import LINUX, WINDOWS
 
 PR_SET_PDEATHSIG = 1
 STATUS_ORPHANED = 71
@@ -34,13 +34,24 @@ def die_with_parent(parent: int, life_fd: int) -> None:
     ``life_fd`` is the read end of a pipe whose write end only the parent holds. Without ``PR_SET_PDEATHSIG``, a thread
     waits for that pipe to close; a stopped child then exits only once it is continued.
     """
-    if prctl(PR_SET_PDEATHSIG, _SIGKILL):
-        # The parent may have died before the prctl call.
-        if os.getppid() != parent:
-            os._exit(STATUS_ORPHANED)
+    if request_death_signal(parent):
         os.close(life_fd)
     else:
         exit_when_pipe_closes(life_fd)
+
+
+def request_death_signal(parent: int) -> bool:
+    """Ask Linux to kill this process when its parent dies, and return whether it will. Other systems cannot."""
+    if not prctl(PR_SET_PDEATHSIG, _SIGKILL):
+        return False
+    if is_orphan(parent):  # The parent died before the prctl call.
+        os._exit(STATUS_ORPHANED)
+    return True
+
+
+def is_orphan(parent: int) -> bool:
+    """Return whether this process has been reparented. Windows never does that; watch a pipe from the parent there."""
+    return not WINDOWS and os.getppid() != parent
 
 
 def exit_when_pipe_closes(pipe: int) -> None:

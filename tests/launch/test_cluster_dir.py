@@ -41,7 +41,7 @@ def test_the_limit_of_processes_is_not_mistaken_for_a_running_cluster(
 
     place = ClusterDirectory(tmp_path, entry="trivial_node:main")
     with monkeypatch.context() as patch:
-        patch.setattr(module, "start_zygote", refuse)
+        patch.setattr(module, "start_supervisor", refuse)
         with pytest.raises(ConfigError, match=r"^no process could be started: .*ulimit -u: (\d+|unlimited); .*raise"):
             place.boot()
     place.boot()

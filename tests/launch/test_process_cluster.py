@@ -35,7 +35,7 @@ from gostore.core.errors import (
 from gostore.launch import process_cluster
 from gostore.launch.cluster_dir import FILES
 from gostore.launch.process_cluster import ProcessCluster
-from gostore.launch.zygote_client import ZygoteClient
+from gostore.launch.supervisor_client import SupervisorClient
 
 from .conftest import HERE, alive, living_fork, wait_gone
 
@@ -132,7 +132,7 @@ def test_a_node_that_ends_just_before_it_is_killed_can_be_restarted(
 
 def test_the_late_end_of_a_removed_node_disturbs_nobody(little: Little) -> None:
     with little(1) as cluster:
-        cluster._on_zygote({"event": "exit", "node": "gone", "status": 0})
+        cluster._on_supervisor({"event": "exit", "node": "gone", "status": 0})
         assert cluster.life_of("n1") is ProcessState.RUNNING
 
 
@@ -316,16 +316,16 @@ def test_the_launcher_may_import_for_as_long_as_the_start_may_take(
     little: Little, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster = little(1, timeout_s=300.0)
-    zygote, hello = cluster._place.process, ZygoteClient.hello
+    zygote, hello = cluster._place.process, SupervisorClient.hello
     zygote.send_signal(signal.SIGSTOP)
 
-    async def slow_hello(control: ZygoteClient, *arguments: float) -> None:
+    async def slow_hello(control: SupervisorClient, *arguments: float) -> None:
         asyncio.get_running_loop().call_later(0.1, zygote.send_signal, signal.SIGCONT)
         with monkeypatch.context() as patch:
-            patch.setattr("gostore.launch.zygote_client.REQUEST_TIMEOUT_S", 0.01)
+            patch.setattr("gostore.launch.supervisor_client.REQUEST_TIMEOUT_S", 0.01)
             await hello(control, *arguments)
 
-    monkeypatch.setattr(ZygoteClient, "hello", slow_hello)
+    monkeypatch.setattr(SupervisorClient, "hello", slow_hello)
     with cluster:
         assert cluster.nodes["n1"].state == "online"
 

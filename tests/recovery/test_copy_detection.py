@@ -16,7 +16,7 @@ RESTORES = 12
 
 
 def test_either_the_file_or_its_time_makes_the_original(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(copy_detection, "_generation", lambda file: 7)
+    monkeypatch.setattr(copy_detection, "inode_generation", lambda file: 7)
     number, changed_ns, _ = read_anchor_identity(tmp_path)
     assert {
         "the same": is_copy(tmp_path, [number, changed_ns, 7]),
@@ -31,7 +31,7 @@ def test_either_the_file_or_its_time_makes_the_original(tmp_path: Path, monkeypa
     assert is_copy(tmp_path, [number, changed_ns - 1, 8])  # the number of a removed file, used again
     assert is_copy(tmp_path, [number + 1, changed_ns - 1, 7])
     assert is_copy(tmp_path, [number + 1, changed_ns - 1])
-    monkeypatch.setattr(copy_detection, "_generation", lambda file: 0)
+    monkeypatch.setattr(copy_detection, "inode_generation", lambda file: 0)
     assert not is_copy(tmp_path, [number, changed_ns - 1, 8])
 
 

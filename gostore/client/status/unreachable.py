@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import shlex
 from collections.abc import Iterable
 from pathlib import Path
@@ -11,6 +10,7 @@ from typing import Final
 
 from gostore.comm.connection_diagnosis import ProbeOutcome, explain, probe
 from gostore.core.address import Address
+from gostore.system.files.locks import any_locked
 
 LOCK: Final = "lock"
 """The name of the lock file that a running cluster holds in its directory, and each running node in its own."""
@@ -18,23 +18,10 @@ LOCK: Final = "lock"
 TOLD_MAX: Final = 5
 """The maximum number of addresses that are probed and explained in one error message."""
 
-_LOCKS: Final = Path("/proc/locks")
-
 
 def may_be_running(root: Path) -> bool:
-    """Return whether a local process holds a lock in the cluster's directory, or True if that cannot be determined."""
-    try:
-        held = {entry for line in _LOCKS.read_text(encoding="ascii").splitlines() for entry in line.split()}
-    except OSError:
-        return True
-    for file in (root / LOCK, *root.glob(f"*/{LOCK}")):
-        try:
-            file_stat = file.stat()
-        except OSError:
-            continue
-        if f"{os.major(file_stat.st_dev):02x}:{os.minor(file_stat.st_dev):02x}:{file_stat.st_ino}" in held:
-            return True
-    return False
+    """Return whether a local process holds a lock in the cluster's directory."""
+    return any_locked([root / LOCK, *root.glob(f"*/{LOCK}")])
 
 
 def not_running_message(root: Path) -> str:

@@ -21,6 +21,9 @@ from typing import Any, BinaryIO, Final, NamedTuple
 from gostore.client.cluster_file import RECORD
 from gostore.core import file_name_encoding, mtime
 from gostore.core.errors import BadRequest
+from gostore.system.files import durability, locks
+from gostore.system.files.local_metadata import create_link, is_link, permission_bits, read_link
+from gostore.system.files.local_paths import allow_removal, extended_path, is_forbidden_name, long_path, plain_path
 
 LINK_TYPE: Final = "inode/symlink"
 """The MIME type under which a symbolic link is stored. The file's content is the link's target."""
@@ -28,10 +31,16 @@ LINK_TYPE: Final = "inode/symlink"
 OF_A_CLUSTER: Final = "it holds a cluster's data; to copy it, stop the cluster and name this directory itself"
 """The reason that is reported when a recursive copy skips the data directory of a cluster."""
 
+NAME_NOT_ALLOWED: Final = "this disk does not allow such a name"
+
+_DRAFT_NAME_LENGTH: Final = 40
+
 _NODE_FILES: Final = ((b"anchor", b"place"), (b"incarnation", b"wal"))
 """Pairs of file names that identify a node's data directory. Directories of earlier releases have only the second."""
 
-_TRACES: Final = (*(b"/" + first for first, _ in _NODE_FILES), b"/" + os.fsencode(RECORD))
+_TRACES: Final = tuple(
+    os.fsencode(os.sep) + name for name in (*(first for first, _ in _NODE_FILES), os.fsencode(RECORD))
+)
 """The files for a quick test: a directory that has none of them is not the data directory of a cluster or node."""
 
 _DRAFTS: Final = itertools.count()
@@ -41,12 +50,13 @@ Local = str | bytes | os.PathLike[str]
 
 def show(path: Local) -> str:
     """Return a local path quoted for a message, with unprintable characters escaped."""
-    return ascii(os.fsdecode(path)) if not os.fsdecode(path).isprintable() else repr(os.fsdecode(path))
+    text = plain_path(os.fsdecode(path))
+    return repr(text) if text.isprintable() else ascii(text)
 
 
 def attributes(status: os.stat_result) -> dict[str, Any]:
     """Return the attributes of a local file that the cluster stores: permission bits and modification time."""
-    return {"mode": stat.S_IMODE(status.st_mode) & 0o777, "modified_ns": status.st_mtime_ns}
+    return {"mode": permission_bits(status), "modified_ns": status.st_mtime_ns}
 
 
 def apply(path: Local, header: dict[str, Any], *, link: bool = False) -> None:
@@ -99,18 +109,8 @@ def may_write_cluster_data(root: Local) -> bool:
     """
     if not holds_cluster(root):
         return False
-    import fcntl  # absent on Windows, where no cluster runs
-
-    try:
-        lock = os.open(os.path.join(os.fsencode(root), b"lock"), os.O_RDONLY | os.O_CLOEXEC)
-    except OSError:
-        return True
-    try:
-        fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except BlockingIOError:
-        raise BadRequest(f"{show(root)} holds the data of a running cluster; stop that first") from None
-    finally:
-        os.close(lock)
+    if locks.is_locked(os.path.join(os.fsdecode(root), "lock")):
+        raise BadRequest(f"{show(root)} holds the data of a running cluster; stop that first")
     return True
 
 
@@ -122,7 +122,7 @@ def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow:
     ``path`` is a symbolic link, replace its target instead of the link; and write directly to a device or pipe (see
     :func:`is_stream`), which is otherwise rejected. Raises :class:`BadRequest`, with the path in its message.
     """
-    encoded, header = os.fsencode(path), header or {}
+    encoded, header = long_path(os.fsencode(path), _DRAFT_NAME_LENGTH), header or {}
     try:
         existing = _status(encoded, follow=follow)
         if existing is not None and stat.S_ISDIR(existing.st_mode):
@@ -133,6 +133,8 @@ def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow:
             with open(encoded, "wb") as out:  # Do not resolve the path: the pipe behind /dev/stdout has no real path.
                 yield out
             return
+        if is_forbidden_name(os.path.basename(os.fsencode(path))):
+            raise BadRequest(f"{show(path)} cannot be written: {NAME_NOT_ALLOWED}")
         target = os.path.realpath(encoded) if follow else os.path.abspath(encoded)
         folder = os.path.dirname(target)
         os.makedirs(folder, exist_ok=True)
@@ -156,7 +158,7 @@ def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow:
             os.chmod(draft.name, stat.S_IMODE(existing.st_mode))
         apply(draft.name, header)
         try:
-            os.replace(draft.name, target)
+            _replace(draft.name, target)
         except OSError as error:
             if error.errno != errno.EBUSY:
                 raise
@@ -167,7 +169,13 @@ def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow:
         raise _unwritable(path, error) from None
     finally:
         with suppress(OSError):
+            allow_removal(draft.name)
             os.unlink(draft.name)
+
+
+def _replace(draft: str | bytes, target: bytes) -> None:
+    allow_removal(target)
+    durability.replace(os.fsdecode(draft), os.fsdecode(target))
 
 
 def _status(path: bytes, *, follow: bool) -> os.stat_result | None:
@@ -269,24 +277,27 @@ def _open_to_user(folder: bytes) -> bool:
 def remove(path: bytes) -> None:
     """Delete a file, a link or a directory tree, even if it has read-only directories. Raises ``OSError``."""
     if os.path.isdir(path) and not os.path.islink(path):
-        for folder, _, _ in os.walk(path):
+        for folder, _, files in os.walk(path):
+            for entry in (folder, *(os.path.join(folder, name) for name in files)):
+                allow_removal(entry)
             if not _open_to_user(folder):
                 os.chmod(folder, stat.S_IRWXU)
         shutil.rmtree(path)
     else:
+        allow_removal(path)
         os.unlink(path)
 
 
 def make_link(path: bytes, target: bytes, header: dict[str, Any]) -> None:
     """Create a symbolic link, atomically replacing an existing file or link. Raises ``OSError``."""
-    if os.path.islink(path) and os.readlink(path) == target:
+    if os.path.islink(path) and read_link(path) == target:
         apply(path, header, link=True)
         return
     draft = draft_name(os.path.dirname(path))
-    os.symlink(target, draft)
+    create_link(target, draft)
     apply(draft, header, link=True)
     try:
-        os.replace(draft, path)
+        _replace(draft, path)
     except OSError:
         os.unlink(draft)
         raise
@@ -332,8 +343,9 @@ def scan(root: Local, skipped: SkippedEntries) -> Iterator[Entry]:
 
     Symbolic links are not followed. The data directory of a cluster is skipped, unless the user named it as ``root``.
     """
-    stack = [(os.fsencode(root), "")]
-    root_is_cluster = holds_cluster(root)
+    top = extended_path(os.fsencode(root))
+    stack = [(top, "")]
+    root_is_cluster = holds_cluster(top)
     while stack:
         folder, base = stack.pop()
         try:
@@ -352,7 +364,7 @@ def scan(root: Local, skipped: SkippedEntries) -> Iterator[Entry]:
                 skipped.add(item.path, f"it cannot be read: {error.strerror}")
                 skipped.unread[path] = None
                 continue
-            kind = _KINDS.get(status.st_mode & _KIND)
+            kind = "link" if is_link(status) else _KINDS.get(status.st_mode & _KIND)
             if kind is None:
                 skipped.add(item.path, "it is not a regular file, a directory or a symbolic link")
                 skipped.kept[path] = None
@@ -369,4 +381,4 @@ def scan(root: Local, skipped: SkippedEntries) -> Iterator[Entry]:
 
 
 _KIND: Final = stat.S_IFMT(0o177_777)
-_KINDS: Final = {stat.S_IFDIR: "dir", stat.S_IFREG: "file", stat.S_IFLNK: "link"}
+_KINDS: Final = {stat.S_IFDIR: "dir", stat.S_IFREG: "file"}

@@ -10,11 +10,16 @@ import asyncio
 import io
 import os
 import selectors
+import threading
 from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import Future
 from contextlib import contextmanager
 from typing import Any, BinaryIO, Final
 
 from gostore.core.errors import BadRequest
+from gostore.system.files.local_metadata import is_seekable
+from gostore.system.files.local_paths import long_path
+from gostore.system.platforms import WINDOWS
 
 PIECE_SIZE_BYTES: Final = 1024 * 1024
 """The maximum payload of one upload request. Larger content is streamed in blocks of this size.
@@ -49,7 +54,7 @@ def open_source(content: Content) -> BinaryIO:
         return io.BytesIO(content)
     if isinstance(content, os.PathLike):
         try:
-            return open(content, "rb")
+            return open(long_path(os.fspath(content)), "rb")
         except OSError as error:
             raise BadRequest(f"{os.fspath(content)!r} cannot be read: {error.strerror}") from None
     if not hasattr(content, "read"):
@@ -65,6 +70,8 @@ async def read_piece(
     ``idle`` is awaited every :data:`IDLE_S` while a pipe or terminal has no data. Raises :class:`BadRequest` if the
     source is a text file, or a non-blocking file that has no data.
     """
+    if WINDOWS and _pipe_of(source) is not None and isinstance(asyncio.get_running_loop(), asyncio.BaseEventLoop):
+        return await _read_in_thread(source, size, idle)
     with _selector(source) as pipe:
         return await _read(source, size, pipe, idle)
 
@@ -94,6 +101,36 @@ async def _read(
     return pieces[0] if len(pieces) == 1 else b"".join(pieces)
 
 
+def _pipe_of(source: BinaryIO) -> io.FileIO | None:
+    """Return the unbuffered file behind ``source`` if it is a pipe or terminal, otherwise None."""
+    raw = source.raw if isinstance(source, io.BufferedReader) else source
+    return raw if isinstance(raw, io.FileIO) and not is_seekable(raw) else None
+
+
+async def _read_in_thread(source: BinaryIO, size: int, idle: Callable[[], Awaitable[object]] | None) -> bytes:
+    """Read like :func:`read_piece` from a pipe that cannot be polled. The thread does not delay the program's exit."""
+    result: Future[bytes] = Future()
+
+    def read() -> None:
+        if not result.set_running_or_notify_cancel():
+            return
+        data = bytearray()
+        try:
+            while len(data) < size and (more := source.read(size - len(data))):
+                data += more
+        except Exception as error:  # The caller raises it.
+            result.set_exception(error)
+        else:
+            result.set_result(bytes(data))
+
+    threading.Thread(target=read, name="upload source", daemon=True).start()
+    piece = asyncio.wrap_future(result)
+    while not (await asyncio.wait([piece], timeout=IDLE_S))[0]:
+        if idle is not None:
+            await idle()
+    return piece.result()
+
+
 @contextmanager
 def _selector(source: BinaryIO) -> Iterator[selectors.BaseSelector | None]:
     """Yield a selector that tells when ``source`` is readable if it is a pipe or terminal, otherwise None.
@@ -102,14 +139,14 @@ def _selector(source: BinaryIO) -> Iterator[selectors.BaseSelector | None]:
     already buffered is returned with that read. Wrappers that decode or decrypt get no selector, because their
     descriptor may be idle while they still hold data.
     """
-    raw = source.raw if isinstance(source, io.BufferedReader) else source
-    if not isinstance(raw, io.FileIO) or raw.seekable():
+    raw = _pipe_of(source)
+    if raw is None or WINDOWS:
         yield None
         return
     with selectors.DefaultSelector() as selector:
         try:
             selector.register(raw.fileno(), selectors.EVENT_READ)
-        except PermissionError:  # The device cannot be polled and is always ready.
+        except OSError:  # The device cannot be polled: EPERM from epoll, EINVAL from kqueue.
             yield None
         else:
             yield selector

@@ -18,6 +18,7 @@ from gostore.client.transfer.batch_write import SMALL_SIZE_BYTES, SmallFile, bat
 from gostore.client.transfer.bounded_tasks import map_as_completed
 from gostore.client.transfer.local_files import (
     LINK_TYPE,
+    NAME_NOT_ALLOWED,
     OF_A_CLUSTER,
     Entry,
     Local,
@@ -30,6 +31,7 @@ from gostore.client.transfer.local_files import (
     make_link,
     may_write_cluster_data,
     scan,
+    show,
     temporarily_writable,
 )
 from gostore.client.transfer.upload import write_options
@@ -38,6 +40,8 @@ from gostore.client.tree.listing import ListedEntry, list_tree
 from gostore.client.tree.name_collisions import find_unstorable_names
 from gostore.core import file_name_encoding
 from gostore.core.errors import AlreadyExists, BadRequest, Conflict, IsADirectory, NotADirectory, NotFound, TooLarge
+from gostore.system.files.local_metadata import read_link
+from gostore.system.files.local_paths import extended_path, is_forbidden_name
 
 if TYPE_CHECKING:
     from gostore.client.files import FsHandle
@@ -63,7 +67,7 @@ CHANGED: Final = (*GONE, Conflict, IsADirectory)
 
 async def put_tree(fs: FsHandle, source: Local, path: str, *, in_flight: int, progress: Progress) -> dict[str, Any]:
     """Upload a local directory tree to ``path`` in the cluster. See :meth:`FsHandle.put_tree`."""
-    if not os.path.isdir(source):
+    if not os.path.isdir(extended_path(os.fsencode(source))):
         raise BadRequest(f"{os.fsdecode(source)!r} is not a directory; use write() for a file")
     await fs.mkdir(path)
     base = file_name_encoding.from_text(path).rstrip("/")
@@ -112,7 +116,7 @@ async def store_files(
         where = f"{base}/{entry.path}"
         try:
             if entry.kind == "link":
-                await fs.write(where, os.readlink(entry.local), type=LINK_TYPE, modified_ns=entry.status.st_mtime_ns)
+                await fs.write(where, read_link(entry.local), type=LINK_TYPE, modified_ns=entry.status.st_mtime_ns)
                 stored.links += 1
                 return
             with open(entry.local, "rb") as content:
@@ -148,7 +152,7 @@ def _read_small(base: str, entries: Iterable[Entry]) -> list[SmallFile] | None:
             where = f"{base}/{entry.path}"
             if entry.kind == "link":
                 link_attributes = {"modified_ns": entry.status.st_mtime_ns}
-                files.append(SmallFile(where, os.readlink(entry.local), LINK_TYPE, link_attributes))
+                files.append(SmallFile(where, read_link(entry.local), LINK_TYPE, link_attributes))
                 continue
             with open(entry.local, "rb") as content:
                 status = os.fstat(content.fileno())
@@ -215,7 +219,7 @@ async def _get_tree(
     Each local directory is appended to ``folders`` with its metadata, so that the caller can set these last.
     """
     files: list[tuple[str, bytes, ListedEntry]] = []
-    root = os.fsencode(target)
+    root = extended_path(os.fsencode(target))
     into_cluster = may_write_cluster_data(root)
     stack = [(top, root, await fs.header(top))]
     listed = await list_tree(fs, top)
@@ -284,7 +288,7 @@ def make_folder(local: bytes, skipped: SkippedEntries, *, top: bool, whole: bool
         os.makedirs(local, exist_ok=True)
     except OSError as error:
         if top:
-            raise BadRequest(f"{os.fsdecode(local)!r} cannot be written: {error.strerror}") from None
+            raise BadRequest(f"{show(local)} cannot be written: {error.strerror}") from None
         skipped.add(local, f"it cannot be created: {error.strerror}")
         return False
     return True
@@ -328,5 +332,8 @@ def directory_target(path: str, target: Local) -> bytes:
     """Return the local path for a download of ``path``: ``target``, or a file in it if it denotes a directory."""
     local = os.fsencode(target)
     if os.path.basename(local) in (b"", b".", b"..") or os.path.isdir(local):
-        return os.path.join(local, file_name_encoding.to_local(path.rstrip("/").rpartition("/")[2]))
+        name = file_name_encoding.to_local(path.rstrip("/").rpartition("/")[2])
+        if is_forbidden_name(name):
+            raise BadRequest(f"{path!r} cannot be copied into {show(local)}: {NAME_NOT_ALLOWED}; name the local file")
+        return os.path.join(local, name)
     return local

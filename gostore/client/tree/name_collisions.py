@@ -7,7 +7,6 @@ itself is probed, by creating empty files in a temporary directory, but only for
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import unicodedata
 from collections.abc import Iterable, Iterator
@@ -15,27 +14,33 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from gostore.client.transfer.local_files import Entry, draft_name
+from gostore.client.transfer.local_files import NAME_NOT_ALLOWED, Entry, draft_name
 from gostore.core import file_name_encoding
+from gostore.system.files.local_metadata import create_link
+from gostore.system.files.local_paths import is_forbidden_name, is_forbidden_on_windows
 
 SAME: Final = "another name in its directory is the same on this disk"
-NONE: Final = "this disk does not allow such a name"
-
-_ODD: Final = re.compile(r'[\x00-\x1f<>:"\\|?*]|[. ]$|^(con|prn|aux|nul|com\d|lpt\d)(\.|$)', re.IGNORECASE)
-"""Matches the file names that Windows does not allow."""
+NONE: Final = NAME_NOT_ALLOWED
 
 
 def find_unstorable_names(folder: bytes, paths: Iterable[str]) -> dict[str, str]:
     """Return the paths that the disk of ``folder`` cannot store, each with the reason.
 
     ``paths`` are relative paths in the cluster. A path is rejected if its name is not allowed or collides with an
-    earlier one. Entries below a rejected path are not reported. If the disk is not writable, no path is rejected.
+    earlier one. Entries below a rejected path are not reported. If the disk is not writable, only the names that
+    the system forbids are rejected.
     """
     alike: dict[tuple[str, str], list[str]] = {}
-    for path in paths:
-        alike.setdefault(collision_key(path), []).append(path)
-    suspects = [group for group in alike.values() if len(group) > 1 or _ODD.search(group[0].rpartition("/")[2])]
     rejected: dict[str, str] = {}
+    for path in paths:
+        # Such a name must not even be probed: it could denote a device, or a file outside the directory.
+        if is_forbidden_name(file_name_encoding.to_local(path.rpartition("/")[2])):
+            rejected[path] = NONE
+        else:
+            alike.setdefault(collision_key(path), []).append(path)
+    suspects = [
+        group for group in alike.values() if len(group) > 1 or is_forbidden_on_windows(group[0].rpartition("/")[2])
+    ]
     if suspects:
         with suppress(OSError), _probe_directory(_nearest_directory(folder)) as trial:
             for number, group in enumerate(suspects):
@@ -47,6 +52,16 @@ def find_unstorable_names(folder: bytes, paths: Iterable[str]) -> dict[str, str]
                     ):
                         rejected[path] = why
     return rejected
+
+
+def why_no_links(folder: bytes) -> str:
+    """Return why no symbolic link can be created in ``folder``, or "" if one can, or if it is not writable at all."""
+    with suppress(OSError), _probe_directory(folder) as trial:
+        try:
+            create_link(b"target", os.path.join(trial, b"link"))
+        except OSError as error:
+            return str(error.strerror)
+    return ""
 
 
 def match_stored_spelling(here: Iterable[Entry], there: Iterable[str]) -> dict[str, Entry]:
@@ -85,9 +100,9 @@ def _is_same_file(entry: Entry, name: str) -> bool:
     """Return whether ``name`` in the entry's directory refers to the same local file as the entry."""
     try:
         other = os.lstat(os.path.join(os.path.dirname(entry.local), file_name_encoding.to_local(name)))
+        return os.path.samestat(os.lstat(entry.local), other)  # A listing has no inode numbers on Windows.
     except OSError:
         return False
-    return os.path.samestat(entry.status, other)
 
 
 @contextmanager

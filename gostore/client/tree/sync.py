@@ -34,9 +34,16 @@ from gostore.client.transfer.local_files import (
 )
 from gostore.client.tree.copy import CHANGED, GONE, Progress, get_file, log, make_directories, make_folder, store_files
 from gostore.client.tree.listing import ListedEntry, list_tree
-from gostore.client.tree.name_collisions import collision_key, find_unstorable_names, match_stored_spelling
+from gostore.client.tree.name_collisions import (
+    collision_key,
+    find_unstorable_names,
+    match_stored_spelling,
+    why_no_links,
+)
 from gostore.core import file_name_encoding
 from gostore.core.errors import BadRequest, NotFound
+from gostore.system.files.local_metadata import has_permissions, latest_change_s, read_link
+from gostore.system.files.local_paths import extended_path
 
 if TYPE_CHECKING:
     from gostore.client.files import FsHandle
@@ -107,22 +114,20 @@ def _may_have_changed(local: Entry, entry: ListedEntry, *, upload: bool) -> bool
 
     This compares the local ``ctime``, which programs cannot set, with the time of the write in the cluster.
     """
-    difference_s = local.status.st_ctime - entry.mtime_ms / 1000
-    return (difference_s if upload else -difference_s) > -CLOCKS_APART_S
+    written_s = entry.mtime_ms / 1000
+    newer_by_s = latest_change_s(local.status) - written_s if upload else written_s - local.status.st_ctime
+    return newer_by_s > -CLOCKS_APART_S
 
 
 def _same(local: Entry, entry: ListedEntry, *, upload: bool) -> bool:
     """Return whether a local file, link or directory equals its counterpart in the cluster, and needs no copy."""
     status = local.status
-    mode = status.st_mode & 0o777
     if local.kind == "dir":
-        return (entry.mode, entry.modified_ns) == (mode, status.st_mtime_ns)
-    if status.st_size != entry.size:
-        return False
+        return has_permissions(status, entry.mode) and entry.modified_ns == status.st_mtime_ns
     try:
         if local.kind == "link":
-            return hashlib.sha256(os.readlink(local.local)).digest() == entry.checksum
-        if entry.mode not in (None, mode):
+            return hashlib.sha256(read_link(local.local)).digest() == entry.checksum
+        if status.st_size != entry.size or not (entry.mode is None or has_permissions(status, entry.mode)):
             return False
         if status.st_mtime_ns == entry.modified_ns and not _may_have_changed(local, entry, upload=upload):
             return True
@@ -195,17 +200,19 @@ def _below(path: str, some: Mapping[str, None]) -> bool:
     return bool(some) and any(path[:end] in some for end, character in enumerate(path) if character == "/")
 
 
-def _unstorable(source: bytes, here: Mapping[str, Entry], there: Iterable[str]) -> dict[str, str]:
-    """Return the cluster paths that may be missing locally only because the disk cannot store their names.
+def _unstorable(source: bytes, here: Mapping[str, Entry], there: Mapping[str, ListedEntry]) -> dict[str, str]:
+    """Return the cluster paths that may be missing locally only because the disk cannot store them.
 
-    Each path maps to the reason: the name is not allowed, or it collides with another.
+    Each path maps to the reason: the name is not allowed or collides with another, or the disk has no links.
     """
     missing = [relative for relative in there if relative not in here]
     if not missing:
         return {}
     impossible = find_unstorable_names(source, [*(relative for relative in there if relative in here), *missing])
     reasons = {collision_key(relative): why for relative, why in impossible.items()}
-    return {relative: reasons[key] for relative in missing if (key := collision_key(relative)) in reasons}
+    hidden = {relative: reasons[key] for relative in missing if (key := collision_key(relative)) in reasons}
+    links = [relative for relative in missing if there[relative].kind == "link"]
+    return dict.fromkeys(links, why) | hidden if links and (why := why_no_links(source)) else hidden
 
 
 async def _scanned(source: Local, skipped: SkippedEntries) -> list[Entry]:
@@ -222,7 +229,8 @@ async def upload(
     fs: FsHandle, source: Local, path: str, *, delete: bool, dry_run: bool, in_flight: int, progress: Progress
 ) -> dict[str, Any]:
     """Make a directory in the cluster equal to a local directory. See :meth:`FsHandle.sync_up`."""
-    if not os.path.isdir(source):
+    root = extended_path(os.fsencode(source))
+    if not os.path.isdir(root):
         raise BadRequest(f"{os.fsdecode(source)!r} is not a directory")
     skipped = SkippedEntries(log.warning)
     listing = asyncio.ensure_future(tree_of(fs, path))
@@ -234,7 +242,7 @@ async def upload(
     finally:
         listing.cancel()
     here = match_stored_spelling(scanned, there)
-    hidden = _unstorable(os.fsencode(source), here, there) if delete else {}
+    hidden = _unstorable(root, here, there) if delete else {}
     for relative, why in hidden.items():
         skipped.add(f"{path.rstrip('/')}/{relative}", f"not deleted: {why}")
     todo = plan(here, there, upload=True, delete=delete, unread=[*skipped.unread, *hidden])
@@ -261,7 +269,7 @@ async def download(
     """Make a local directory equal to a directory in the cluster. See :meth:`FsHandle.sync_down`."""
     skipped = SkippedEntries(log.warning)
     there = await tree_of(fs, path)
-    root = os.fsencode(target)
+    root = extended_path(os.fsencode(target))
     here = match_stored_spelling(scan(root, skipped) if os.path.isdir(root) else (), there)
     for tree in (here, there):
         for relative in [relative for relative in tree if relative in skipped.kept or _below(relative, skipped.kept)]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
+from typing import Any, BinaryIO
 
 if sys.platform == "win32":
     import msvcrt
@@ -66,7 +67,22 @@ if sys.platform == "win32":
         with _POSITION_LOCKS[descriptor % len(_POSITION_LOCKS)]:
             return os.write(descriptor, data)
 
+    def map_removable(file: BinaryIO) -> Any:
+        """Return a buffer with a file's content. It is a copy, because Windows removes no file that is mapped.
+
+        Raises ``OSError``, and ``ValueError`` for an empty file.
+        """
+        if not (content := bytearray(file.read())):
+            raise ValueError("the file is empty")
+        return content
+
 else:
+
+    def map_removable(file: BinaryIO) -> Any:
+        """Map a file for reading; it may be removed later. Raises ``OSError``, and ``ValueError`` if it is empty."""
+        import mmap
+
+        return mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
 
     def open_file(path: str | os.PathLike[str], flags: int) -> int:
         """Open a file like ``os.open``. A new file is accessible only to its owner."""

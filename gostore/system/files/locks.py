@@ -11,9 +11,16 @@ import contextlib
 import errno
 import os
 import sys
+from collections.abc import Sequence
+from time import sleep  # Bound at import, because the simulator replaces the function in its module.
 from typing import Final
 
 from gostore.system.files.binary_io import open_file, read_at
+
+PROBE_RETRIES: Final = 3
+"""How often :func:`open_locked` tries again, in case another process holds the lock only for :func:`is_locked`."""
+
+PROBE_PAUSE_S: Final = 0.01
 
 if sys.platform == "win32":
     _HOLDER_OFFSET: Final = 1
@@ -59,6 +66,11 @@ def open_locked(path: str | os.PathLike[str], *, wait: bool = False) -> int:
     """
     descriptor = open_file(path, os.O_RDWR | os.O_CREAT)
     try:
+        for _ in range(PROBE_RETRIES):
+            with contextlib.suppress(BlockingIOError):
+                lock(descriptor, wait=wait)
+                return descriptor
+            sleep(PROBE_PAUSE_S)
         lock(descriptor, wait=wait)
     except OSError as error:
         os.close(descriptor)
@@ -89,6 +101,20 @@ def is_locked(path: str | os.PathLike[str]) -> bool:
     finally:
         os.close(descriptor)
     return False
+
+
+def any_locked(paths: Sequence[str | os.PathLike[str]]) -> bool:
+    """Return whether a process of this machine has locked one of the files. On Linux, the test takes no lock."""
+    if sys.platform == "linux":
+        with contextlib.suppress(OSError), open("/proc/locks", encoding="ascii") as table:
+            held = set(table.read().split())
+            for path in paths:
+                with contextlib.suppress(OSError):
+                    status = os.stat(path)
+                    if f"{os.major(status.st_dev):02x}:{os.minor(status.st_dev):02x}:{status.st_ino}" in held:
+                        return True
+            return False
+    return any(map(is_locked, paths))
 
 
 def record_holder(descriptor: int) -> None:

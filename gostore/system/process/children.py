@@ -1,12 +1,16 @@
-"""Starts child interpreters that are detached from the terminal, and whose process id is that of the interpreter."""
+"""Starts child processes, and passes standard streams and sockets to them."""
 
 from __future__ import annotations
 
+import io
 import os
 import subprocess
 import sys
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    import socket
 
 
 def start_detached(
@@ -37,3 +41,86 @@ def start_process(
             command = [base, *command[1:]]
             env = {**(os.environ if env is None else env), "__PYVENV_LAUNCHER__": sys.executable}
     return subprocess.Popen(command, env=env, **options)
+
+
+def start_supervised(
+    command: Sequence[str], sockets: Mapping[str, socket.socket], **options: Any
+) -> tuple[subprocess.Popen[bytes], dict[str, int | str]]:
+    """Start a child of a detached process, and return it with a description of its copies of ``sockets``.
+
+    The child passes that description, which can be sent as JSON, to :func:`adopt_sockets`. Raises ``OSError``.
+
+    On POSIX systems, the child gets its own process group within this session. If this process dies while the child is
+    stopped, that group is *orphaned*, and the kernel sends it SIGHUP and SIGCONT (see ``_exit`` in POSIX).
+    """
+    if sys.platform == "win32":
+        process = start_process(command, **options)
+        try:
+            return process, {name: shared.share(process.pid).hex() for name, shared in sockets.items()}
+        except OSError:
+            with process:
+                process.kill()
+            raise
+    else:
+        descriptors = {name: shared.fileno() for name, shared in sockets.items()}
+        return start_process(command, pass_fds=tuple(descriptors.values()), process_group=0, **options), {**descriptors}
+
+
+def adopt_sockets(description: Mapping[str, int | str]) -> dict[str, socket.socket]:
+    """Return the non-blocking sockets that the parent has passed to this process with :func:`start_supervised`."""
+    import socket  # A launch needs this module first of all, and the sockets only later.
+
+    sockets = {}
+    for name, shared in description.items():
+        if sys.platform == "win32":
+            sockets[name] = socket.fromshare(bytes.fromhex(str(shared)))
+        else:
+            sockets[name] = socket.socket(fileno=int(shared))
+        sockets[name].set_inheritable(False)
+        sockets[name].setblocking(False)
+    return sockets
+
+
+def private_streams() -> tuple[int, int]:
+    """Move this process's standard input and output to new descriptors, and return these.
+
+    A stray ``print`` then goes to standard error, and neither it nor a read can corrupt a protocol on the two pipes.
+    """
+    received, sent = os.dup(0), os.dup(1)
+    nothing = os.open(os.devnull, os.O_RDWR)
+    os.dup2(nothing, 0)
+    os.dup2(2, 1)
+    os.close(nothing)
+    return received, sent
+
+
+def ask_to_exit(process: subprocess.Popen[bytes]) -> None:
+    """Send SIGTERM to a child that also exits when its input is closed, which the caller must do next.
+
+    Closing is not enough on POSIX systems, where a fork of this process may hold the pipe open. Windows has no forks,
+    and would kill the child at once.
+    """
+    if sys.platform != "win32":
+        process.terminate()
+
+
+def use_utf8_output() -> None:
+    """Make standard output and error use UTF-8 if they go to a pipe or file, unless ``PYTHONIOENCODING`` is set.
+
+    Windows would use a legacy code page such as cp1252, in which printing most of the world's names raises an error.
+    """
+    if sys.platform == "win32" and not os.environ.get("PYTHONIOENCODING"):
+        for stream in (sys.stdout, sys.stderr):
+            if isinstance(stream, io.TextIOWrapper) and stream.encoding != "utf-8":
+                stream.reconfigure(encoding="utf-8", errors=stream.errors)
+
+
+def describe_process_limit() -> str:
+    """Return a remark for an error message that names the limit on the number of processes, if the system has one."""
+    if sys.platform == "win32":
+        return ""
+    import resource
+
+    limit = resource.getrlimit(resource.RLIMIT_NPROC)[0]
+    shown = "unlimited" if limit == resource.RLIM_INFINITY else limit
+    return f" (ulimit -u: {shown}; a container has its own, pids.max)"

@@ -42,6 +42,8 @@ if sys.platform == "win32":
 
     _PROCESS_TERMINATE = 1
     _stop_handlers: list[Callable[[], object]] = []
+    _suspended: set[object] = set()
+    """The processes that this one has suspended. Windows counts suspensions, but one SIGCONT must undo all."""
 
     def send_signal(pid: int, number: int) -> None:
         """Suspend a process (SIGSTOP), resume it (SIGCONT) or kill it (any other signal, which it cannot handle).
@@ -54,10 +56,13 @@ if sys.platform == "win32":
             process = psutil.Process(pid)
             if number == SIGCONT:
                 process.resume()
+                _suspended.discard(process)
             elif number == SIGSTOP:
-                if process.status() != psutil.STATUS_STOPPED:  # Windows counts suspensions; one SIGCONT must undo all.
+                if process not in _suspended:
                     process.suspend()
+                    _suspended.add(process)
             else:
+                _suspended.discard(process)
                 handle = _winapi.OpenProcess(_PROCESS_TERMINATE, False, pid)
                 try:
                     _winapi.TerminateProcess(handle, (1 << 32) - number)
@@ -110,3 +115,11 @@ def kill_tree(pid: int) -> None:
     for member in (pid, *descendants(pid)):
         with contextlib.suppress(ProcessLookupError):
             send_signal(member, SIGKILL)
+
+
+def exit_only_on_sigterm(stop: Callable[[], object]) -> None:
+    """Call ``stop`` after SIGTERM, and survive SIGINT and SIGHUP. Child programs get the default actions again."""
+    signal.signal(signal.SIGTERM, lambda *_: stop())
+    for name in ("SIGINT", "SIGHUP"):
+        if hasattr(signal, name):
+            signal.signal(getattr(signal, name), lambda *_: None)  # A child would inherit SIG_IGN.

@@ -1,4 +1,4 @@
-"""The client side of the protocol of the zygote (the fork server that starts the nodes).
+"""The client side of the protocol of the supervisor (the process that starts the nodes).
 
 It sends requests, and receives replies and events, over two pipes.
 """
@@ -14,28 +14,30 @@ from pathlib import Path
 from typing import Any
 
 from gostore.core.errors import GoStoreError, Unavailable, error_from_wire
+from gostore.system.process.async_pipes import ChildPipes, connect_pipes
+from gostore.system.process.children import ask_to_exit
 
 REQUEST_TIMEOUT_S = 30.0
-"""The timeout of a request to the zygote. Replies take milliseconds, except the first, which waits for all imports."""
+"""The timeout of a request to the supervisor. Replies take milliseconds, except the first, which waits for all imports."""
 
 END_TIMEOUT_S = 15.0
-"""How long the zygote may take to shut down before it is killed, in seconds.
+"""How long the supervisor may take to shut down before it is killed, in seconds.
 
 It needs this time to wait for children that are stuck in the kernel, and to remove their data.
 """
 
 LINE_SIZE_BYTES_MAX = 1024 * 1024
-"""The maximum length of one line (a reply or an event) from the zygote."""
+"""The maximum length of one line (a reply or an event) from the supervisor."""
 
 LOG_TAIL_LINES = 15
 
 OnEvent = Callable[[dict[str, Any]], None]
 
 
-class ZygoteClient:
-    """The client of one zygote (the fork server of a cluster). It runs on the client I/O thread's loop.
+class SupervisorClient:
+    """The client of one supervisor. It runs on the client I/O thread's loop.
 
-    ``on_event`` is called with each of the zygote's events, in order.
+    ``on_event`` is called with each of the supervisor's events, in order.
     """
 
     def __init__(self, process: subprocess.Popen[bytes], log: Path, on_event: OnEvent) -> None:
@@ -45,41 +47,38 @@ class ZygoteClient:
         self._waiting: dict[int, asyncio.Future[Any]] = {}
         self._last_id = 0
         self._hello: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
-        self._input: asyncio.WriteTransport | None = None
+        self._pipes: ChildPipes | None = None
         self._reading: asyncio.Task[None] | None = None
         self._closed = False
 
     async def open(self) -> None:
-        """Connect to the pipes of the zygote (the cluster's fork server) and start reading its output."""
-        loop = asyncio.get_running_loop()
-        reader = asyncio.StreamReader(limit=LINE_SIZE_BYTES_MAX)
-        output, _ = await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), self._process.stdout)
-        self._input, _ = await loop.connect_write_pipe(asyncio.BaseProtocol, self._process.stdin)
-        self._reading = loop.create_task(self._read(reader, output), name="zygote")
+        """Connect to the pipes of the supervisor and start reading its output."""
+        self._pipes = await connect_pipes(self._process, LINE_SIZE_BYTES_MAX)
+        self._reading = asyncio.get_running_loop().create_task(self._read(self._pipes), name="supervisor")
         if self._closed:  # The cluster object was garbage-collected meanwhile.
             self.close()
 
     async def hello(self, timeout_s: float = REQUEST_TIMEOUT_S) -> None:
-        """Wait until the zygote (the cluster's fork server) has finished its imports and accepts requests.
+        """Wait until the supervisor has finished its imports and accepts requests.
 
-        The timeout is at least :data:`REQUEST_TIMEOUT_S`. Raises :class:`Unavailable`, with the end of the zygote's
+        The timeout is at least :data:`REQUEST_TIMEOUT_S`. Raises :class:`Unavailable`, with the end of the supervisor's
         log, if it does not come up.
         """
         await self._within(self._hello, max(timeout_s, REQUEST_TIMEOUT_S))
 
     async def request(self, do: str, **arguments: Any) -> dict[str, Any]:
-        """Send the command ``do`` to the zygote (the cluster's fork server) and return its reply.
+        """Send the command ``do`` to the supervisor and return its reply.
 
-        Raises the error that the zygote reports, or :class:`Unavailable` if the zygote has exited or (indefinite) does
-        not reply.
+        Raises the error that the supervisor reports, or :class:`Unavailable` if the supervisor has exited or
+        (indefinite) does not reply.
         """
-        if self._input is None or self._closed or self._reading is None or self._reading.done():
+        if self._pipes is None or self._closed or self._reading is None or self._reading.done():
             raise self._gone()
         self._last_id += 1
         number = self._last_id
         future = self._waiting[number] = asyncio.get_running_loop().create_future()
         try:
-            self._input.write(json.dumps({"id": number, "do": do, **arguments}).encode() + b"\n")
+            self._pipes.write(json.dumps({"id": number, "do": do, **arguments}).encode() + b"\n")
             answer: dict[str, Any] = await self._within(future, REQUEST_TIMEOUT_S)
         finally:
             self._waiting.pop(number, None)
@@ -96,19 +95,16 @@ class ZygoteClient:
             raise Unavailable(message, definite=False) from None
 
     def close(self) -> None:
-        """Make the zygote (the cluster's fork server) and its child nodes terminate, without waiting.
-
-        Closing its input is not enough, because a fork of this process may hold the pipe open.
-        """
+        """Make the supervisor and its child nodes terminate, without waiting."""
         self._closed = True
-        self._process.terminate()
-        if self._input is not None:
-            self._input.close()
+        ask_to_exit(self._process)
+        if self._pipes is not None:
+            self._pipes.close_input()
 
     async def ended(self) -> None:
-        """Terminate the zygote (the cluster's fork server), which kills its child nodes first, and reap it.
+        """Terminate the supervisor, which kills its child nodes first, and reap it.
 
-        The zygote is killed if it takes too long.
+        The supervisor is killed if it takes too long.
         """
         self.close()
         if self._reading is not None:
@@ -130,16 +126,15 @@ class ZygoteClient:
                 self._process.kill()
             await asyncio.sleep(0.002)
 
-    async def _read(self, reader: asyncio.StreamReader, output: asyncio.BaseTransport) -> None:
+    async def _read(self, pipes: ChildPipes) -> None:
         try:
-            while line := await reader.readline():
+            while line := await pipes.reader.readline():
                 self._take(json.loads(line))
         except (OSError, ValueError):
-            pass  # The zygote was killed in the middle of a line.
+            pass  # The supervisor was killed in the middle of a line.
         finally:
-            output.close()
-            if self._input is not None:
-                self._input.close()
+            pipes.close_output()
+            pipes.close_input()
         await self._reap()
         for future in (*self._waiting.values(), self._hello):
             if not future.done():

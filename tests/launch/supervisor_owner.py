@@ -1,4 +1,4 @@
-"""Owns a zygote with one child until it is killed: ``zygote_owner.py DIRECTORY FORKS``; prints the process ids."""
+"""Owns a zygote with one child until it is killed: ``supervisor_owner.py DIRECTORY FORKS``; prints the process ids."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, str(Path(__file__).parent))
-from gostore.launch.zygote_start import start_zygote
+from gostore.launch.supervisor_start import start_supervisor
 
 directory, forks = Path(sys.argv[1]), sys.argv[2] == "True"
-zygote = start_zygote(directory / "zygote.log", entry="trivial_node:main")
+zygote = start_supervisor(directory / "zygote.log", entry="trivial_node:main")
 assert zygote.stdin is not None
 assert zygote.stdout is not None
 

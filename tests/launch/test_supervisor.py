@@ -17,9 +17,9 @@ from typing import Any
 import pytest
 
 from gostore.core.errors import BadRequest, ConfigError, Unavailable
+from gostore.launch.supervisor_client import SupervisorClient
+from gostore.launch.supervisor_start import start_supervisor
 from gostore.launch.zygote import Zygote
-from gostore.launch.zygote_client import ZygoteClient
-from gostore.launch.zygote_start import start_zygote
 
 from .conftest import HERE, wait_gone
 
@@ -33,9 +33,9 @@ class Watched:
         self.directory = directory
         self.events: list[dict[str, Any]] = []
         self._news = asyncio.Event()
-        process = start_zygote(directory / "zygote.log", entry="trivial_node:main")
+        process = start_supervisor(directory / "zygote.log", entry="trivial_node:main")
         self.pid = process.pid
-        self.control = ZygoteClient(process, directory / "zygote.log", self._on_event)
+        self.control = SupervisorClient(process, directory / "zygote.log", self._on_event)
 
     def _on_event(self, event: dict[str, Any]) -> None:
         self.events.append(event)
@@ -223,8 +223,8 @@ def test_children_end_when_the_zygote_is_killed(tmp_path: Path) -> None:
 
 def test_a_zygote_that_cannot_import_the_node_says_why(tmp_path: Path) -> None:
     async def main() -> None:
-        process = start_zygote(tmp_path / "zygote.log", entry="no_such_module:main")
-        control = ZygoteClient(process, tmp_path / "zygote.log", lambda event: None)
+        process = start_supervisor(tmp_path / "zygote.log", entry="no_such_module:main")
+        control = SupervisorClient(process, tmp_path / "zygote.log", lambda event: None)
         await control.open()
         with pytest.raises(Unavailable, match="No module named 'no_such_module'"):
             await control.hello()
@@ -236,7 +236,7 @@ def test_a_zygote_that_cannot_import_the_node_says_why(tmp_path: Path) -> None:
 @pytest.mark.parametrize("forks", [False, True])
 def test_nothing_is_left_when_the_owner_is_killed(tmp_path: Path, forks: bool) -> None:
     """``forks``: a fork of the owner holds the pipe open, and lives on."""
-    command = [sys.executable, str(HERE / "zygote_owner.py"), str(tmp_path), str(forks)]
+    command = [sys.executable, str(HERE / "supervisor_owner.py"), str(tmp_path), str(forks)]
     owner = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
     assert owner.stdout is not None
     zygote_pid, node_pid, fork_pid = map(int, owner.stdout.readline().split())
