@@ -31,7 +31,7 @@ from gostore.core.hlc import NodeHybridClock
 from gostore.system.available_memory import free_bytes
 from gostore.system.descriptors import CONNECTIONS_MAX, DescriptorReserve, connections_max
 from gostore.system.files import durability, locks
-from gostore.system.files.binary_io import append, open_directory, open_file, read_at
+from gostore.system.files.binary_io import append, drop_cache, open_directory, open_file, read_at
 from gostore.system.files.durability import sync_and_close_directory, sync_directory, sync_file
 from gostore.system.files.local_paths import extended_path, is_forbidden_name
 from gostore.system.net_interfaces import own_address
@@ -269,8 +269,7 @@ class RealFile:
         self._busy -= 1
 
     def drop_cache(self) -> None:
-        if hasattr(os, "posix_fadvise"):  # not on macOS
-            os.posix_fadvise(self._open(), 0, 0, os.POSIX_FADV_DONTNEED)
+        drop_cache(self._open())
 
     def close(self) -> None:
         if self._descriptor < 0:

@@ -33,7 +33,7 @@ __all__ = ["accessors", "main"]
 class _Program(click.Group):
     """The top-level command, which adapts its arguments and its output on Windows."""
 
-    def main(self, *args: Any, **options: Any) -> Any:  # type: ignore[override]
+    def main(self, *args: Any, **options: Any) -> Any:
         use_utf8_output()
         # Click expands *, ~ and $NAME on Windows, even within quotes. That would corrupt keys, values and remote paths.
         options.setdefault("windows_expand_args", sys.argv[1:2] not in (["db"], ["fs"]))

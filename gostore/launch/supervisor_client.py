@@ -18,7 +18,7 @@ from gostore.system.process.async_pipes import ChildPipes, connect_pipes
 from gostore.system.process.children import ask_to_exit
 
 REQUEST_TIMEOUT_S = 30.0
-"""The timeout of a request to the supervisor. Replies take milliseconds, except the first, which waits for all imports."""
+"""The timeout of a request. Replies take milliseconds, except the first, which waits for all imports."""
 
 END_TIMEOUT_S = 15.0
 """How long the supervisor may take to shut down before it is killed, in seconds.

@@ -35,19 +35,20 @@ def raise_descriptor_limit(wanted: int = WANTED) -> int:
     """Raise this process's limit on open descriptors toward ``wanted`` as far as allowed, and return the limit."""
     if sys.platform == "win32":
         return WANTED  # Sockets are not limited, and files only at 8,192.
-    import resource
+    else:
+        import resource
 
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if soft == resource.RLIM_INFINITY:
-        return WANTED
-    attempt = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
-    while attempt > soft:
-        try:
-            resource.setrlimit(resource.RLIMIT_NOFILE, (attempt, hard))
-            return attempt
-        except (OSError, ValueError):  # macOS starts at 256, and rejects values above a limit that it hides.
-            attempt //= 2
-    return soft
+        soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+        if soft == resource.RLIM_INFINITY:
+            return WANTED
+        attempt = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
+        while attempt > soft:
+            try:
+                resource.setrlimit(resource.RLIMIT_NOFILE, (attempt, hard))
+                return attempt
+            except (OSError, ValueError):  # macOS starts at 256, and rejects values above a limit that it hides.
+                attempt //= 2
+        return soft
 
 
 def connections_max() -> int:

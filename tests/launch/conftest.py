@@ -73,7 +73,7 @@ def zygotes() -> list[int]:
     found = []
     for child in psutil.Process(os.getpid()).children():
         try:
-            if "gostore.launch.zygote" in " ".join(child.cmdline()):
+            if any(f"gostore.launch.{name} " in " ".join(child.cmdline()) for name in ("zygote", "spawner")):
                 found.append(child.pid)
         except psutil.ZombieProcess:
             found.append(child.pid)  # nobody has waited for it

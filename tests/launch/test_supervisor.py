@@ -1,4 +1,4 @@
-"""The zygote alone, spoken to over its pipes."""
+"""The supervisor alone, with both ways to start a node, spoken to over its pipes."""
 
 from __future__ import annotations
 
@@ -20,10 +20,19 @@ from gostore.core.errors import BadRequest, ConfigError, Unavailable
 from gostore.launch.supervisor_client import SupervisorClient
 from gostore.launch.supervisor_start import start_supervisor
 from gostore.launch.zygote import Zygote
+from gostore.system.platforms import LINUX
 
 from .conftest import HERE, wait_gone
 
 TIMEOUT_S = 300.0
+
+
+@pytest.fixture(autouse=True, params=["fork", "spawn"])
+def method(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str:
+    if request.param == "fork" and not LINUX:
+        pytest.skip("only Linux forks")
+    monkeypatch.setenv("GOSTORE_START", request.param)
+    return request.param
 
 
 class Watched:
@@ -71,15 +80,16 @@ async def zygote(directory: Path) -> AsyncIterator[Watched]:
         await watched.control.ended()
 
 
-def test_a_child_owns_its_sockets_and_nothing_of_the_others(tmp_path: Path) -> None:
+def test_a_child_owns_its_sockets_and_nothing_of_the_others(tmp_path: Path, method: str) -> None:
     async def main() -> None:
         async with zygote(tmp_path) as z:
             await z.control.request("bind", node="other", host="127.0.0.1", tcp=0, udp=0, rest=0)
             await z.start("n1")
             ready = await z.event("ready")
             assert ready["ports"] == z.ports
-            # 0, 1, 2, three sockets, the pipe of its report, and the one that lists them.
-            assert len(ready["open"]) == 8
+            # 0, 1, 2, three sockets, the pipe of its report, and the one that lists them. A spawned child
+            # also has the pipe of its orders.
+            assert len(ready["open"]) == 8 + (method == "spawn")
             assert ready["session"] == z.pid != os.getsid(0)
             assert ready["sigterm"]
 
@@ -167,13 +177,13 @@ def test_why_a_child_ends_is_told(tmp_path: Path) -> None:
     asyncio.run(main())
 
 
-def test_children_that_end_all_at_once_are_all_told(tmp_path: Path) -> None:
-    names = [f"n{number}" for number in range(40)]
+def test_children_that_end_all_at_once_are_all_told(tmp_path: Path, method: str) -> None:
+    names = [f"n{number}" for number in range(40 if method == "fork" else 4)]
 
     async def main() -> None:
         async with zygote(tmp_path) as z:
             await asyncio.gather(*(z.start(name, "exits") for name in names))
-            assert [(await z.event("exit", name))["status"] for name in names] == [3] * 40
+            assert [(await z.event("exit", name))["status"] for name in names] == [3] * len(names)
 
     asyncio.run(main())
 
@@ -221,7 +231,10 @@ def test_children_end_when_the_zygote_is_killed(tmp_path: Path) -> None:
     wait_gone(asyncio.run(main()))
 
 
-def test_a_zygote_that_cannot_import_the_node_says_why(tmp_path: Path) -> None:
+def test_a_zygote_that_cannot_import_the_node_says_why(tmp_path: Path, method: str) -> None:
+    if method == "spawn":
+        pytest.skip("each node imports its own code, and its log says why it cannot")
+
     async def main() -> None:
         process = start_supervisor(tmp_path / "zygote.log", entry="no_such_module:main")
         control = SupervisorClient(process, tmp_path / "zygote.log", lambda event: None)

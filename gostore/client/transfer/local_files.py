@@ -16,7 +16,7 @@ import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from typing import Any, BinaryIO, Final, NamedTuple
+from typing import IO, Any, Final, NamedTuple
 
 from gostore.client.cluster_file import RECORD
 from gostore.core import file_name_encoding, mtime
@@ -115,7 +115,7 @@ def may_write_cluster_data(root: Local) -> bool:
 
 
 @contextmanager
-def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow: bool = True) -> Iterator[BinaryIO]:
+def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow: bool = True) -> Iterator[IO[bytes]]:
     """Yield a temporary file that atomically replaces ``path`` if the block ends without an error.
 
     ``header``: file metadata with the permissions and modification time to set; see :func:`apply`. ``follow``: if
@@ -133,8 +133,7 @@ def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow:
             with open(encoded, "wb") as out:  # Do not resolve the path: the pipe behind /dev/stdout has no real path.
                 yield out
             return
-        if is_forbidden_name(os.path.basename(os.fsencode(path))):
-            raise BadRequest(f"{show(path)} cannot be written: {NAME_NOT_ALLOWED}")
+        _check_name(path)
         target = os.path.realpath(encoded) if follow else os.path.abspath(encoded)
         folder = os.path.dirname(target)
         os.makedirs(folder, exist_ok=True)
@@ -173,6 +172,11 @@ def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow:
             os.unlink(draft.name)
 
 
+def _check_name(path: Local) -> None:
+    if is_forbidden_name(os.path.basename(os.fsencode(path))):
+        raise BadRequest(f"{show(path)} cannot be written: {NAME_NOT_ALLOWED}")
+
+
 def _replace(draft: str | bytes, target: bytes) -> None:
     allow_removal(target)
     durability.replace(os.fsdecode(draft), os.fsdecode(target))
@@ -195,14 +199,14 @@ def is_stream(path: Local) -> bool:
     return os.path.exists(path) and not os.path.isfile(path) and not os.path.isdir(path)
 
 
-def _overwrite(target: bytes, content: BinaryIO, header: dict[str, Any]) -> None:
+def _overwrite(target: bytes, content: IO[bytes], header: dict[str, Any]) -> None:
     content.seek(0)
     with open(target, "wb") as out:
         shutil.copyfileobj(content, out)
     apply(target, header)
 
 
-def _draft(folder: bytes, *, must: bool) -> BinaryIO | None:
+def _draft(folder: bytes, *, must: bool) -> IO[bytes] | None:
     """Create and open a temporary file in ``folder``, with the default permissions for new files.
 
     If the directory is not writable, return None, or raise ``PermissionError`` if ``must`` is set.

@@ -25,6 +25,7 @@ from gostore.core.errors import (
     Unreachable,
 )
 from gostore.core.keyvalue import RequestId
+from gostore.system.files.local_metadata import is_seekable
 
 UPLOAD_ATTEMPTS_MAX: Final = 4
 """The maximum number of nodes at which an upload is attempted, when nodes fail during it."""
@@ -159,7 +160,7 @@ class FileWriter:
         self, connection: Connection, write: _FileWrite, source: BinaryIO, read: bytes, via: str | None
     ) -> Header:
         """Stream the content to one node and commit it. If that node fails, restart the upload at another."""
-        start = source.tell() - len(read) if source.seekable() else -1
+        start = source.tell() - len(read) if is_seekable(source) else -1
         indefinite_error: GoStoreError | None = None
         for attempt in range(1, UPLOAD_ATTEMPTS_MAX + 1):
             last = attempt == UPLOAD_ATTEMPTS_MAX or start < 0

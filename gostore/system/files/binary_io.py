@@ -99,3 +99,9 @@ else:
     def append(descriptor: int, data: bytes | memoryview) -> int:
         """Write to a file that was opened with ``O_APPEND``, and return the number of bytes written."""
         return os.write(descriptor, data)
+
+
+def drop_cache(descriptor: int) -> None:
+    """Ask the system to evict a file from its page cache, so that it is next read from the disk. Only Linux can."""
+    if sys.platform == "linux":
+        os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)

@@ -119,8 +119,9 @@ def describe_process_limit() -> str:
     """Return a remark for an error message that names the limit on the number of processes, if the system has one."""
     if sys.platform == "win32":
         return ""
-    import resource
+    else:
+        import resource
 
-    limit = resource.getrlimit(resource.RLIMIT_NPROC)[0]
-    shown = "unlimited" if limit == resource.RLIM_INFINITY else limit
-    return f" (ulimit -u: {shown}; a container has its own, pids.max)"
+        limit = resource.getrlimit(resource.RLIMIT_NPROC)[0]
+        shown = "unlimited" if limit == resource.RLIM_INFINITY else limit
+        return f" (ulimit -u: {shown}; a container has its own, pids.max)"
