@@ -44,49 +44,63 @@ def skip_drive_flush() -> None:
     _flush_drive = False
 
 
-if sys.platform == "darwin":
-    import fcntl
+if sys.platform == "win32":
+    import msvcrt
+    from ctypes import wintypes
+
+    from gostore.system import win32
+
+    _REPLACE_EXISTING, _WRITE_THROUGH = 1, 8
+    _CANNOT_FLUSH: Final = (1, 5, 50, 87)
+    """The errors with which FAT and network drives refuse to flush a directory."""
+
+    _flush = win32.function("kernel32", "FlushFileBuffers", wintypes.BOOL, wintypes.HANDLE)
+    _move_file = win32.function(
+        "kernel32", "MoveFileExW", wintypes.BOOL, wintypes.LPCWSTR, wintypes.LPCWSTR, wintypes.DWORD
+    )
 
     def sync_file(descriptor: int) -> None:
         """Wait until the contents of an open file are durable. Raises ``OSError``."""
-        if _flush_drive:
-            try:
-                fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)  # Plain fsync leaves the data in the drive's cache.
-                return
-            except OSError as error:
-                if error.errno not in _UNSUPPORTED:  # Network disks offer nothing stronger than fsync.
-                    raise
-        os.fsync(descriptor)
+        if not _flush(msvcrt.get_osfhandle(descriptor)):  # os.fsync would report even a full disk as EBADF.
+            raise win32.last_error()
 
-    _sync_entries = sync_file
+    def _sync_entries(descriptor: int) -> None:
+        try:
+            sync_file(descriptor)
+        except OSError as error:
+            if error.winerror not in _CANNOT_FLUSH:
+                raise
+
+    def _replace(old: str | os.PathLike[str], new: str | os.PathLike[str]) -> None:
+        if not _move_file(os.fspath(old), os.fspath(new), _REPLACE_EXISTING | _WRITE_THROUGH):
+            raise win32.last_error(os.fspath(old))
 
 else:
 
     def sync_file(descriptor: int) -> None:
         """Wait until the contents of an open file are durable. Raises ``OSError``."""
-        getattr(os, "fdatasync", os.fsync)(descriptor)
+        _sync(descriptor, getattr(os, "fdatasync", os.fsync))
 
-    if sys.platform == "win32":
-        import msvcrt
-        from ctypes import wintypes
+    def _sync_entries(descriptor: int) -> None:
+        _sync(descriptor, os.fsync)
 
-        from gostore.system import win32
+    def _sync(descriptor: int, usual: Callable[[int], None]) -> None:
+        """Sync with ``usual``, except on macOS, where that would leave the data in the drive's cache."""
+        import fcntl  # A browser lacks it.
 
-        _flush = win32.function("kernel32", "FlushFileBuffers", wintypes.BOOL, wintypes.HANDLE)
-        _CANNOT_FLUSH: Final = (1, 5, 50, 87)
-        """The errors with which FAT and network drives refuse to flush a directory."""
+        if not hasattr(fcntl, "F_FULLFSYNC"):
+            return usual(descriptor)
+        if _flush_drive:
+            try:
+                fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
+                return None
+            except OSError as error:
+                if error.errno not in _UNSUPPORTED:  # Network disks offer nothing stronger than fsync.
+                    raise
+        return os.fsync(descriptor)
 
-        def _sync_entries(descriptor: int) -> None:
-            # os.fsync would report every failure as EBADF.
-            if not _flush(msvcrt.get_osfhandle(descriptor)):
-                error = win32.last_error()
-                if error.winerror not in _CANNOT_FLUSH:
-                    raise error
-
-    else:
-
-        def _sync_entries(descriptor: int) -> None:
-            os.fsync(descriptor)
+    def _replace(old: str | os.PathLike[str], new: str | os.PathLike[str]) -> None:
+        os.replace(old, new)
 
 
 def sync_and_close_directory(descriptor: int) -> None:
@@ -121,22 +135,6 @@ def _retry_while_shared(operation: Callable[[], None]) -> None:
                 raise
         sleep(delay_s)
     return operation()
-
-
-if sys.platform == "win32":
-    _move_file = win32.function(
-        "kernel32", "MoveFileExW", wintypes.BOOL, wintypes.LPCWSTR, wintypes.LPCWSTR, wintypes.DWORD
-    )
-    _REPLACE_EXISTING, _WRITE_THROUGH = 1, 8
-
-    def _replace(old: str | os.PathLike[str], new: str | os.PathLike[str]) -> None:
-        if not _move_file(os.fspath(old), os.fspath(new), _REPLACE_EXISTING | _WRITE_THROUGH):
-            raise win32.last_error(os.fspath(old))
-
-else:
-
-    def _replace(old: str | os.PathLike[str], new: str | os.PathLike[str]) -> None:
-        os.replace(old, new)
 
 
 def replace(old: str | os.PathLike[str], new: str | os.PathLike[str]) -> None:
