@@ -39,7 +39,7 @@ UNLIMITED_S: Final = 1e9
 FUTURES_MAX: Final = 5_000
 """The number of global states explored to find the step after which a violation was unavoidable."""
 
-NOT_SEARCHABLE: Final = "Replace that value with plain data, such as a counter in place of a generator."
+NOT_SEARCHABLE: Final = "Replace that value with plain data, such as numbers, lists and instances of your own classes."
 
 NOT_REPLAYABLE: Final = "Does your class keep state outside its attributes, such as in a default argument or a module?"
 

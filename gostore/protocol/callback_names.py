@@ -4,16 +4,26 @@ from __future__ import annotations
 
 import ast
 import functools
+import re
 from difflib import get_close_matches
 from typing import Final
 
-CALLBACKS: Final = {"on_start": 0, "on_message": 2, "on_timer": 1, "on_request": 1}
+CALLBACKS: Final = {"on_start": 0, "on_message": 2, "on_timer": 1, "on_request": 1, "on_call": 2}
 """Maps the name of each callback to its number of arguments, not counting ``self``."""
 
 _PREFIX: Final = "on_"
 
 _BY_TEXT: Final = ("getattr", "vars", "dir", "eval", "attrgetter", "methodcaller", "getmembers", "__getattribute__")
 """Functions that can look up a method by a name computed at run time, which static analysis cannot follow."""
+
+
+def checked_callbacks(source: str) -> list[str]:
+    """Return the callbacks whose names and signatures are validated in a class with this source.
+
+    A class that makes no calls may be older than ``on_call``, and use that name or a similar one for a helper method.
+    """
+    makes_calls = re.search(r"\bme\.(call|quorum)\b", source) is not None
+    return [name for name in CALLBACKS if makes_calls or name != "on_call"]
 
 
 def misspelled(cls: type, source: str) -> tuple[str, str] | None:
@@ -23,7 +33,9 @@ def misspelled(cls: type, source: str) -> tuple[str, str] | None:
     source code of ``cls``.
     """
     tree = _parsed(source)
-    missing = [name.removeprefix(_PREFIX) for name in CALLBACKS if not callable(getattr(cls, name, None))]
+    missing = [
+        name.removeprefix(_PREFIX) for name in checked_callbacks(source) if not callable(getattr(cls, name, None))
+    ]
     for name in _methods(tree, cls):
         if name in CALLBACKS or not name.startswith(_PREFIX):
             continue

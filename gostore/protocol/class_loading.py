@@ -12,15 +12,16 @@ import sys
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Any, Protocol, Self, TypedDict, Unpack
+from typing import Any, Protocol, Self, TypedDict, Unpack, cast
 
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import PolicySource
-from gostore.protocol.callback_names import CALLBACKS, misspelled
+from gostore.protocol.callback_names import CALLBACKS, checked_callbacks, misspelled
 from gostore.protocol.class_discovery import value_classes_in
 from gostore.protocol.node import Core
 from gostore.protocol.shared_classes import shareable_classes
+from gostore.protocol.suspending_core import InputHistory, SuspendingCore, may_suspend
 from gostore.protocol.value_classes import NodeClasses
 from gostore.protocol.values import pack, unpack
 from gostore.usercode import module_bundle
@@ -32,6 +33,7 @@ from gostore.usercode.runtime.loader import Code
 from gostore.usercode.runtime.module_isolation import IsolatedModules
 from gostore.usercode.runtime.original_classes import ORIGINALS
 from gostore.usercode.runtime.resource_limits import ResourceLimits
+from gostore.usercode.runtime.virtual_time import Clock
 
 
 class StartArguments(TypedDict):
@@ -74,6 +76,7 @@ class Program:
         self.source = source
         self.name = source.name
         self._code = Code(source)
+        self._may_suspend = may_suspend(source.source)
         self._definitions: Mapping[str, object] = {}
         """The objects of the user's program from which the source was captured, by name."""
         self._originals: Mapping[str, type] = {}
@@ -117,12 +120,15 @@ class Program:
         Exceptions that the user's source raises while it is loaded propagate.
         """
         life, rng, saved = start["life"], start["rng"], start["saved"]
-        outside = ProtocolEnvironment(rng, start["note"], start["clock"])
+        history, clock = InputHistory() if self._may_suspend else None, Clock.of(start["clock"])
+        outside = ProtocolEnvironment(rng, start["note"], clock if history is None else history.clock(clock))
         if life > 1:  # the user may have edited the imported modules since the previous start
             self._code.modules.clear()
-        core = Core(
+        core = (Core if history is None else SuspendingCore)(
             self.load(outside), outside.steps, name, peers, life=life, rng=rng, clock=outside.clock.wall_s, saved=saved
         )
+        if history is not None:
+            cast(SuspendingCore, core).history = history
         outside.note = core.note
         names = self._code.latest
         core.classes = NodeClasses(partial(self._node_classes, names, outside.modules))
@@ -171,8 +177,11 @@ class Program:
             _check_parameters(self.name, cls, parameters)
         elif not _plain(cls):
             _check_arguments(self.name, "__init__", cls, 1, "me")
-        for name in callbacks:
-            _check_callback(self.name, name, getattr(cls, name))
+        for name in checked_callbacks(self.source.source):
+            if name in callbacks:
+                _check_callback(self.name, name, getattr(cls, name))
+        if inspect.iscoroutinefunction(cls.__init__):  # type: ignore[misc]
+            raise PolicyError(f"{self.name}.__init__ cannot be `async def`: move the awaits into `async def on_start`")
 
 
 def prepared(program: Program) -> Program:
@@ -225,13 +234,12 @@ def _plain(cls: Any) -> bool:
 
 
 def _check_callback(owner: str, name: str, function: Any) -> None:
-    if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
-        raise PolicyError(f"{owner}.{name} is `async def`; callbacks are plain functions: write `def {name}`")
-    if inspect.isgeneratorfunction(function):
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
         raise PolicyError(
-            f"{owner}.{name} contains `yield`, so calling it would do nothing; use me.timer to continue later"
+            f"{owner}.{name} contains `yield`, so calling it would do nothing; "
+            "use me.timer to continue later, or `async def` and `await`"
         )
-    arguments = {"on_message": "sender, message", "on_timer": "name", "on_request": "request"}.get(name, "")
+    arguments = {"on_start": "", "on_timer": "name", "on_request": "request"}.get(name, "sender, message")
     _check_arguments(owner, name, function, CALLBACKS[name] + 1, f"self, {arguments}".rstrip(", "))
 
 

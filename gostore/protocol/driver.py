@@ -14,6 +14,7 @@ from typing import Any, Final, Protocol
 
 from gostore.core.link_fault import LinkFault
 from gostore.env import Env
+from gostore.protocol.call_messages import is_call_message
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import attributes_of, content_of, text_of
 from gostore.protocol.node import (
@@ -353,14 +354,17 @@ class Driver:
         The journal records the original message, plus an ``altered`` event if the fault changed it.
         """
         message = unpack(data)
-        is_plain = is_plain_value(message)
-        if not is_plain:  # the fault changes one of the scalars, never a class, a field name or an enum member
-            message = []
-            map_scalars(data, message.append, keys=False)
+        envelope = len(message) - 1 if is_call_message(message) else 0
+        is_plain = not envelope and is_plain_value(message)
+        # The fault changes one of the scalars, never a class, a field name, an enum member or the identity of a call.
+        if not is_plain:
+            found: list[Any] = []
+            map_scalars(data, found.append, keys=False)
+            kept, message = found[:envelope], found[envelope:]
         arrives = fault.altered(message, self._env.rng)
         if arrives is message:
             return data
-        scalars = iter(() if is_plain else arrives)
+        scalars = iter(() if is_plain else kept + arrives)
         data = pack(arrives) if is_plain else map_scalars(data, lambda _: next(scalars), keys=False)
         self._env.events.publish("altered", message=number, to=to, text=text_of(unpack(data)))
         return data

@@ -2,21 +2,46 @@
 
 from __future__ import annotations
 
+import enum
 import re
 from collections.abc import Mapping
+from functools import partial
 from itertools import islice
 from typing import Any, Final
 
+from gostore.protocol.call_messages import call_label, call_text, is_call_message
+from gostore.protocol.stand_ins import EnumStandIn
 from gostore.protocol.value_text import stable_repr
 from gostore.protocol.values import pack, short, unpack
 
 CHARACTERS: Final = 80
+LABEL_CHARACTERS: Final = 40
 LARGE_BYTES: Final = 500
 ATTRIBUTES_MAX: Final = 40
 PARTS_MAX: Final = 30
 """The number of items of each list and dictionary that are considered when a large message is described."""
 
 _QUOTED: Final = re.compile(r"""'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)\"""")
+
+
+def label_of(message: Any) -> str:
+    """Return the label of a message for diagrams and statistics: its ``type`` field, leading string or class name."""
+    if isinstance(message, dict):
+        label = message.get("type")
+        return _word_of(label) if label is not None else "message"
+    if is_call_message(message):
+        return call_label(message, label_of)
+    # A sequence such as ("ask", 7) is labelled by its first item.
+    is_sequence = isinstance(message, list | tuple) and not hasattr(message, "_fields")
+    if is_sequence and message and isinstance(message[0], str | enum.Enum | EnumStandIn):
+        return _word_of(message[0])
+    return short(message, LABEL_CHARACTERS) if isinstance(message, str) else type(message).__name__
+
+
+def _word_of(value: Any) -> str:
+    """Return the label for the ``type`` or first item of a message. An enum member is shown as ``Kind.PING``."""
+    is_member = isinstance(value, enum.Enum | EnumStandIn) and not isinstance(value, str)
+    return short(f"{type(value).__name__}.{value.name}" if is_member else value, LABEL_CHARACTERS)
 
 
 def content_of(data: bytes) -> bytes:
@@ -42,6 +67,8 @@ def text_of(message: Any, *, large: bool = False) -> str:
     """
     if isinstance(message, str):
         return short(message, CHARACTERS)
+    if is_call_message(message):
+        return short(call_text(message, partial(text_of, large=large)), CHARACTERS)
     if large:
         message = _beginning(message, CHARACTERS + 2)
     typed = isinstance(message, dict) and "type" in message

@@ -12,25 +12,29 @@ driver receives a :class:`Write` and calls :meth:`Core.written` once the value i
 that were held back. Only one write is in progress at a time. Saves made in the meantime are coalesced, and the last of
 them becomes the next write.
 
+An ``async`` callback runs until it awaits, and continues in a later event; see :mod:`gostore.protocol.tasks`.
+
 An exception in a callback terminates the node. The actions issued before the exception still take effect, like the
 statements before a crash, and :class:`Failed` is the last action.
 """
 
 from __future__ import annotations
 
-import enum
 import math
 from collections import deque
-from collections.abc import Callable, Hashable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
 from gostore.core.env_interfaces import Rng
+from gostore.protocol.call_messages import PREFIXES
+from gostore.protocol.message_labels import LABEL_CHARACTERS, label_of
 from gostore.protocol.roles import nodes_of
-from gostore.protocol.stand_ins import EnumStandIn
+from gostore.protocol.tasks import AWAITABLE_TYPES, Tasks
 from gostore.protocol.value_classes import NO_CLASSES, ClassTable
 from gostore.protocol.value_walk import ATOMS
 from gostore.protocol.values import pack, short, unpack
 from gostore.usercode.runtime.bounded_iterators import ENDLESS, EndlessLoop
+from gostore.usercode.runtime.error_reports import raised_at
 from gostore.usercode.runtime.step_limit import StepBudget
 
 ACTIONS_MAX: Final = 20_000
@@ -39,10 +43,10 @@ ACTIONS_MAX: Final = 20_000
 WAITING_MAX: Final = 100_000
 """The maximum number of actions that may be held back while a save is being written to disk."""
 
-LABEL_CHARACTERS: Final = 40
-
 _NUMBERS: Final = (int, float)
 _FOREVER: Final = math.inf
+_CALL_HEADERS: Final = PREFIXES[0][0] >> 1
+"""The upper bits of the first byte of every call and reply. Testing them is quicker than comparing prefixes."""
 
 new_action: Final = tuple.__new__
 """Constructs the most frequent actions in half the time that calling their classes takes."""
@@ -176,6 +180,30 @@ class Me:
         else:
             core.actions.append(action)
 
+    def call(self, to: str, message: Any, timeout_s: float | None = None) -> Awaitable[Any]:
+        """Send one message to the node ``to``, and return what its ``on_call(sender, message)`` returns. Await this.
+
+        Raises ``TimeoutError`` if no reply arrives within ``timeout_s``; the call may have run nevertheless. Nothing is
+        retried, and a call that the network duplicates runs twice. Raises ``TypeError`` if ``to`` has no ``on_call``.
+        """
+        return self._core.scheduler().call(to, message, timeout_s)
+
+    def quorum(
+        self, message: Any, count: int | None = None, timeout_s: float | None = None, *,
+        nodes: Iterable[str] | None = None,
+    ) -> Awaitable[dict[str, Any]]:  # fmt: skip
+        """Call all nodes, and return ``{node: reply}`` as soon as ``count`` of them have replied. Await this.
+
+        ``count`` is a majority by default. This node is included: its own ``on_call`` runs at the ``await``, without a
+        message. ``nodes`` selects other receivers, such as ``me.nodes("server")``. Raises ``TimeoutError`` as
+        :meth:`call` does, and ``ValueError`` if ``count`` is not between 1 and the number of receivers.
+        """
+        return self._core.scheduler().quorum(message, count, timeout_s, nodes)
+
+    def sleep(self, seconds: float) -> Awaitable[None]:
+        """Suspend the calling callback for ``seconds``, while the node's other callbacks run. Await this."""
+        return self._core.scheduler().sleep(seconds)
+
     def timer(self, name: Hashable, seconds: float) -> None:
         """Call ``on_timer(name)`` once after ``seconds``. Setting a pending timer again restarts it."""
         number = type(seconds) is float or (isinstance(seconds, _NUMBERS) and not isinstance(seconds, bool))
@@ -293,8 +321,10 @@ class Core:
         """The instance of the user's protocol class."""
         self.failed = False
         self.me = Me(self)
-        self._cls = cls
-        self._steps = steps
+        self.cls = cls
+        self.steps = steps
+        self.tasks: Tasks | None = None
+        """The suspended callbacks, or None until the protocol uses any; see :meth:`scheduler`."""
         self.known = {name}
         """Destinations known to be valid. This cache avoids a linear search of the peers, which is slow if there are
         many.
@@ -316,6 +346,8 @@ class Core:
         return actions if function is None else actions + self._run("on_start", function)
 
     def message(self, sender: str, data: bytes) -> list[Action]:
+        if data[0] >> 1 == _CALL_HEADERS and data.startswith(PREFIXES):
+            return self._run("on_call", self.scheduler().receive, sender, data)
         function = getattr(self.app, "on_message", None)
         if function is None:
             return []
@@ -326,6 +358,8 @@ class Core:
         return self._run("on_message", function, sender, message)
 
     def timer(self, name: Hashable) -> list[Action]:
+        if self.tasks is not None and name in self.tasks.timers:
+            return self._run("on_timer", self.tasks.expire, name)
         function = getattr(self.app, "on_timer", None)
         return [] if function is None else self._run("on_timer", function, name)
 
@@ -338,13 +372,24 @@ class Core:
         def ask() -> None:
             request.args = self.own_arguments(args)
             value = function(request)
-            if value is not None and not request.answered:
-                try:
-                    request.reply(value)
-                except (TypeError, ValueError) as error:
-                    raise _at(function, type(error)(f"on_request returned {short(value, 40)}: {error}")) from None
+            if isinstance(value, AWAITABLE_TYPES):
+                self.scheduler().spawn("on_request", value, request)
+            elif value is not None:
+                self.answer(request, value)
 
         return self._run("on_request", ask)
+
+    def answer(self, request: Request, value: Any) -> None:
+        """Reply with the result of ``on_request``, unless it is None or the request has been answered."""
+        if value is not None and not request.answered:
+            try:
+                request.reply(value)
+            except (TypeError, ValueError) as error:
+                raise self.unsendable_result("on_request", value, error) from None
+
+    def unsendable_result(self, callback: str, value: Any, error: Exception) -> Exception:
+        """Return the exception for a callback whose result ``value`` could not be serialized because of ``error``."""
+        return _at(getattr(self.app, callback), type(error)(f"{callback} returned {short(value, 40)}: {error}"))
 
     def written(self) -> list[Action]:
         """Handle the completion of the latest :class:`Write`, and return the actions that were waiting for it."""
@@ -363,6 +408,11 @@ class Core:
             ready.append(write)
         return ready
 
+    def cancel_write(self) -> None:
+        """Forget the write in progress and the actions that wait for it. Only the model checker may do this."""
+        self.is_writing = False
+        self._waiting.clear()
+
     def held_back(self) -> list[Action]:
         """Return the sends, replies and deliveries that wait until the value from the latest ``me.save`` is on disk."""
         return list(self._waiting)
@@ -373,7 +423,7 @@ class Core:
         ``restored`` rebuilds the instance of the user's protocol class, given that class. ``writing`` is true if a save
         was in progress, and ``waiting`` holds the actions that were held back for it.
         """
-        self.app = restored(self._cls)
+        self.app = restored(self.cls)
         self.is_writing = writing
         self._waiting.extend(waiting)
 
@@ -408,6 +458,12 @@ class Core:
         else:
             raise Flood(f"{WAITING_MAX:,} messages wait for the disk")
 
+    def scheduler(self) -> Tasks:
+        """Return :attr:`tasks`, creating it on first use."""
+        if self.tasks is None:
+            self.tasks = Tasks(self)
+        return self.tasks
+
     def note(self, text: str) -> None:
         """Issue a :class:`Note` for text that the protocol printed."""
         self.do(Note(text))
@@ -434,7 +490,7 @@ class Core:
     # callbacks
 
     def _make(self) -> None:
-        cls = self._cls
+        cls = self.cls
         if cls.__init__ is object.__init__:
             # A class without ``__init__`` still gets its ``me`` attribute.
             self.app = cls()
@@ -448,18 +504,22 @@ class Core:
             return []
         actions: list[Action] = []
         self.actions = actions
-        self._steps.allow()
+        self.steps.allow()
         try:
-            call(*args)
+            result = call(*args)
+            if result is not None and isinstance(result, AWAITABLE_TYPES):
+                self.scheduler().spawn(name, result, None)
+            if self.tasks is not None:
+                self.tasks.run()
         except KeyboardInterrupt:
             raise
         except BaseException as error:
-            if self._steps.exhausted:
+            if self.steps.exhausted:
                 error = EndlessLoop(ENDLESS).with_traceback(error.__traceback__)
             self.failed = True
             if isinstance(error, MemoryError):
                 self.app = None  # free its memory for the other nodes in this process
-            actions.append(Failed(name, error))
+            actions.append(Failed((self.tasks and self.tasks.running) or name, error))
         return actions
 
 
@@ -470,31 +530,7 @@ def _raise(error: Exception) -> None:
 def _at(function: Any, error: Exception) -> Exception:
     """Return ``error`` with a traceback that points to the first line of ``function``.
 
-    The function has already returned, so error reports would otherwise have no line of user code to show.
+    The function is not running, so error reports would otherwise have no line of user code to show.
     """
     code = getattr(function, "__code__", None)
-    if code is not None:
-        raising = compile("\n" * (code.co_firstlineno - 1) + "raise error", code.co_filename, "exec")
-        try:
-            exec(raising, {"error": error})
-        except (TypeError, ValueError) as raised:
-            return raised
-    return error
-
-
-def label_of(message: Any) -> str:
-    """Return the label of a message for diagrams and statistics: its ``type`` field, leading string or class name."""
-    if isinstance(message, dict):
-        label = message.get("type")
-        return _word_of(label) if label is not None else "message"
-    # A sequence such as ("ask", 7) is labelled by its first item.
-    is_sequence = isinstance(message, list | tuple) and not hasattr(message, "_fields")
-    if is_sequence and message and isinstance(message[0], str | enum.Enum | EnumStandIn):
-        return _word_of(message[0])
-    return short(message, LABEL_CHARACTERS) if isinstance(message, str) else type(message).__name__
-
-
-def _word_of(value: Any) -> str:
-    """Return the label for the ``type`` or first item of a message. An enum member is shown as ``Kind.PING``."""
-    is_member = isinstance(value, enum.Enum | EnumStandIn) and not isinstance(value, str)
-    return short(f"{type(value).__name__}.{value.name}" if is_member else value, LABEL_CHARACTERS)
+    return error if code is None else raised_at(error, code.co_filename, code.co_firstlineno)

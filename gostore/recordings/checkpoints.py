@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from gostore.core.errors import Corrupt
 from gostore.protocol.node import Core, Me, Request
+from gostore.recordings.input_log import SUSPENDED
 from gostore.recordings.rng_state import packed_state, restored_state
 
 VALUES_MAX: Final = 100_000
@@ -90,9 +91,13 @@ class ModuleVariables:
 def checkpoint_app(core: Core, surroundings: ModuleVariables) -> list[Any]:
     """Return a checkpoint of a protocol class's instance and of its module's changed variables.
 
+    If the node has made calls, a last item holds their number for each receiver, so that a replay numbers on alike.
+
     Raises :class:`UncopyableState`.
     """
-    packer = _Packer(core, surroundings)
+    packer, tasks = _Packer(core, surroundings), core.tasks
+    if tasks is not None and tasks.suspended:
+        raise UncopyableState(SUSPENDED)
     try:
         attributes = vars(core.app)
         for name, value in attributes.items():
@@ -100,7 +105,8 @@ def checkpoint_app(core: Core, surroundings: ModuleVariables) -> list[Any]:
                 packer.of(value)
             except UncopyableState as error:
                 raise UncopyableState(f"{type(core.app).__name__}.{name} holds {error}") from None
-        return [packer.of(core.app), surroundings.changed(packer), packer.rows]
+        calls = [dict(tasks.counts)] if tasks is not None and tasks.counts else []
+        return [packer.of(core.app), surroundings.changed(packer), packer.rows, *calls]
     except RecursionError:
         raise UncopyableState(f"what {type(core.app).__name__} holds is nested too deeply") from None
 
@@ -199,7 +205,9 @@ def restore_app(packed: list[Any], core: Core, surroundings: ModuleVariables, nu
     :class:`Corrupt`.
     """
     try:
-        app, variables, rows = packed
+        app, variables, rows, *calls = packed
+        if calls:
+            core.scheduler().reset(calls[0].items())
         reader = _StateReader(rows, core, surroundings, number)
         restored = reader.of(app)
         for owner, name, value in variables:

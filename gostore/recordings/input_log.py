@@ -40,6 +40,9 @@ FILE_BYTES: Final = 7_500_000
 NODE_BYTES_MAX: Final = 32 * 1024 * 1024
 """The maximum total size of a node's log files, not counting the file that is being written."""
 
+SUSPENDED: Final = "a callback was always suspended at an await, and a suspended callback cannot be copied"
+"""The reason for a failed checkpoint that may be gone at the next event, which therefore tries again."""
+
 _put_size: Final = struct.Struct("<Q").pack_into
 
 
@@ -102,7 +105,8 @@ class FileInputLog:
             if self._at > NODE_BYTES_MAX:
                 self.add(self.ended(copy))
                 self._stop()
-            self._turn_at = NODE_BYTES_MAX
+            if copy != SUSPENDED:
+                self._turn_at = NODE_BYTES_MAX
             return
         try:
             self._memory.close()

@@ -180,11 +180,11 @@ def test_random_numbers_differ_within_a_callback():
 
 class Holds:
     def on_request(self, request):
-        self.numbers = (number for number in range(3))
+        self.numbers = memoryview(b"123")
 
 
 def test_what_cannot_be_compared_is_named():
-    with pytest.raises(PolicyError, match=r"Holds\.numbers holds a generator"):
+    with pytest.raises(PolicyError, match=r"Holds\.numbers holds a memoryview"):
         gs.explore(Holds, 1, ask={"n1": ["go"]})
 
 

@@ -162,7 +162,7 @@ def test_two_lambdas_on_one_line_are_different_states():
         assert gs.explore(node(**parts), 2, ask=ASK, always=forbids(log)).found == "reached"
 
 
-@pytest.mark.parametrize("value", ["(n for n in range(9))", "[(n for n in range(9))]"])
+@pytest.mark.parametrize("value", ["memoryview(b'123')", "[memoryview(b'123')]"])
 def test_a_variable_that_cannot_be_copied_is_refused_by_name(value):
     with pytest.raises(PolicyError, match=r"NUMBERS holds a \w+, which cannot be copied"):
         gs.explore(node(before=f"NUMBERS = {value}", read="return NUMBERS and []"), 2, ask=ASK, always=forbids([1]))

@@ -35,23 +35,17 @@ def test_a_class_that_answers_nothing_does_not_pass():
 
 
 def test_a_class_that_cannot_be_copied_runs_on_the_same_channels():
-    """It keeps a generator, so random orders look for a failure, which they would find on lossy channels."""
-    numbered = reference(
-        "06_picture",
-        "Bank",
-        ("self.count = 0", "self.numbers = (number for number in range(1, 1000))"),
-        ("            self.count += 1\n", ""),
-        ("(self.me.name, self.count)", "(self.me.name, next(self.numbers))"),
-    )
-    with pytest.raises(AssertionError, match="^inconclusive: .*Bank.numbers holds a generator"):
-        gs.lab("06").no_order_breaks_it(numbered.source)
+    """Random orders look for a failure instead, which they would find on lossy channels."""
+    padded = reference("06_picture", "Bank", ("self.count = 0", "self.count, self.spare = 0, memoryview(bytes(9))"))
+    with pytest.raises(AssertionError, match="^inconclusive: .*Bank.spare holds a memoryview"):
+        gs.lab("06").no_order_breaks_it(padded.source)
 
 
 def test_what_a_class_delivers_that_cannot_be_copied_is_judged():
-    generator = ("self.me = me", "self.me = me\n        self.spare = (number for number in range(9))")
+    spare = ("self.me = me", "self.me = me\n        self.spare = memoryview(bytes(9))")
     check = gs.lab("02").no_order_breaks_it
-    with pytest.raises(AssertionError, match="^inconclusive: .*Post.spare holds a generator"):
-        check(reference("02_exactly_once", "Post", generator).source)
+    with pytest.raises(AssertionError, match="^inconclusive: .*Post.spare holds a memoryview"):
+        check(reference("02_exactly_once", "Post", spare).source)
     early = ('self.early[sender][number] = message["text"]', 'self.me.deliver(message["text"])')
     with pytest.raises(AssertionError, match="n1 sent .* and n2 delivered"):
-        check(reference("02_exactly_once", "Post", generator, early).source)
+        check(reference("02_exactly_once", "Post", spare, early).source)

@@ -57,7 +57,7 @@ class Store:
 """
 
 STALE = STORE.replace("self.waiting.reply(message[1])", "self.waiting.reply(None)")
-UNCOPYABLE = STORE.replace("me, None, None\n", "me, None, None\n        self.spare = (n for n in range(3))\n")
+UNCOPYABLE = STORE.replace("me, None, None\n", "me, None, None\n        self.spare = memoryview(bytes(3))\n")
 WITHOUT_READS = """
 class Store:
     def on_request(self, request):
@@ -137,8 +137,8 @@ def test_a_search_takes_named_nodes_an_initial_value_and_kinds(tmp_path: Path) -
 def test_a_class_that_cannot_be_searched_earns_nothing_and_learns_why(tmp_path: Path) -> None:
     result = result_of(tmp_path, COMPLETE, UNCOPYABLE)
     assert (result.outcome, result.points, result.checked.properties) == ("inconclusive", 0, ())
-    assert "Store.spare holds a generator" in result.reason
-    assert "a counter in place of a generator" in result.hint
+    assert "Store.spare holds a memoryview" in result.reason
+    assert "Replace that value with plain data" in result.hint
     assert not result.has_run_to_show
 
 

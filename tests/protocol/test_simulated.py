@@ -271,14 +271,15 @@ def test_mistakes_are_told_before_anything_runs() -> None:
     class Waits:
         def __init__(self, me): ...
 
-        async def on_start(self): ...
+        async def on_start(self):
+            yield
 
     class Takes:
         def __init__(self, me): ...
 
         def on_message(self, message): ...
 
-    for cls, told in ((Typo, "did you mean on_message"), (Waits, "plain functions"), (Takes, "sender, message")):
+    for cls, told in ((Typo, "did you mean on_message"), (Waits, "contains `yield`"), (Takes, "sender, message")):
         with pytest.raises(PolicyError, match=told):
             gs.simulate(3, protocol=cls)
     with pytest.raises(ConfigError, match="no node 'n7'"):

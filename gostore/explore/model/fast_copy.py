@@ -27,9 +27,9 @@ class _NotPlainData(Exception):
 class FastCopier:
     """Makes fast copies of one node's protocol object. :meth:`freeze` returns None if the state is not plain data."""
 
-    def __init__(self, core: Core) -> None:
+    def __init__(self, core: Core, cls: type) -> None:
         self._core = core
-        self._cls = type(core.app)
+        self._cls = cls
         self._left = REFUSED_MAX if _is_usual(self._cls) else 0
         self._data = io.BytesIO()
         self._pickler = pickle.Pickler(self._data, protocol=5)

@@ -10,6 +10,8 @@ part of the node's state.
 from __future__ import annotations
 
 import random
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any, Final
 
 KINDS: Final = ("any", "lowest", "highest")
@@ -41,7 +43,8 @@ class FixedRandom(random.Random):
 
     ``used`` records whether the protocol drew any random number other than a unique ID. ``place`` is the index of the
     node whose callback is running, and ``names`` holds the counter for its next unique ID. While ``source`` is set,
-    the numbers come from that generator instead, and ``source_draws`` counts them.
+    the numbers come from that generator instead, and ``source_draws`` counts them; ``draws`` lists those of the
+    present callback. While ``original`` is set, this generator behaves exactly as that one does.
     """
 
     STATE: Final = "answers"
@@ -54,6 +57,9 @@ class FixedRandom(random.Random):
         self.names = {"next": name}
         self.source: random.Random | None = None
         self.source_draws = 0
+        self.draws: list[float] = []
+        self.original: random.Random | None = None
+        self._repeated: Iterator[float] | None = None
         self._drawn = 0
         super().__init__(0)
 
@@ -61,12 +67,27 @@ class FixedRandom(random.Random):
         """Restart the sequence at the beginning of a callback."""
         self._drawn = 0
         self.gauss_next = None
+        self.draws.clear()
+
+    @contextmanager
+    def repeating(self, draws: tuple[float, ...]) -> Iterator[None]:
+        """Give a callback that runs again its earlier numbers: ``draws``, or the fixed sequence if there are none."""
+        source, self.source, self._repeated = self.source, None, iter(draws) if draws else None
+        try:
+            yield
+        finally:
+            self.source, self._repeated = source, None
 
     def random(self) -> float:
+        if self.original is not None:
+            return self.original.random()
         self.used = True
+        if self._repeated is not None:
+            return next(self._repeated, 0.0)
         if self.source is not None:
             self.source_draws += 1
-            return self.source.random()
+            self.draws.append(number := self.source.random())
+            return number
         self._drawn = drawn = self._drawn + 1
         # Only the first draw is extreme, so that a loop that retries until it gets a different number terminates.
         if drawn == 1 and self.kind != "any":
@@ -74,12 +95,16 @@ class FixedRandom(random.Random):
         return _ROW[(drawn * 7 + drawn // 256 + self.place * 37) % 256]
 
     def getrandbits(self, k: int) -> int:
+        if self.original is not None:
+            return self.original.getrandbits(k)
         if 1 << k >= NAMES_MIN:
             self.names["next"] = name = self.names["next"] + 1
             return random.Random(name).getrandbits(k)
         return int(self.random() * 2**k)
 
     def _randbelow(self, n: int) -> int:
+        if self.original is not None:
+            return self.original.randrange(n)
         return self.getrandbits(n.bit_length() + 64) % n if n >= NAMES_MIN else int(self.random() * n)
 
     def getstate(self) -> tuple[Any, ...]:

@@ -7,47 +7,49 @@ numbers and serializable values, so it can run in a separate process, as it does
 from __future__ import annotations
 
 import functools
-import random
-import types
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from typing import Any, Final, NamedTuple, Protocol, runtime_checkable
 
 from gostore.core.errors import PolicyError
-from gostore.explore.model.fast_copy import FastCopier
 from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
-from gostore.explore.model.hidden_state import (
-    Namespace,
-    ReachableVariables,
-    Unset,
-    is_immutable,
-    is_special,
-    modules_of,
-)
+from gostore.explore.model.node_instance import CALLS, CLOCK, NAMES, HiddenStateFound, NodeInstance
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
-from gostore.explore.model.state_copy import Constants, UncomparableValue, attribute_at_fault, key_of
+from gostore.explore.model.state_copy import UncomparableValue
+from gostore.explore.model.state_recipes import (
+    FrozenState,
+    NodeInput,
+    Recipe,
+    SimulatedPast,
+    StoredState,
+    checksum_of,
+)
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import attributes_of
 from gostore.protocol.node import Action, Core, Failed, Note, Write
-from gostore.usercode.literals import is_plain
+from gostore.protocol.suspending_core import ENTRIES_MAX, InputHistory
 
-CLOCK: Final = ("me", "now")
-NAMES: Final = ("me", "names")
-IMPORT: Final = "import"
+__all__ = [
+    "CALLS", "CLOCK", "NAMES", "NODES_MAX", "CallbackResult", "Callbacks", "HiddenStateFound", "LocalCallbacks",
+    "RemoteProgramHost", "StateFacts",
+]  # fmt: skip
 
 NODES_MAX: Final = 16
 
+NOT_DETERMINISTIC: Final = (
+    "{} acted differently when it got the same inputs again, so the search cannot rebuild its suspended coroutines and "
+    "generators. Does it depend on id(), or on the order of a set of objects? Use a list or sorted(...)"
+)
 
-class HiddenStateFound(Exception):
-    """Raised when a callback uses state that the search does not track yet. The search restarts and includes it.
 
-    ``what`` identifies that state: :data:`CLOCK` (the node's clock), :data:`NAMES` (the counter of unique random IDs in
-    :class:`FixedRandom`), ``(IMPORT, module)`` for a module that a callback imports, or ``(namespace, name)`` for a
-    variable (see :mod:`gostore.explore.model.hidden_state`).
+class StateFacts(NamedTuple):
+    """What a search needs to know about a state of a protocol object, besides its number.
+
+    States with the same ``shape`` differ only in the numbers that their next calls will get. It is -1 while a call from
+    or to the node is open. ``unidentified`` says why the state is never recognized when it recurs, or is "".
     """
 
-    def __init__(self, what: tuple[str, str]) -> None:
-        super().__init__(*what)
-        self.what = what
+    shape: int = -1
+    unidentified: str = ""
 
 
 class CallbackResult(NamedTuple):
@@ -59,6 +61,7 @@ class CallbackResult(NamedTuple):
 
     app: int
     batches: list[list[Action]]
+    facts: StateFacts = StateFacts()
 
 
 class Callbacks(Protocol):
@@ -113,13 +116,19 @@ class LocalCallbacks:
         self._shared = shared
         self._uses_clock = clock
         self._clock_s = 0.0
+        self._past_reads: Iterator[float] | None = None
+        """The remaining clock readings of a simulated node whose inputs are being replayed."""
         self._named = 0
-        self._states: list[tuple[_NodeInstance, FrozenState]] = []
+        self._states: list[tuple[NodeInstance, FrozenState | Recipe]] = []
+        self._facts: list[StateFacts] = []
         self._numbers: dict[Any, int] = {}
+        """Maps a key without call counters to the first state that has it."""
+        self._renumbered: dict[tuple[int, tuple[tuple[str, int], ...]], int] = {}
+        """Maps a value of ``_numbers`` and call counters to a state."""
         self._constant_values: dict[Any, int] = {}
         self._constants_of = functools.cache(self._number_constants)
 
-    def _number_constants(self, instance: _NodeInstance) -> int:
+    def _number_constants(self, instance: NodeInstance) -> int:
         """Return a number that identifies the values of a node's constant variables (globals and class attributes).
 
         Two incarnations get the same number if these values are equal.
@@ -134,15 +143,37 @@ class LocalCallbacks:
         Raises :class:`HiddenStateFound` and :class:`PolicyError`.
         """
         notes: list[str] = []
-        self._answers.names = {"next": first_unique_id(node, life)}
-        self._begin(node, clock_s)
-        core = self._programs[node].core(
-            name, peers, life=life, rng=self._answers, clock=self._now, saved=saved, note=notes.append
-        )
+        load = functools.partial(self._load, node, name, peers, life, saved, clock_s)
+        core = load(notes.append)
         actions = [*map(Note, notes), *core.start()]
         if core.app is None:
             return CallbackResult(-1, [_checked(actions)])
-        return self._finish(_NodeInstance(node, core, self._shared, self._answers), actions)
+        instance, batches = NodeInstance(node, core, self._shared, self._answers, load), self._batches(core, actions)
+        if core.failed or self._freeze(instance) is not None:
+            return self._finish(instance, batches, None)
+        # This state needs a recipe, which has to begin with the variables as they are before the start.
+        instance, step = self._unstarted(node, load), NodeInput("start", (), saved, life, clock_s)
+        before = self._freeze(instance)
+        batches = self._apply(instance, step)
+        result = self._finish(instance, batches, (before, step))
+        return result._replace(batches=[[*map(Note, notes), *batches[0]], *batches[1:]])
+
+    def _load(
+        self, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float,
+        note: Callable[[str], None] = lambda text: None,
+    ) -> Core:  # fmt: skip
+        """Load a fresh copy of a node's class, and return its core, which has not started."""
+        self._answers.names = {"next": first_unique_id(node, life)}
+        self._begin(node, clock_s)
+        core = self._programs[node].core(
+            name, peers, life=life, rng=self._answers, clock=self._now, saved=saved, note=note
+        )
+        if isinstance(history := getattr(core, "history", None), InputHistory):
+            history.drop()
+        return core
+
+    def _unstarted(self, node: int, load: Callable[[], Core]) -> NodeInstance:
+        return NodeInstance(node, load(), self._shared, self._answers, load)
 
     def run(
         self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
@@ -151,16 +182,48 @@ class LocalCallbacks:
 
         ``callback`` names a method of :class:`~gostore.protocol.node.Core`. Raises the same errors as :meth:`start`.
         """
-        instance, frozen = self._states[app]
+        instance, stored = self._states[app]
+        self._restore(instance, stored)
+        step = NodeInput(callback, args, saved, life, clock_s)
+        return self._finish(instance, self._apply(instance, step), (stored, step))
+
+    def _restore(self, instance: NodeInstance, stored: StoredState) -> None:
+        """Put the live node into a stored state, replaying inputs from the nearest state that it holds or can thaw."""
+        recipes = []
+        while type(stored) is Recipe and stored is not instance.holds:
+            recipes.append(stored)
+            stored = stored.before
+        if stored is None or stored is not instance.holds:
+            assert not isinstance(stored, Recipe)
+            instance.thaw(stored)
+        for recipe in reversed(recipes):
+            if isinstance(recipe.step, SimulatedPast):
+                self._replay_past(instance, recipe.step)
+                continue
+            with self._answers.repeating(recipe.step.draws):
+                if checksum_of(self._apply(instance, recipe.step)) != recipe.checksum:
+                    raise PolicyError(NOT_DETERMINISTIC.format(instance.core.cls.__name__))
+        if recipes:
+            instance.holds = recipes[0]
+
+    def _apply(self, instance: NodeInstance, step: NodeInput) -> list[list[Action]]:
+        """Give an input to the live node, complete its saves, and return its actions as in :class:`CallbackResult`."""
         core = instance.core
-        if instance.holds is not frozen:
-            instance.thaw(frozen)
-        instance.holds = None
-        core.saved, core.life, core.failed = saved, life, False
+        instance.begin_callback()
+        core.saved, core.life, core.failed = step.saved, step.life, False
         self._answers.names = instance.names
-        self._begin(instance.node, clock_s)
-        event: Callable[..., list[Action]] = getattr(core, callback)
-        return self._finish(instance, event(*args))
+        self._begin(instance.node, step.clock_s)
+        return self._batches(core, getattr(core, step.callback)(*step.args))
+
+    def _batches(self, core: Core, actions: list[Action]) -> list[list[Action]]:
+        if self._answers.names["next"] != self._named and NAMES not in self._shared:
+            raise HiddenStateFound(NAMES)
+        if core.tasks is not None and core.tasks.counts and CALLS not in self._shared:
+            raise HiddenStateFound(CALLS)
+        batches = [_checked(actions)]
+        while any(isinstance(action, Write) for action in batches[-1]):
+            batches.append(core.written())
+        return batches
 
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int:
         """Copy the state of a running simulated node, without modifying it, and return the number of that state."""
@@ -168,10 +231,40 @@ class LocalCallbacks:
         if first.app < 0:
             raise PolicyError(f"{core.name} cannot be copied: its class fails when it is started again")
         instance = self._states[first.app][0]
+        load = functools.partial(self._load, node, core.name, core.peers, life, saved, 0.0)
+        theirs = NodeInstance(node, core, self._shared, self._answers, load)
+        instance.compare_with(theirs)
+        if theirs.calls and CALLS not in self._shared:
+            raise HiddenStateFound(CALLS)
+        if self._freeze(theirs) is None:
+            return self._adopt_by_replay(self._unstarted(node, load), theirs, life)
         instance.holds = None
-        theirs = _NodeInstance(node, core, self._shared, self._answers)
         instance.take(theirs)
-        return self._remember(instance)
+        return self._remember(instance, None, [])
+
+    def _adopt_by_replay(self, instance: NodeInstance, theirs: NodeInstance, life: int) -> int:
+        """Rebuild a simulated node with suspended frames from its inputs, and return the number of its state."""
+        refusal = f"{theirs.core.name} holds a suspended coroutine or generator, which must be rebuilt from its inputs"
+        history = getattr(theirs.core, "history", None)
+        if not isinstance(history, InputHistory) or not history.is_complete:
+            raise PolicyError(
+                f"{refusal}, but only the first {ENTRIES_MAX:,} inputs after its start are kept: "
+                "start the search at an earlier moment, or at one when nothing is suspended"
+            )
+        before, past = self._freeze(instance), SimulatedPast.of(history, life)
+        self._replay_past(instance, past)
+        instance.compare()
+        if instance.core.failed or instance.key() != theirs.key():
+            raise PolicyError(f"{refusal}, but they lead to another state. Was its object changed from outside?")
+        return self._remember(instance, (before, past), [])
+
+    def _replay_past(self, instance: NodeInstance, past: SimulatedPast) -> None:
+        instance.begin_callback()
+        instance.core.failed, self._past_reads = False, iter(past.reads)
+        try:
+            past.replay(instance.core, self._answers)
+        finally:
+            self._past_reads = None
 
     def _begin(self, node: int, clock_s: float) -> None:
         self._clock_s = clock_s
@@ -180,44 +273,71 @@ class LocalCallbacks:
         self._answers.begin()
 
     def _now(self) -> float:
+        if self._past_reads is not None:
+            return next(self._past_reads, self._clock_s)
         if not self._uses_clock:
             raise HiddenStateFound(CLOCK)
         return self._clock_s
 
-    def _finish(self, instance: _NodeInstance, actions: list[Action]) -> CallbackResult:
-        core = instance.core
-        if self._answers.names["next"] != self._named and NAMES not in self._shared:
-            raise HiddenStateFound(NAMES)
-        batches = [_checked(actions)]
-        while any(isinstance(action, Write) for action in batches[-1]):
-            batches.append(core.written())
-        return CallbackResult(-1 if core.failed else self._remember(instance), batches)
+    def _finish(self, instance: NodeInstance, batches: list[list[Action]], origin: _Origin | None) -> CallbackResult:
+        if instance.core.failed:
+            return CallbackResult(-1, batches)
+        number = self._remember(instance, origin, batches)
+        return CallbackResult(number, batches, self._facts[number])
 
-    def _remember(self, instance: _NodeInstance) -> int:
-        instance.compare()
+    @staticmethod
+    def _freeze(instance: NodeInstance) -> FrozenState | None:
         try:
-            frozen = instance.freeze()
-            number = instance.numbers.get(frozen)
-            if number is None:
-                key = instance.node, self._constants_of(instance), key_of(instance.state())
-                number = self._numbers.get(key)
-                if number is None:
-                    number = self._numbers[key] = len(self._states)
-                    self._states.append((instance, frozen))
-                instance.numbers[frozen] = number
-            stored = self._states[number]
-            if stored[0] is instance and stored[1] == frozen:
-                instance.holds = stored[1]
+            return instance.freeze()
         except UncomparableValue as error:
             raise PolicyError(instance.explain(error)) from None
+
+    def _remember(self, instance: NodeInstance, origin: _Origin | None, batches: list[list[Action]]) -> int:
+        """Return the number of the live state, storing it if it is new. ``origin`` and ``batches`` led to it."""
+        instance.compare()
+        frozen = self._freeze(instance)
+        if frozen is not None:
+            number = instance.numbers.get(frozen)
+            if number is None:
+                number = instance.numbers[frozen] = self._number(instance, frozen)
+            # A recipe must run in a thawed state each time, because thawing may change the order of a set.
+            if self._states[number] == (instance, frozen) and instance.core.tasks is None and not instance.has_recipes:
+                instance.holds = self._states[number][1]
+            return number
+        assert origin is not None, "a state without an origin has been frozen before"
+        before, step = origin
+        if self._answers.draws and isinstance(step, NodeInput):
+            step = step._replace(draws=tuple(self._answers.draws))
+        recipe, instance.has_recipes = Recipe(before, step, checksum_of(batches)), True
+        number = self._number(instance, recipe)
+        if (stored := self._states[number][1]) is recipe or stored is before:
+            instance.holds = stored
+        return number
+
+    def _number(self, instance: NodeInstance, stored: FrozenState | Recipe) -> int:
+        """Return the number of the live state, and keep ``stored`` if it is new. An unidentified state always is."""
+        try:
+            key, unidentified = instance.key()
+        except UncomparableValue as error:
+            raise PolicyError(instance.explain(error)) from None
+        new, tasks = len(self._states), instance.core.tasks
+        shape = (
+            new if unidentified else self._numbers.setdefault((instance.node, self._constants_of(instance), key), new)
+        )
+        number = self._renumbered.setdefault((shape, instance.calls), new)
+        if number == new:
+            self._states.append((instance, stored))
+            self._facts.append(StateFacts(-1 if tasks is not None and tasks.has_open_calls() else shape, unidentified))
         return number
 
     def acts(
         self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> list[TracedEffect]:
         """Run a protocol callback, and return its sends, saves, replies and deliveries with their source lines."""
-        source = self._programs[self._states[app][0].node].source
-        return trace_effects(lambda: self.run(app, saved, life, clock_s, callback, *args), source.filename)
+        instance, stored = self._states[app]
+        self._restore(instance, stored)
+        step = NodeInput(callback, args, saved, life, clock_s)
+        return trace_effects(lambda: self._apply(instance, step), self._programs[instance.node].source.filename)
 
     def attributes(self, app: int, saved: bytes | None, life: int) -> list[list[str]]:
         """Return the attributes of the protocol object in the stored state numbered ``app``, as (name, short text)."""
@@ -232,12 +352,31 @@ class LocalCallbacks:
 
         If :meth:`has_variables`, the copy is valid only until the next callback or view of the same node.
         """
-        instance, frozen = self._states[app]
+        instance, stored = self._states[app]
         core = object.__new__(Core)
+        if isinstance(stored, Recipe):
+            stored = self._readable(instance, stored)
         vars(core).update(vars(instance.core), saved=saved, life=life)
         core.me = type(core.me)(core)
-        core.app = instance.copy(frozen, core)
+        core.app = instance.copy(stored, core)
         return core.app
+
+    def _readable(self, instance: NodeInstance, recipe: Recipe) -> FrozenState:
+        """Return the attributes of a state that has no copy, serialized for reading."""
+        if recipe.readable is not None:
+            return recipe.readable
+        self._restore(instance, recipe)
+        try:
+            frozen = instance.freeze_for_reading()
+        except UncomparableValue as error:
+            raise PolicyError(instance.explain(error)) from None
+        if not instance.must_reload:  # loading the class again would invalidate the references to its definitions
+            recipe.readable = frozen
+        return frozen
+
+
+_Origin = tuple[StoredState, NodeInput | SimulatedPast]
+"""A state, and the input that has led from it to the live state."""
 
 
 def _checked(actions: list[Action]) -> list[Action]:
@@ -249,177 +388,3 @@ def _checked(actions: list[Action]) -> list[Action]:
         if isinstance(action, Failed) and isinstance(action.error, HiddenStateFound):
             raise action.error
     return actions
-
-
-FrozenState = tuple[bool, bytes]
-"""A serialized state: whether :class:`FastCopier` produced it, and its bytes."""
-
-
-class _NodeInstance:
-    """One incarnation of a node during a search: its object, and the variables outside it that its code can reach.
-
-    Variables with mutable values, and those in ``changing``, are part of every state. The others are assumed to be
-    constant, which :meth:`compare` verifies after each callback. ``holds`` is the frozen state that the live object
-    currently equals, if known. ``numbers`` maps frozen states to their state numbers. ``names`` holds the node's
-    counter of unique random IDs.
-    """
-
-    def __init__(self, node: int, core: Core, changing: set[tuple[str, str]], answers: FixedRandom) -> None:
-        self.node = node
-        self.core = core
-        self._constants = Constants(core)
-        self._constants.place_of(answers)
-        self._quick = FastCopier(core)
-        self.holds: FrozenState | None = None
-        self.numbers: dict[FrozenState, int] = {}
-        self.names = answers.names
-        self._modules = modules_of(type(core.app))
-        self._loaded: Mapping[str, types.ModuleType] = {} if self._modules is None else self._modules.loaded
-        for kind, name in sorted(changing):
-            if kind == IMPORT and self._modules is not None:
-                self._modules.find(name, fromlist=["*"])
-        self._loaded_count = len(self._loaded)
-        reachable = ReachableVariables(type(core.app), self._loaded.values(), changing)
-        self._definitions = reachable.definitions
-        for definition in self._definitions.values():
-            self._constants.place_of(definition)
-        self._changing: dict[tuple[str, str], Namespace] = {}
-        if NAMES in changing:
-            self._changing[NAMES[0], "next"] = Namespace(NAMES[0], self.names, self.names)
-        self._fixed: list[tuple[Mapping[str, Any], str, Any, str]] = []
-        for namespace, name in reachable.variables:
-            value = namespace.values.get(name)
-            if (namespace.label, name) in changing or self._may_change(namespace, name, value):
-                self._track(namespace, name)
-            else:
-                self._fixed.append((namespace.values, name, value, namespace.label))
-        self._sizes = [(namespace.values, set(namespace.values), namespace.label)
-                       for namespace in reachable.namespaces.values()]  # fmt: skip
-        self.constant_values = tuple(
-            (label, name, key_of(value)) for _, name, value, label in self._fixed if is_plain(value)
-        )
-        """The values of the constant variables. Two incarnations may differ in them, if ``on_start`` assigns them."""
-
-    def _may_change(self, namespace: Namespace, name: str, value: Any) -> bool:
-        """Return whether a variable's value can change in place. Raises :class:`PolicyError` if it cannot be copied.
-
-        A library object that cannot be copied, such as a lock, is assumed to hold no state of the protocol.
-        """
-        if is_immutable(value):
-            return False
-        try:
-            self.test(value)
-        except UncomparableValue as error:
-            if isinstance(value, Iterator | Collection) or type(value) in self._definitions.values():
-                raise PolicyError(_cannot_copy(f"{namespace.label}.{name}", type(value).__name__, error)) from None
-            return False
-        return True
-
-    def _track(self, namespace: Namespace, name: str) -> None:
-        if namespace.is_shared:
-            raise PolicyError(
-                f"{namespace.label}.{name} can change, and all nodes share its module, which cannot be loaded twice; "
-                "the search must copy a node's state, so keep this value in an attribute of the node"
-            )
-        self._changing[namespace.label, name] = namespace
-
-    @property
-    def has_variables(self) -> bool:
-        """Whether the node's state includes variables outside its protocol object, such as globals."""
-        return bool(self._changing)
-
-    def compare(self) -> None:
-        """Raise :class:`HiddenStateFound` if a callback has changed something that was assumed to be constant.
-
-        It may have assigned, deleted or added a variable, or imported another of the user's modules.
-        """
-        for values, name, value, label in self._fixed:
-            if values.get(name, Unset) is not value:
-                raise HiddenStateFound((label, name))
-        for values, known, label in self._sizes:
-            if len(values) != len(known):
-                for name in values:
-                    if name not in known and not is_special(name) and (label, name) not in self._changing:
-                        raise HiddenStateFound((label, name))
-        if len(self._loaded) != self._loaded_count:
-            raise HiddenStateFound((IMPORT, list(self._loaded)[self._loaded_count]))
-
-    def freeze(self) -> FrozenState:
-        quick = None if self._changing else self._quick.freeze()
-        return (False, self._constants.freeze(self.state())) if quick is None else (True, quick)
-
-    def state(self) -> Any:
-        """Return the node's state: its protocol object, or the pair (object, variable values).
-
-        The pair is used if the search tracks global variables or class attributes that change.
-        """
-        if not self._changing:
-            return self.core.app
-        return self.core.app, {key: namespace.values.get(key[1], Unset) for key, namespace in self._changing.items()}
-
-    def test(self, value: Any) -> None:
-        """Raise :class:`UncomparableValue` if ``value`` cannot be copied and compared as part of a state."""
-        self._constants.freeze(value)
-        key_of(value)
-
-    def explain(self, error: UncomparableValue) -> str:
-        """Return an error message that names the attribute that cannot be copied, and suggests a remedy."""
-        app = self.core.app
-        attributes = getattr(app, "__dict__", {})
-        attribute = attribute_at_fault(attributes, self.test)
-        where = f"{type(app).__name__}.{attribute}" if attribute else type(app).__name__
-        kind = type(attributes[attribute]).__name__ if attribute else error.kind
-        return _cannot_copy(where, kind, error)
-
-    def thaw(self, frozen: FrozenState) -> None:
-        quick, data = frozen
-        self.core.app = self._quick.thaw(data) if quick else self._install(self._constants.thaw(data))
-
-    def _install(self, state: Any) -> Any:
-        """Restore the tracked global variables and class attributes from ``state``, and return its protocol object."""
-        if not self._changing:
-            return state
-        app, values = state
-        for key, namespace in self._changing.items():
-            namespace.assign(key[1], values.get(key, Unset))
-        return app
-
-    def take(self, other: _NodeInstance) -> None:
-        """Copy the state of ``other``, which is a separately loaded instance of the same class, into this one.
-
-        Raises :class:`HiddenStateFound` if the two differ in something that is assumed to be constant.
-        """
-        for name in other._loaded.keys() - self._loaded.keys():
-            raise HiddenStateFound((IMPORT, name))
-        for label, name, *_ in sorted({*self.constant_values} ^ {*other.constant_values}, key=repr):
-            raise HiddenStateFound((label, name))
-        for key in sorted(self._changing.keys() ^ other._changing.keys()):
-            raise HiddenStateFound(key)
-        frozen = other._constants.freeze(other.state())
-        labels = {id(definition): label for label, definition in other._definitions.items()}
-        constants = [
-            self._constants.found[2]
-            if isinstance(value, random.Random)
-            else self._definitions.get(labels.get(id(value), ""), value)
-            for value in other._constants.found[2:]
-        ]
-        self.core.app = self._install(Constants.thawed(frozen, [self.core, self.core.me, *constants]))
-
-    def copy(self, frozen: FrozenState, core: Core) -> Any:
-        """Return a copy of the protocol object in the serialized state ``frozen``.
-
-        The node's tracked global variables and class attributes are also set to their values in that state.
-        """
-        quick, data = frozen
-        if quick:
-            return self._quick.thaw(data, core)
-        if self._changing:
-            self.holds = None
-        return self._install(self._constants.thaw(data, core))
-
-
-def _cannot_copy(where: str, kind: str, error: UncomparableValue) -> str:
-    return (
-        f"{where} holds a {kind}, which cannot be copied ({error}), but the search must copy a node's state: "
-        "store only plain values, lists, sets, dictionaries and instances of your own classes there"
-    )

@@ -10,6 +10,9 @@ requests, and may use any number of timers. Three attempts decide whether there 
    message arrives and every timer expires, and yet the request waits.
 3. An exhaustive search without this restriction finds a rescue in which a timer overtakes a message.
 
+Every call gets a new number, so a node that polls with calls never returns to a state. States without open calls or
+messages in flight are therefore merged if they differ only in these numbers.
+
 A protocol whose timers keep producing new states, such as one that counts its ticks, may remain undecided.
 """
 
@@ -19,7 +22,7 @@ import math
 import random
 import time
 from collections import defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Hashable, Iterable
 from contextlib import suppress
 from typing import Final, NamedTuple
 
@@ -86,6 +89,9 @@ class RescueSearch:
         self._rescued: set[_Situation] = set()
         self._doomed: dict[_Situation, frozenset[int]] = {}
         """Maps each state without a rescue to a set that includes the node states of its continuations."""
+        self._representatives: dict[Hashable, _Situation] = {}
+        """The first state of the present run or search among those that differ only in the numbers of calls."""
+        self._has_merged = False
 
     def is_hopeless(self, nodes: tuple[int, ...], clients: int, in_flight: Iterable[int]) -> bool:
         """Return whether it is proven that no continuation of this global state answers a waiting request.
@@ -137,6 +143,7 @@ class RescueSearch:
         Short timers expire before long ones, as in a simulation.
         """
         rng, visited, revisits = self._rng, {situation}, 0
+        self._representatives.clear()
         for _ in range(steps):
             moves = self._deliveries(situation)
             if not moves or rng.random() < TIMER_CHANCE:
@@ -158,21 +165,24 @@ class RescueSearch:
         The first search lets timers expire only while no message is in flight. If that is not conclusive, a second one
         lifts this restriction. Raises :class:`_Rescued` if either finds a reply.
         """
+        self._representatives.clear()
+        self._has_merged = False
         calm = self._graph(first, timers_overtake=False)
         unrestricted = set() if calm is None else {one for one in calm if not (one.in_flight and self._timers(one))}
         if calm is not None and len(unrestricted) == len(calm):
-            self._doom(calm)
+            self._doom(first, calm)
             return True
         every = self._graph(first, timers_overtake=True)
         # Messages that circulate for ever would keep the timers from expiring in the restricted search.
         if every is None and (calm is None or len(_ancestors(calm, unrestricted)) < len(calm)):
             return False
-        self._doom({*(every or ()), *(calm or ())})
+        self._doom(first, {*(every or ()), *(calm or ())})
         return True
 
-    def _doom(self, situations: Collection[_Situation]) -> None:
+    def _doom(self, first: _Situation, situations: Collection[_Situation]) -> None:
         states = frozenset(state for situation in situations for state in situation.nodes)
-        self._doomed.update(dict.fromkeys(situations, states))
+        # After a merge, `states` holds calls that precede the other situations, and would accept their stale replies.
+        self._doomed.update(dict.fromkeys([first] if self._has_merged else situations, states))
 
     def _graph(self, first: _Situation, *, timers_overtake: bool) -> dict[_Situation, list[_Situation]] | None:
         """Return the successors of every state that is reachable from ``first``, or None if there are too many."""
@@ -231,6 +241,10 @@ class RescueSearch:
         following = _Situation((*nodes[:node], outcome.state, *nodes[node + 1 :]), clients, self._ordered(messages))
         if following in self._rescued:
             raise _Rescued
+        if not messages and (key := self._nodes.without_call_numbers(following.nodes)) is not None:
+            representative = self._representatives.setdefault((key, clients), following)
+            self._has_merged |= representative != following
+            return representative
         return following
 
     def _ordered(self, in_flight: Iterable[int]) -> tuple[int, ...]:

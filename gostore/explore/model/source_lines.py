@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import sys
+import traceback
 from collections.abc import Callable
 from types import CodeType, FrameType
 from typing import Any, Final, NamedTuple
 
 from gostore.protocol.node import Core, Me, Request
+from gostore.protocol.tasks import Tasks
 
 
 class TracedEffect(NamedTuple):
@@ -34,12 +36,19 @@ _ACTS: Final[dict[CodeType, str]] = {
 def trace_effects(callback: Callable[[], object], filename: str) -> list[TracedEffect]:
     """Run ``callback`` under a tracer and return its effects in order. ``filename`` identifies the user's source."""
     acts: list[TracedEffect] = []
+    returned_at = 0
 
-    def look(frame: FrameType, event: str, _: Any) -> None:
+    def look(frame: FrameType, event: str, _: Any) -> Any:
+        nonlocal returned_at
+        if frame.f_code.co_filename == filename:
+            if event == "return":
+                returned_at = frame.f_lineno
+            return look
         if event == "call" and frame.f_code in _ACTS:
             kind = _ACTS[frame.f_code]
-            lines = _lines_above(frame, filename)
-            acts.append(TracedEffect(kind, (lines[0] if kind == "save" else lines[-1]) if lines else 0))
+            lines = _lines_above(frame, filename) or [returned_at if _sends_result(frame) else 0]
+            acts.append(TracedEffect(kind, lines[0] if kind == "save" else lines[-1]))
+        return None
 
     previous_tracer = sys.gettrace()
     sys.settrace(look)
@@ -48,6 +57,11 @@ def trace_effects(callback: Callable[[], object], filename: str) -> list[TracedE
     finally:
         sys.settrace(previous_tracer)
     return acts
+
+
+def _sends_result(frame: FrameType) -> bool:
+    """Return whether ``frame`` sends what ``on_call`` or an ``async`` callback has just returned."""
+    return any(caller.f_code is Tasks._return.__code__ for caller, _ in traceback.walk_stack(frame))
 
 
 def _lines_above(frame: FrameType, filename: str) -> list[int]:

@@ -7,19 +7,24 @@ Aliasing matters too: two references to one list differ from two equal lists.
 
 Objects that a node does not modify are *constants*, which all copies share: classes, functions, modules, and the node's
 runtime (:class:`Core`).
+
+A suspended coroutine or generator has a key, but cannot be serialized; see :mod:`gostore.explore.model.state_recipes`.
 """
 
 from __future__ import annotations
 
 import enum
 import functools
+import gc
 import io
 import pickle
 import types
-from collections.abc import Callable, Iterator
-from typing import Any, Final
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, Final, NamedTuple
 
+from gostore.explore.model.frame_state import FRAME_OWNERS, UnreadableFrame, read_frame
 from gostore.protocol.node import Core, Me, Request
+from gostore.protocol.tasks import Wait
 
 DEPTH_MAX: Final = 200
 """The maximum nesting depth of the values in a node's state."""
@@ -27,6 +32,19 @@ DEPTH_MAX: Final = 200
 _ATOMS: Final = frozenset({int, str, bytes, type(None)})
 _SHARED: Final = (type, types.BuiltinFunctionType, types.ModuleType, types.CodeType, types.MethodDescriptorType,
                   types.WrapperDescriptorType, functools._lru_cache_wrapper, Core, Me)  # fmt: skip
+
+
+_DICT_VIEWS: Final = ({}.keys(), {}.values(), {}.items())
+_HASHED_ITERATORS: Final = frozenset(
+    {type(iter(set[None]())), *(type(order(view)) for view in _DICT_VIEWS for order in (iter, reversed))}
+)
+"""Iterators whose pickled form lists the remaining items, but not the container, a change of which they notice."""
+
+_WRAPPERS: Final = frozenset({
+    "async_generator_asend", "async_generator_athrow", "anext_awaitable", "coroutine_wrapper",
+    *(type(view).__name__ for view in _DICT_VIEWS),
+})  # fmt: skip
+"""The names of built-in types that cannot be pickled, and whose state consists of the objects to which they refer."""
 
 
 class UncomparableValue(TypeError):
@@ -58,14 +76,14 @@ class Constants:
     def has(self, value: object) -> bool:
         return id(value) in self._indexes
 
-    def freeze(self, value: object) -> bytes:
+    def freeze(self, value: object, *, for_reading: bool = False) -> bytes:
         """Serialize a node's state ``value``, writing each shared object (such as a class) as its index in this table.
 
-        Raises :class:`UncomparableValue`.
+        ``for_reading`` replaces coroutines and generators by placeholders. Raises :class:`UncomparableValue`.
         """
         data = io.BytesIO()
         try:
-            _Freezer(data, self).dump(value)
+            (_ReadingFreezer if for_reading else _Freezer)(data, self).dump(value)
         except UncomparableValue:
             raise
         except MemoryError:
@@ -111,6 +129,27 @@ class _Freezer(pickle.Pickler):
         if isinstance(value, _SHARED) or self._constants.has(value):
             return constant, (self._constants.place_of(value),)
         return NotImplemented
+
+
+class Placeholder(NamedTuple):
+    """Stands for a coroutine or generator in a copy of a node's object that an invariant reads."""
+
+    text: str
+
+    def __repr__(self) -> str:
+        return self.text
+
+
+class _ReadingFreezer(_Freezer):
+    def reducer_override(self, value: Any) -> Any:
+        kind = type(value)
+        if kind in FRAME_OWNERS:
+            return Placeholder, (f"<{kind.__name__} {value.__name__}>",)
+        if kind is Wait or kind.__name__ in _WRAPPERS:
+            return (
+                (list, (list(value),)) if kind.__name__.startswith("dict") else (Placeholder, (f"<{kind.__name__}>",))
+            )
+        return NotImplemented if value is Placeholder else super().reducer_override(value)
 
 
 def _holds_values(function: types.FunctionType) -> bool:
@@ -179,13 +218,30 @@ def _fill(cell: Any, value: Any) -> None:
 
 def key_of(value: Any) -> Any:
     """Return a hashable key that is equal for structurally equal values. Raises :class:`UncomparableValue`."""
-    return _Keys().of(value, 0)
+    return _Keys(Frames()).of(value, 0)
+
+
+class Frames:
+    """What the computation of a key has found inside a value.
+
+    ``owners`` lists the coroutines, generators and waits. ``unidentified`` describes the first of them whose state is
+    only partly in the key, or is "".
+    """
+
+    def __init__(self) -> None:
+        self.owners: list[Any] = []
+        self.unidentified = ""
+
+    def key_of(self, value: Any) -> Any:
+        """Return the key of ``value`` as :func:`key_of` does, and record the suspended frames in it."""
+        return _Keys(self).of(value, 0)
 
 
 class _Keys:
     """Builds the key of one value. ``_seen`` numbers mutable objects by identity, to capture aliasing and cycles."""
 
-    def __init__(self) -> None:
+    def __init__(self, frames: Frames) -> None:
+        self._frames = frames
         self._seen: dict[int, int] = {}
         self._visited: list[Any] = []
 
@@ -201,7 +257,7 @@ class _Keys:
         if kind is tuple:
             return "tuple", *[self.of(item, depth) for item in value]
         if kind is set or kind is frozenset:
-            return kind.__name__, *sorted([_Keys().of(item, depth) for item in value], key=repr)
+            return kind.__name__, *sorted([_Keys(self._frames).of(item, depth) for item in value], key=repr)
         if kind is types.BuiltinMethodType and _is_bound_builtin(value):
             return "method", value.__name__, self.of(value.__self__, depth)
         if isinstance(value, _SHARED):
@@ -239,6 +295,9 @@ class _Keys:
             yield self.of(value.__self__, depth)
             return
         kind: Any = type(value)
+        if (parts := self._suspended(value, kind, depth)) is not None:
+            yield from parts
+            return
         if uses_default_pickling(kind):
             attributes = getattr(value, "__dict__", None)
             if attributes is not None and not defines_slots(kind) and not isinstance(value, _CONTAINERS):
@@ -247,6 +306,53 @@ class _Keys:
                     yield self.of(attributes[name], depth)
                 return
         yield from self._reduced(value, depth)
+
+    def _suspended(self, value: Any, kind: type, depth: int) -> Iterable[Any] | None:
+        """Return the key parts of a suspended frame or of a built-in object that loops and awaits use, else None."""
+        if kind in FRAME_OWNERS:
+            return (self._frame(value, depth),)
+        if kind is Wait:
+            return self._wait(value, depth)
+        if kind in _HASHED_ITERATORS:
+            containers = [part for part in gc.get_referents(value) if type(part) is not tuple]  # not its reused item
+            return self.of(tuple(containers), depth), *self._reduced(value, depth)
+        if kind.__name__ in _WRAPPERS and kind.__module__ == "builtins":
+            return (self.of(tuple(gc.get_referents(value)), depth),)
+        return None
+
+    def _frame(self, owner: Any, depth: int) -> Any:
+        """Return the key of a coroutine or generator. If a part of it has no key, record that instead of raising."""
+        self._frames.owners.append(owner)
+        try:
+            state = read_frame(owner)
+            if state is None:
+                return None
+            code = state.code
+            # Discarding a generator or an awaitable has effects, even if the variable that holds it is never read.
+            dead = [value for value in state.dead if _has_finalizer(value)]
+            parts = (*state.live, *state.rest, *dead)
+            return code.co_qualname, code.co_firstlineno, code.co_linetable, state.position, self.of(parts, depth)
+        except (UnreadableFrame, UncomparableValue) as error:
+            what = f"holds a {error.kind}" if isinstance(error, UncomparableValue) else "is hidden by this Python"
+            self._frames.unidentified = self._frames.unidentified or f"the state of {owner.__qualname__} {what}"
+            return None
+
+    def _wait(self, wait: Wait, depth: int) -> Iterator[Any]:
+        self._frames.owners.append(wait)
+        yield from (
+            wait.method,
+            wait.label,
+            wait.nodes,
+            wait.count,
+            wait.timer,
+            wait.is_awaited,
+            (*wait.numbers.items(),),
+        )
+        yield self.of(tuple(sorted(wait.replies.items())), depth)
+        if not wait.is_awaited:
+            yield self.of((wait.message, wait.seconds), depth)
+        if wait.task is not None:
+            yield self.of((wait.task.callback, wait.task.asker, wait.task.coroutine), depth)
 
     def _reduced(self, value: Any, depth: int) -> Iterator[Any]:
         """Yield the key parts of a value from its pickle reduction.
@@ -272,6 +378,12 @@ class _Keys:
             for item in items or ():
                 self._visited.append(item)
                 yield self.of(item, depth)
+
+
+def _has_finalizer(value: Any) -> bool:
+    """Return whether a value, or one of its items, is a coroutine, a generator or a wait."""
+    items = value.values() if type(value) is dict else value if type(value) in (list, tuple) else (value,)
+    return any(type(item) in FRAME_OWNERS or type(item) is Wait for item in items)
 
 
 _CONTAINERS: Final = (dict, list, set, frozenset, tuple, int, float, str, bytes)

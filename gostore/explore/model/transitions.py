@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from gostore.core.policy_slots import PolicySource
 from gostore.explore.model.fixed_random import FixedRandom
 from gostore.explore.model.object_states import (
+    CALLS,
     CLOCK,
     NAMES,
     CallbackResult,
@@ -171,6 +172,9 @@ class NodeTransitions:
         self.callbacks = 0
         self.callbacks_max = float("inf")
         self.answers = FixedRandom(answers)
+        self.unidentified = ""
+        """Describes a kind of node state that is kept distinct from all others because it has no key, or is ""."""
+        self._shapes: dict[tuple[int, int], int] = {}
         self._programs = programs
         self._requests = requests
         self._parts = parts
@@ -184,7 +188,8 @@ class NodeTransitions:
         remote_apps = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
                      if isinstance(program, RemoteProgramHost)}  # fmt: skip
         self._apps: list[Callbacks] = [remote_apps.get(id(program), local_apps) for program in programs]
-        parts.life = NAMES in parts.shared or any("life" in program.source.source for program in programs)
+        names_life = any("life" in program.source.source for program in programs)
+        parts.life = names_life or NAMES in parts.shared or CALLS in parts.shared
 
     # events
 
@@ -283,6 +288,8 @@ class NodeTransitions:
         The outcome assumes that every save reaches the disk. Its ``cuts`` are the alternatives in which the node
         crashes at one of its writes.
         """
+        self._shapes[effects.node, ran.app] = ran.facts.shape
+        self.unidentified = self.unidentified or ran.facts.unidentified
         before_writes: list[Outcome] = []
         after_writes: list[Outcome] = []
         for writes, batch in enumerate(ran.batches):
@@ -363,6 +370,20 @@ class NodeTransitions:
         effects = _EffectCollector.continuing(before)
         args = self._arguments(effects, event)
         return self._apps[before.node].acts(before.app, before.disk, before.life, effects.clock_s, event.kind, *args)
+
+    def without_call_numbers(self, numbers: tuple[int, ...]) -> Hashable | None:
+        """Return a key for the states of all nodes that ignores how many calls they have made so far.
+
+        With no message in flight, states with equal keys behave alike. The result is None while a call is open, and for
+        protocols without calls.
+        """
+        if CALLS not in self._parts.shared:
+            return None
+        states = [self.states[number] for number in numbers]
+        shapes = tuple(self._shapes.get((state.node, state.app), -1) for state in states)
+        if -1 in shapes:
+            return None
+        return shapes, *((state.timers, state.bounds, state.disk, state.clock_s, state.life) for state in states)
 
     def attributes(self, number: int) -> list[list[str]]:
         """Return the name and shortened value of each attribute in a node state; empty while the node is down."""

@@ -37,6 +37,7 @@ class SubmissionProxy:
     """
 
     submission: str
+    __relays_calls__ = True  # the student's core matches calls and replies
 
     def __init__(self, me: Me) -> None:
         self._me = me

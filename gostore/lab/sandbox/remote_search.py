@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from gostore.core.errors import PolicyError
 from gostore.explore.model.fixed_random import FixedRandom
-from gostore.explore.model.object_states import NODES_MAX, CallbackResult, HiddenStateFound, LocalCallbacks
+from gostore.explore.model.object_states import NODES_MAX, CallbackResult, HiddenStateFound, LocalCallbacks, StateFacts
 from gostore.explore.model.source_lines import TracedEffect
 from gostore.lab.sandbox.reply_decoding import StudentError, action_of
 from gostore.protocol.class_loading import Program
@@ -76,12 +76,12 @@ class SearchHost:
 
     def _told(self, callback: Callable[[], CallbackResult]) -> list[Any]:
         try:
-            app, batches = callback()
+            app, batches, facts = callback()
         except HiddenStateFound as error:
             return ["depends", *error.what]
         except PolicyError as error:
             return ["refused", error.message]
-        return ["ran", app, [self._packed(batch) for batch in batches]]
+        return ["ran", app, [self._packed(batch) for batch in batches], *facts]
 
 
 class RemoteCallbacks:
@@ -137,12 +137,12 @@ class RemoteCallbacks:
                 raise HiddenStateFound((owner, name))
             case ["refused", str(why)]:
                 raise PolicyError(why)
-            case ["ran", int(app), list(batches)]:
+            case ["ran", int(app), list(batches), int(shape), str(unidentified)]:
                 with contextlib.suppress(Exception):  # the process may have sent anything
                     actions = [
                         [action_of(self._student, self._known, *encoded) for encoded in batch] for batch in batches
                     ]
-                    return CallbackResult(app, actions)
+                    return CallbackResult(app, actions, StateFacts(shape, short(unidentified, 200)))
         raise StudentError("the student's process sent an unreadable answer")
 
 

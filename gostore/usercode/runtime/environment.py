@@ -15,6 +15,7 @@ from typing import Any, Final, NoReturn
 from gostore.core.env_interfaces import Rng
 from gostore.usercode.module_origin import imported
 from gostore.usercode.runtime import virtual_random, virtual_time
+from gostore.usercode.runtime.asyncio_stub import asyncio_module
 from gostore.usercode.runtime.bounded_iterators import ITERTOOLS
 from gostore.usercode.runtime.loader import VIRTUAL
 from gostore.usercode.runtime.module_isolation import IsolatedModules, Pickle
@@ -30,7 +31,7 @@ _REFUSED_NAMES: Final = {
 
 _OUTSIDE: Final = "a node may act only through me.send, me.timer and me.save"
 _REFUSED_MODULES: Final = {
-    **dict.fromkeys(("threading", "_thread", "concurrent", "multiprocessing", "asyncio", "sched"),
+    **dict.fromkeys(("threading", "_thread", "concurrent", "multiprocessing", "sched"),
                     "callbacks run one at a time and must return: use me.timer(name, seconds)"),
     **dict.fromkeys(("socket", "ssl", "select", "selectors", "socketserver", "http", "urllib", "requests", "aiohttp",
                      "httpx", "xmlrpc", "smtplib", "ftplib"), "a node talks by me.send(to, message)"),
@@ -75,13 +76,17 @@ class ProtocolEnvironment:
 
     def sleep(self, seconds: float) -> None:
         """Raise :class:`Refused`, because a callback must not block; this is ``time.sleep`` in a protocol's code."""
-        raise Refused("time.sleep(): it would stop the whole node: use me.timer(name, seconds)")
+        raise Refused(
+            "time.sleep(): it would stop the whole node: use me.timer(name, seconds) or await me.sleep(seconds)"
+        )
 
     def _print(self, *values: object, sep: str | None = " ", end: str | None = "\n", **_: Any) -> None:
         self.note((" " if sep is None else sep).join(map(str, values)))
 
     def _import(self, name: str, globals: Any = None, locals: Any = None, fromlist: Any = (), level: int = 0) -> Any:
         top = name.partition(".")[0]
+        if top == "asyncio" and not level:
+            return _ASYNCIO
         if top in _REFUSED_MODULES and not level:
             raise Refused(f"import {name}: {_REFUSED_MODULES[top]}")
         return self.modules.find(name, globals, locals, fromlist, level)
@@ -157,4 +162,5 @@ def _refusing(name: str, why: str) -> Callable[..., NoReturn]:
     return refuse
 
 
+_ASYNCIO: Final = asyncio_module(_refusing)
 _REFUSING: Final = {name: _refusing(name, why) for name, why in _REFUSED_NAMES.items()}

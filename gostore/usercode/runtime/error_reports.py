@@ -52,6 +52,15 @@ def leave_to_debugger(error: BaseException) -> None:
             sys.last_exc = error
 
 
+def raised_at(error: Exception, filename: str, line: int) -> Exception:
+    """Return ``error`` with a traceback that points to a line of user code that is not running."""
+    try:
+        exec(compile("\n" * (line - 1) + "raise error", filename, "exec"), {"error": error})
+    except Exception as raised:
+        return raised
+    return error
+
+
 def line_of(error: BaseException, source: PolicySource) -> tuple[int, str]:
     """Return the number and text of the innermost line of ``source`` in the traceback, or ``(0, "")``."""
     lines = source.source.split("\n")

@@ -10,6 +10,7 @@ interrupt.
 from __future__ import annotations
 
 import ast
+import contextlib
 import itertools
 import sys
 from collections.abc import Callable, Iterator
@@ -41,6 +42,7 @@ class StepBudget:
     _begin_again: Callable[[int], None]
 
     def __init__(self) -> None:
+        self.is_halted = False
         self._again = False
         # Use only C iterators. At the recursion limit Python rejects calls, which would end a generator permanently.
         self._parts: list[Iterator[Any]] = []
@@ -79,12 +81,28 @@ class StepBudget:
         """Whether the running callback has used up its budget of loop iterations and function calls."""
         return self._count() == 0
 
+    def halt(self) -> None:
+        """Skip the ``except`` and ``finally`` blocks of coroutines that are discarded from now on, as in a crash."""
+        self.is_halted = True
+
+    @contextlib.contextmanager
+    def halted(self) -> Iterator[None]:
+        """Apply :meth:`halt` within this block only, with a new budget for the ``__exit__`` methods that still run."""
+        self.allow()
+        self.halt()
+        try:
+            yield
+        finally:
+            self.is_halted = False
+
     def _caught(self) -> None:
         """Deduct a caught exception from the callback's budget of loop iterations and calls.
 
         An exception is slower than a loop iteration, and gets slower as its context chain grows.
         """
         error = sys.exception()
+        if self.is_halted and isinstance(error, GeneratorExit):
+            raise GeneratorExit
         count = CAUGHT_STEPS if error is not None else 0  # `finally` also runs without an exception
         while error is not None:
             count, error = count + 1, error.__context__

@@ -1,0 +1,167 @@
+"""Reads the state of a suspended coroutine or generator: its position, its live variables and its operand stack.
+
+Python exposes the position (``f_lasti``) and the variables, but not the stack, which holds the iterators of ``for``
+loops and the operands of an unfinished expression. ``gc.get_referents`` lists both variables and stack, after the
+frame's function and code. That layout belongs to CPython, so :func:`is_readable` tests it before it is trusted.
+
+A variable that no path of the code reads again is *dead*, and is left out. Otherwise the replies of a finished phase
+would keep states apart that behave alike, which a class with callbacks avoids by overwriting its attributes.
+"""
+
+from __future__ import annotations
+
+import dis
+import functools
+import gc
+from collections.abc import Iterator, Mapping
+from types import AsyncGeneratorType, CodeType, CoroutineType, FrameType, FunctionType, GeneratorType
+from typing import Any, Final, NamedTuple
+
+FRAME_OWNERS: Final[dict[type, str]] = {CoroutineType: "cr", GeneratorType: "gi", AsyncGeneratorType: "ag"}
+"""Maps each type of object that holds a suspended frame to the prefix of its attributes."""
+
+_INTROSPECTION: Final = frozenset({"locals", "vars", "dir", "eval", "exec", "super", "f_locals"})
+"""Code that uses one of these names can read a variable without naming it."""
+
+_NO_FALL_THROUGH: Final = frozenset({
+    "JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT", "RETURN_VALUE", "RETURN_CONST", "RAISE_VARARGS",
+    "RERAISE",
+})  # fmt: skip
+
+
+class UnreadableFrame(Exception):
+    """Raised if this Python does not expose the whole state of a frame."""
+
+
+class FrameState(NamedTuple):
+    """The state of a suspended frame.
+
+    ``position`` is the offset of its instruction. ``live`` lists the variables that may be read later as (name, value),
+    and ``dead`` the values of the others. ``rest`` holds closure cells, the stack and the exception being handled.
+    """
+
+    code: CodeType
+    position: int
+    live: list[tuple[str, Any]]
+    dead: list[Any]
+    rest: list[Any]
+
+
+def frame_of(owner: Any) -> FrameType | None:
+    """Return the frame of a coroutine or generator, or None if it has finished."""
+    frame: FrameType | None = getattr(owner, f"{FRAME_OWNERS[type(owner)]}_frame")
+    return frame
+
+
+def read_frame(owner: Any) -> FrameState | None:
+    """Return the state of a coroutine or generator, or None if it has finished. Raises :class:`UnreadableFrame`."""
+    if not is_readable():
+        raise UnreadableFrame
+    return _read(owner)
+
+
+def _read(owner: Any) -> FrameState | None:
+    frame = frame_of(owner)
+    if frame is None:
+        return None
+    code, variables, slots = frame.f_code, frame.f_locals, gc.get_referents(owner)
+    first = next((at for at in range(1, len(slots)) if slots[at] is code and type(slots[at - 1]) is FunctionType), None)
+    if first is None:
+        raise UnreadableFrame
+    live, dead, rest = _sort_slots(code, frame.f_lasti, variables, slots[first + 1 :])
+    if len(rest) > 1 and rest[-1] is None and rest[-2] is not None and rest[-2] is getattr(owner, "cr_await", None):
+        rest.pop()  # the slot for the current exception is None once one has been handled, and absent before
+    if type(variables) is dict and _INTROSPECTION.isdisjoint(code.co_names):
+        variables.clear()  # before Python 3.13 this is a snapshot, which would keep the values alive
+    return FrameState(code, frame.f_lasti, live, dead, rest)
+
+
+def _sort_slots(
+    code: CodeType, position: int, variables: Mapping[str, Any], slots: list[Any]
+) -> tuple[list[tuple[str, Any]], list[Any], list[Any]]:
+    """Split the occupied slots of a frame into its live variables, its dead variables and the rest."""
+    names_read, at = _live_names(code, position), 0
+    live: list[tuple[str, Any]] = []
+    dead: list[Any] = []
+    for index, name in enumerate(code.co_varnames):
+        is_cell = name in code.co_cellvars
+        if name not in variables:
+            if is_cell:  # it may be an empty cell or no cell yet, so later slots cannot be matched with their names
+                return (
+                    live,
+                    dead,
+                    [tuple(later for later in code.co_varnames[index:] if later in variables), *slots[at:]],
+                )
+            continue
+        if at == len(slots) or not (is_cell or slots[at] is variables[name]):
+            raise UnreadableFrame
+        if is_cell or name in names_read:
+            live.append((name, slots[at]))
+        else:
+            dead.append(slots[at])
+        at += 1
+    return live, dead, slots[at:]
+
+
+def _live_names(code: CodeType, position: int) -> frozenset[str]:
+    """Return the variables that may be read before they are assigned, from the instruction at ``position`` on."""
+    by_offset = _liveness(code)
+    while position > 0 and position not in by_offset:  # it may point into the cache behind an instruction
+        position -= 2
+    return by_offset.get(position, frozenset(code.co_varnames))
+
+
+@functools.lru_cache(maxsize=1_000)
+def _liveness(code: CodeType) -> dict[int, frozenset[str]]:
+    """Return the live variables before each instruction, by backward data-flow analysis; empty if it cannot be done.
+
+    Any instruction may raise, so the variables of its exception handler are live too.
+    """
+    handlers = getattr(dis.Bytecode(code), "exception_entries", None)
+    if handlers is None or not _INTROSPECTION.isdisjoint(code.co_names):
+        return {}
+    instructions = list(dis.get_instructions(code))
+    live: dict[int, frozenset[str]] = {instruction.offset: frozenset() for instruction in instructions}
+    following = [instruction.offset for instruction in instructions[1:]]
+    is_changed = True
+    while is_changed:  # the sets only grow
+        is_changed = False
+        for instruction, after in reversed(list(zip(instructions, [*following, None], strict=True))):
+            names = set() if after is None or instruction.opname in _NO_FALL_THROUGH else set(live[after])
+            if instruction.opcode in dis.hasjrel:
+                names |= live[instruction.argval]
+            if instruction.opcode in dis.haslocal or instruction.opcode in dis.hasfree:
+                used = instruction.argval if isinstance(instruction.argval, tuple) else (instruction.argval,)
+                if instruction.opname in ("STORE_FAST", "STORE_FAST_STORE_FAST"):
+                    names.difference_update(used)
+                else:
+                    names.update(used)
+            for handler in handlers:
+                if handler.start <= instruction.offset < handler.end:
+                    names |= live[handler.target]
+            if names != live[instruction.offset]:
+                live[instruction.offset], is_changed = frozenset(names), True
+    return live
+
+
+@functools.cache
+def is_readable() -> bool:
+    """Return whether this Python exposes variables, operands and the progress of loops as this module expects."""
+    operand, variable = object(), object()
+
+    def probe(kept: object) -> Iterator[Any]:
+        for _ in [0, 0, 0]:
+            yield [operand, (yield), kept]
+
+    generator = probe(variable)
+    next(generator)
+    try:
+        state = _read(generator)
+    except UnreadableFrame:
+        return False
+    return (
+        state is not None
+        and state.live == [("kept", variable)]
+        and any(value is operand for value in state.rest)
+        and any(type(value) is type(iter([])) and value.__length_hint__() == 2 for value in state.rest)
+    )

@@ -1,0 +1,312 @@
+"""One loaded copy of a protocol class during a search, whose state can be serialized, identified and replaced."""
+
+from __future__ import annotations
+
+import contextlib
+import random
+import types
+from collections.abc import Callable, Collection, Iterator, Mapping
+from typing import Any, Final
+
+from gostore.core.errors import PolicyError
+from gostore.explore.model.fast_copy import FastCopier
+from gostore.explore.model.fixed_random import FixedRandom
+from gostore.explore.model.hidden_state import (
+    Namespace,
+    ReachableVariables,
+    Unset,
+    is_immutable,
+    is_special,
+    modules_of,
+)
+from gostore.explore.model.state_copy import Constants, Frames, UncomparableValue, attribute_at_fault, key_of
+from gostore.explore.model.state_recipes import FrozenState, StoredState
+from gostore.protocol.node import Core
+from gostore.protocol.tasks import Wait
+from gostore.usercode.literals import is_plain
+
+CLOCK: Final = ("me", "now")
+NAMES: Final = ("me", "names")
+CALLS: Final = ("me", "calls")
+IMPORT: Final = "import"
+
+
+class HiddenStateFound(Exception):
+    """Raised when a callback uses state that the search does not track yet. The search restarts and includes it.
+
+    ``what`` identifies that state: :data:`CLOCK` (the node's clock), :data:`NAMES` (the counter of unique random IDs in
+    :class:`FixedRandom`), :data:`CALLS` (the incarnation number, which calls carry), ``(IMPORT, module)`` for a module
+    that a callback imports, or ``(namespace, name)`` for a variable (see :mod:`gostore.explore.model.hidden_state`).
+    """
+
+    def __init__(self, what: tuple[str, str]) -> None:
+        super().__init__(*what)
+        self.what = what
+
+
+class NodeInstance:
+    """One incarnation of a node during a search: its object, and the variables outside it that its code can reach.
+
+    Variables with mutable values, and those in ``changing``, are part of every state. The others are assumed to be
+    constant, which :meth:`compare` verifies after each callback. ``holds`` is the stored state that the live object
+    currently equals, if known. ``numbers`` maps frozen states to their state numbers. ``names`` holds the node's
+    counter of unique random IDs. ``load`` returns a new core of the same node that has not started.
+    """
+
+    def __init__(
+        self, node: int, core: Core, changing: set[tuple[str, str]], answers: FixedRandom, load: Callable[[], Core]
+    ) -> None:
+        self.node = node
+        self.holds: StoredState = None
+        self.numbers: dict[FrozenState, int] = {}
+        self.has_recipes = False
+        """Whether any state of this incarnation is rebuilt by replay."""
+        self._known_changing, self._answers, self._load = changing, answers, load
+        self._frames: Frames | None = Frames()
+        """The suspended frames of the live object, or None if a callback has run since they were listed."""
+        self._inspect(core, changing, answers)
+
+    def _inspect(self, core: Core, changing: set[tuple[str, str]], answers: FixedRandom) -> None:
+        """Make ``core`` the live node, and sort the variables that its code can reach into changing and fixed ones."""
+        cls = core.cls if core.app is None else type(core.app)
+        self.core = core
+        self._constants = Constants(core)
+        self._constants.place_of(answers)
+        self._quick = FastCopier(core, cls)
+        self.must_reload = False
+        """Whether a variable holds a generator, which only loading the class again can reset."""
+        self.names = answers.names
+        self._modules = modules_of(cls)
+        self._loaded: Mapping[str, types.ModuleType] = {} if self._modules is None else self._modules.loaded
+        for kind, name in sorted(changing):
+            if kind == IMPORT and self._modules is not None:
+                self._modules.find(name, fromlist=["*"])
+        self._loaded_count = len(self._loaded)
+        reachable = ReachableVariables(cls, self._loaded.values(), changing)
+        self._definitions = reachable.definitions
+        for definition in self._definitions.values():
+            self._constants.place_of(definition)
+        self._changing: dict[tuple[str, str], Namespace] = {}
+        if NAMES in changing:
+            self._changing[NAMES[0], "next"] = Namespace(NAMES[0], self.names, self.names)
+        self._fixed: list[tuple[Mapping[str, Any], str, Any, str]] = []
+        for namespace, name in reachable.variables:
+            value = namespace.values.get(name)
+            if (namespace.label, name) in changing or self._may_change(namespace, name, value):
+                self._track(namespace, name)
+            else:
+                self._fixed.append((namespace.values, name, value, namespace.label))
+        self._sizes = [(namespace.values, set(namespace.values), namespace.label)
+                       for namespace in reachable.namespaces.values()]  # fmt: skip
+        self.constant_values = tuple(
+            (label, name, key_of(value)) for _, name, value, label in self._fixed if is_plain(value)
+        )
+        """The values of the constant variables. Two incarnations may differ in them, if ``on_start`` assigns them."""
+
+    def _may_change(self, namespace: Namespace, name: str, value: Any) -> bool:
+        """Return whether a variable's value can change in place. Raises :class:`PolicyError` if it cannot be copied.
+
+        A library object that cannot be copied, such as a lock, is assumed to hold no state of the protocol.
+        """
+        if is_immutable(value):
+            return False
+        try:
+            self.test(value)
+        except UncomparableValue as error:
+            if _has_frames(value):
+                self.must_reload = True
+                return True
+            if isinstance(value, Iterator | Collection) or type(value) in self._definitions.values():
+                raise PolicyError(_cannot_copy(f"{namespace.label}.{name}", type(value).__name__, error)) from None
+            return False
+        return True
+
+    def _track(self, namespace: Namespace, name: str) -> None:
+        if namespace.is_shared:
+            raise PolicyError(
+                f"{namespace.label}.{name} can change, and all nodes share its module, which cannot be loaded twice; "
+                "the search must copy a node's state, so keep this value in an attribute of the node"
+            )
+        self._changing[namespace.label, name] = namespace
+
+    @property
+    def has_variables(self) -> bool:
+        """Whether the node's state includes variables outside its protocol object, such as globals."""
+        return bool(self._changing)
+
+    def compare(self) -> None:
+        """Raise :class:`HiddenStateFound` if a callback has changed something that was assumed to be constant.
+
+        It may have assigned, deleted or added a variable, or imported another of the user's modules.
+        """
+        for values, name, value, label in self._fixed:
+            if values.get(name, Unset) is not value:
+                raise HiddenStateFound((label, name))
+        for values, known, label in self._sizes:
+            if len(values) != len(known):
+                for name in values:
+                    if name not in known and not is_special(name) and (label, name) not in self._changing:
+                        raise HiddenStateFound((label, name))
+        if len(self._loaded) != self._loaded_count:
+            raise HiddenStateFound((IMPORT, list(self._loaded)[self._loaded_count]))
+
+    @property
+    def calls(self) -> tuple[tuple[str, int], ...]:
+        """The number of calls that the live node has sent to each other node."""
+        tasks = self.core.tasks
+        return () if tasks is None else tuple(sorted(tasks.counts.items()))
+
+    def freeze(self) -> FrozenState | None:
+        """Serialize the live state, or return None if it must be rebuilt by replay.
+
+        Raises :class:`UncomparableValue` if it cannot be copied for another reason than a suspended frame.
+        """
+        tasks, self._frames = self.core.tasks, None
+        if self.must_reload or (tasks is not None and tasks.suspended):
+            return None
+        quick = None if self._changing else self._quick.freeze()
+        try:
+            data = self._constants.freeze(self.state()) if quick is None else quick
+        except UncomparableValue:
+            self.freeze_for_reading()
+            return None
+        self._frames = _NO_FRAMES
+        return FrozenState(quick is not None, data, self.calls)
+
+    def freeze_for_reading(self) -> FrozenState:
+        """Serialize the live state without its suspended callbacks, and with placeholders for its generators."""
+        return FrozenState(False, self._constants.freeze(self.state(), for_reading=True))
+
+    def key(self) -> tuple[Any, str]:
+        """Return the key of the live state without its call counters, and what is missing from that key, or ""."""
+        tasks, frames = self.core.tasks, Frames()
+        key = frames.key_of((self.state(), *(tasks.waits() if tasks is not None else ())))
+        self._frames = frames
+        return key, frames.unidentified
+
+    def begin_callback(self) -> None:
+        """Note that the live state is about to change."""
+        self.holds = self._frames = None
+
+    def state(self) -> Any:
+        """Return the node's state: its protocol object, or the pair (object, variable values).
+
+        The pair is used if the search tracks global variables or class attributes that change.
+        """
+        if not self._changing:
+            return self.core.app
+        return self.core.app, {key: namespace.values.get(key[1], Unset) for key, namespace in self._changing.items()}
+
+    def test(self, value: Any, *, for_reading: bool = False) -> None:
+        """Raise :class:`UncomparableValue` if ``value`` cannot be copied and compared as part of a state."""
+        self._constants.freeze(value, for_reading=for_reading)
+        key_of(value)
+
+    def explain(self, error: UncomparableValue) -> str:
+        """Return an error message that names the attribute that cannot be copied, and suggests a remedy."""
+        app = self.core.app
+        attributes = getattr(app, "__dict__", {})
+        attribute = attribute_at_fault(attributes, lambda value: self.test(value, for_reading=True))
+        where = f"{type(app).__name__}.{attribute}" if attribute else type(app).__name__
+        kind = type(attributes[attribute]).__name__ if attribute else error.kind
+        return _cannot_copy(where, kind, error)
+
+    def thaw(self, frozen: FrozenState | None) -> None:
+        """Replace the live state. None stands for the class as it is when it has been loaded."""
+        self._close_frames()
+        if frozen is None:
+            self._inspect(self._load(), self._known_changing, self._answers)
+            return
+        core = self.core
+        core.app = (
+            self._quick.thaw(frozen.data) if frozen.is_quick else self._install(self._constants.thaw(frozen.data))
+        )
+        if frozen.calls or core.tasks is not None:
+            core.scheduler().reset(frozen.calls)
+
+    def _close_frames(self) -> None:
+        """End the live state's coroutines and generators.
+
+        Left to the garbage collector, their ``finally`` blocks would act in the middle of another state's callback.
+        """
+        core, frames = self.core, self._frames
+        if frames is None and (core.tasks is not None or self.has_recipes):
+            frames = Frames()
+            with contextlib.suppress(UncomparableValue):
+                frames.key_of((*(core.tasks.unfinished() if core.tasks is not None else ()), self.state()))
+        self._frames = _NO_FRAMES
+        if frames is None or not frames.owners:
+            return
+        core.actions = []  # a result may still refer to the old list
+        with core.steps.halted():
+            for owner in frames.owners:
+                if type(owner) is Wait:
+                    owner.is_awaited, owner.task = True, None
+                elif hasattr(owner, "close"):  # an async generator is closed by its tasks' hook, or not at all
+                    with contextlib.suppress(Exception):
+                        owner.close()
+        core.cancel_write()
+
+    def _install(self, state: Any) -> Any:
+        """Restore the tracked global variables and class attributes from ``state``, and return its protocol object."""
+        if not self._changing:
+            return state
+        app, values = state
+        for key, namespace in self._changing.items():
+            namespace.assign(key[1], values.get(key, Unset))
+        return app
+
+    def compare_with(self, other: NodeInstance) -> None:
+        """Raise :class:`HiddenStateFound` if another instance of the class differs in a supposed constant."""
+        for name in other._loaded.keys() - self._loaded.keys():
+            raise HiddenStateFound((IMPORT, name))
+        for label, name, *_ in sorted({*self.constant_values} ^ {*other.constant_values}, key=repr):
+            raise HiddenStateFound((label, name))
+        for key in sorted(self._changing.keys() ^ other._changing.keys()):
+            raise HiddenStateFound(key)
+
+    def take(self, other: NodeInstance) -> None:
+        """Copy the state of ``other``, a separately loaded instance of the same class without suspended frames."""
+        self._close_frames()
+        frozen = other._constants.freeze(other.state())
+        labels = {id(definition): label for label, definition in other._definitions.items()}
+        constants = [
+            self._constants.found[2]
+            if isinstance(value, random.Random)
+            else self._definitions.get(labels.get(id(value), ""), value)
+            for value in other._constants.found[2:]
+        ]
+        self.core.app = self._install(Constants.thawed(frozen, [self.core, self.core.me, *constants]))
+        if other.calls or self.core.tasks is not None:
+            self.core.scheduler().reset(other.calls)
+
+    def copy(self, frozen: FrozenState, core: Core) -> Any:
+        """Return a copy of the protocol object in the serialized state ``frozen``.
+
+        The node's tracked global variables and class attributes are also set to their values in that state.
+        """
+        if frozen.is_quick:
+            return self._quick.thaw(frozen.data, core)
+        if self._changing:
+            self._close_frames()
+            self.holds = None
+        return self._install(self._constants.thaw(frozen.data, core))
+
+
+_NO_FRAMES: Final = Frames()
+
+
+def _has_frames(value: Any) -> bool:
+    frames = Frames()
+    try:
+        frames.key_of(value)
+    except UncomparableValue:
+        return False
+    return bool(frames.owners)
+
+
+def _cannot_copy(where: str, kind: str, error: UncomparableValue) -> str:
+    return (
+        f"{where} holds a {kind}, which cannot be copied ({error}), but the search must copy a node's state: "
+        "store only plain values, lists, sets, dictionaries and instances of your own classes there"
+    )

@@ -1,0 +1,103 @@
+"""Recipes for the node states that cannot be copied, because they contain a suspended coroutine or generator.
+
+Such a state is stored as its predecessor and the input that led from there to it. Following the predecessors ends at a
+state that could be copied, or before the node's start. Callbacks are deterministic, so running the inputs again
+rebuilds the state. A checksum of each callback's actions detects a class for which that is not true.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from gostore.explore.model.fixed_random import FixedRandom
+from gostore.protocol.node import Action, Core, Deliver, Reply, Send, Write
+from gostore.protocol.suspending_core import InputHistory
+from gostore.protocol.values import unpack
+
+
+class FrozenState(NamedTuple):
+    """A serialized state. ``is_quick`` says whether the fast copier wrote ``data``.
+
+    ``calls`` holds the number of calls that the node has sent to each other node.
+    """
+
+    is_quick: bool
+    data: bytes
+    calls: tuple[tuple[str, int], ...] = ()
+
+
+class NodeInput(NamedTuple):
+    """A call of the method ``callback`` of a node's core, with everything that the node can read during it.
+
+    ``draws`` holds the random numbers, if they did not come from the fixed sequence.
+    """
+
+    callback: str
+    args: tuple[Any, ...]
+    saved: bytes | None
+    life: int
+    clock_s: float
+    draws: tuple[float, ...] = ()
+
+
+class SimulatedPast(NamedTuple):
+    """The inputs that a node of a running simulation has had, as the first step of a recipe."""
+
+    peers: tuple[str, ...]
+    saved: bytes | None
+    life: int
+    rng_state: Any
+    inputs: tuple[tuple[Any, ...], ...]
+    reads: tuple[float, ...]
+
+    @classmethod
+    def of(cls, history: InputHistory, life: int) -> SimulatedPast:
+        return cls(history.peers, history.saved, life, history.rng_state, (*history.inputs,), (*history.reads,))
+
+    def replay(self, core: Core, answers: FixedRandom) -> None:
+        """Give the inputs to a core that has not started, whose generator ``answers`` repeats the node's numbers."""
+        core.peers, core.saved, core.life = self.peers, self.saved, self.life
+        answers.original = rng = _generator(self.rng_state)
+        answers.gauss_next = rng.gauss_next
+        try:
+            for callback, *args in self.inputs:
+                if isinstance(rng, FixedRandom):  # the simulation has replayed a counterexample
+                    rng.begin()
+                if callback == "request":
+                    args[2] = tuple(unpack(args[2]))
+                getattr(core, callback)(*args)
+            while core.is_writing:
+                core.written()
+        finally:
+            answers.original = None
+
+
+@dataclass(slots=True, eq=False)
+class Recipe:
+    """A state that is rebuilt by running ``step`` in the state ``before``. None stands for a newly loaded class."""
+
+    before: StoredState
+    step: NodeInput | SimulatedPast
+    checksum: int
+    readable: FrozenState | None = None
+    """The state's attributes for invariants, once they have been needed."""
+
+
+StoredState = FrozenState | Recipe | None
+
+
+def checksum_of(batches: Iterable[list[Action]]) -> int:
+    """Return a checksum of the visible actions of a callback. It ignores their order, which a set may change."""
+    kinds = (Send, Reply, Deliver, Write)
+    return sum(hash(action) for batch in batches for action in batch if type(action) in kinds)
+
+
+def _generator(state: Any) -> random.Random:
+    if state[0] == FixedRandom.STATE:
+        return FixedRandom(*state[1])
+    rng = random.Random(0)
+    rng.setstate(state)
+    return rng

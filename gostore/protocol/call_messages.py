@@ -1,0 +1,52 @@
+"""The messages that carry calls and their replies, and their descriptions for diagrams and statistics.
+
+They are ordinary messages, so every transport, recording and fault treats them like any other. Each is a list that
+starts with a reserved marker:
+
+========== ======================================================================================
+``CALL``   life, number, the caller's message
+``REPLY``  life, number, the label of the call, the value that ``on_call`` returned
+``REFUSE`` life, number, the label of the call, the name of the receiver's class, which has no ``on_call``
+========== ======================================================================================
+
+``life`` is the caller's incarnation, and ``number`` counts its calls to this receiver. Together they identify a call,
+so that a late or duplicated reply never answers another one. Counting for each receiver makes the numbers independent
+of the order of calls to different nodes, which would otherwise multiply the model checker's states.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final
+
+CALL: Final = b"\xffgs:c"
+REPLY: Final = b"\xffgs:r"
+REFUSE: Final = b"\xffgs:x"
+
+PREFIXES: Final = (b"\x94\xc4\x05" + CALL, b"\x95\xc4\x05" + REPLY, b"\x95\xc4\x05" + REFUSE)
+"""The first bytes of the serialized messages: the msgpack headers of the list and of its marker, and the marker."""
+
+_LENGTHS: Final = {CALL: 4, REPLY: 5, REFUSE: 5}
+
+
+def is_call_message(message: Any) -> bool:
+    """Return whether a deserialized message is a call or a reply. Its last item is then the user's value."""
+    return (
+        type(message) is list
+        and len(message) > 3
+        and type(message[0]) is bytes
+        and _LENGTHS.get(message[0]) == len(message)
+    )
+
+
+def call_label(message: list[Any], label_of: Callable[[Any], str]) -> str:
+    """Return the label of a call or reply in statistics, such as ``Get`` or ``Get reply``."""
+    return label_of(message[-1]) if message[0] == CALL else f"{label_of(message[3])} reply"
+
+
+def call_text(message: list[Any], text_of: Callable[[Any], str]) -> str:
+    """Describe a call or reply: ``call 1: Get()``, or ``reply 1 to Get: 7``."""
+    if message[0] == CALL:
+        return f"call {message[2]}: {text_of(message[-1])}"
+    value = text_of(message[-1]) if message[0] == REPLY else "no on_call"
+    return f"reply {message[2]} to {message[3]}: {value}"

@@ -1,0 +1,405 @@
+"""Runs the ``async`` callbacks of a protocol node, and implements ``me.call``, ``me.quorum`` and ``me.sleep``.
+
+Theory of operation
+-------------------
+There is no event loop here. A callback's coroutine is a :class:`Task`, which runs until it awaits a :class:`Wait`. The
+wait sends ordinary messages (:mod:`gostore.protocol.call_messages`) and sets an ordinary timer. When a reply arrives or
+the timer expires, the task continues as a part of that event. Drivers, recordings and the model checker therefore see
+only the actions of :mod:`gostore.protocol.node`, and a reply waits for a preceding save like any other message.
+
+The tables ``calls`` and ``timers`` lead to every suspended task. A wait leaves them when it ends, so a late or
+duplicated reply finds no entry and is ignored.
+
+A crash runs no ``except`` or ``finally`` block. Python would run them when it discards the coroutines of a dead node,
+so the node's code is halted first (:meth:`StepBudget.halt`).
+"""
+
+from __future__ import annotations
+
+import heapq
+import math
+import sys
+import weakref
+from collections import deque
+from collections.abc import AsyncGenerator, Awaitable, Coroutine, Generator, Hashable, Iterable
+from functools import partial
+from types import CodeType, CoroutineType
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
+
+from gostore.protocol.call_messages import CALL, REFUSE, REPLY
+from gostore.protocol.message_labels import label_of
+from gostore.protocol.values import pack, short, unpack
+from gostore.usercode.runtime.asyncio_stub import AWAITABLES
+from gostore.usercode.runtime.error_reports import raised_at
+
+if TYPE_CHECKING:
+    from gostore.protocol.node import Core, Request
+
+SUSPENDED_MAX: Final = 50_000
+"""The maximum number of suspended callbacks of one node, which take about 100 MB. One more terminates the node."""
+
+RELAYS_CALLS: Final = "__relays_calls__"
+"""If a class has this attribute, its ``on_message`` gets calls and replies unopened, to pass them to another core."""
+
+_NOT_AWAITABLE: Final = ("can't be used in 'await' expression", "object can't be awaited")
+"""Python's messages for ``await`` on an ordinary value, before and since version 3.14."""
+
+
+class Caller(NamedTuple):
+    """The call that a running ``on_call`` answers."""
+
+    node: str
+    life: int
+    number: int
+    label: str
+
+
+class Task:
+    """The coroutine of one ``async`` callback.
+
+    ``asker`` receives its result: a client's request, a caller, the wait of this node's own quorum, or nobody.
+    """
+
+    def __init__(self, callback: str, coroutine: Coroutine[Any, Any, Any], asker: Asker) -> None:
+        self.callback = callback
+        self.coroutine = coroutine
+        self.asker = asker
+
+
+class Wait:
+    """The result of ``me.call``, ``me.quorum`` or ``me.sleep``. Like a coroutine, it does nothing until it is awaited.
+
+    It ends when ``count`` of the ``nodes`` have replied to ``message``, or after ``seconds``.
+    """
+
+    def __init__(
+        self, core: Core, method: str, seconds: float | None, nodes: tuple[str, ...], count: int, message: Any
+    ) -> None:
+        self.core = core
+        self.method = method
+        self.seconds = seconds
+        self.nodes = nodes
+        self.count = count
+        self.message = message
+        self.label = "" if method == "sleep" else label_of(message)
+        self.is_awaited = False
+        self.task: Task | None = None
+        self.timer = ""
+        self.numbers: dict[str, int] = {}
+        """Maps each node that has yet to reply to the number of its call. The node's own part in a quorum has 0."""
+        self.replies: dict[str, Any] = {}
+        caller = sys._getframe(3)  # above the methods of Tasks and of Me
+        self.place = caller.f_code, caller.f_lineno
+
+    def __await__(self) -> Generator[Wait, Any, Any]:
+        if self.is_awaited:
+            raise RuntimeError(f"this {self!r} was awaited before: call me.{self.method} again")
+        self.is_awaited = True
+        if self.core.steps.is_halted:  # in an `__aexit__` that runs while the coroutine is discarded
+            raise GeneratorExit
+        self.core.scheduler().begin(self)
+        return (yield self)
+
+    def __del__(self) -> None:
+        if not self.is_awaited:
+            self.core.scheduler().note_unawaited(f"me.{self.method}", *self.place)
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError(f"{self!r} cannot be copied")
+
+    def __repr__(self) -> str:
+        return f"me.{self.method}({self.label})"
+
+
+if TYPE_CHECKING:
+    Asker = Request | Caller | Wait | None
+
+AWAITABLE_TYPES: Final = (CoroutineType, Wait)
+"""A callback that returns a value of one of these types continues as a task."""
+
+
+class Tasks:
+    """The suspended callbacks of one incarnation of a node, and the calls and timers for which they wait."""
+
+    def __init__(self, core: Core) -> None:
+        self.counts: dict[str, int] = {}
+        """Maps a node to the number of calls that this incarnation has sent to it."""
+        self.calls: dict[tuple[str, int], Wait] = {}
+        """The unanswered calls, by receiver and number."""
+        self.timers: dict[Hashable, Wait] = {}
+        self.suspended = 0
+        self.running = ""
+        """The name of the callback whose task ran last during the present event, or ""."""
+        self._core = core
+        self._ready: deque[tuple[Task, Any, Exception | None]] = deque()
+        """The tasks that can continue, each with the result or the exception of its ``await``."""
+        self._timer_numbers = _TimerNumbers()
+        self._unawaited: Exception | None = None
+        weakref.finalize(self, core.steps.halt)  # runs before the finalizers of the coroutines
+
+    # the methods of ``me``
+
+    def call(self, to: str, message: Any, timeout_s: float | None) -> Wait:
+        self._check_node("me.call", to)
+        return Wait(self._core, "call", _timeout("me.call", timeout_s), (to,), 1, message)
+
+    def quorum(self, message: Any, count: int | None, timeout_s: float | None, nodes: Iterable[str] | None) -> Wait:
+        if nodes is None:
+            called = (self._core.name, *self._core.peers)
+        elif isinstance(nodes, str) or not isinstance(nodes, Iterable):
+            raise TypeError(f"me.quorum: nodes = {nodes!r}: expected a list of names, such as me.peers")
+        else:
+            called = tuple(sorted(nodes) if isinstance(nodes, set | frozenset) else dict.fromkeys(nodes))
+            for node in called:
+                self._check_node("me.quorum", node)
+        if count is None:
+            count = len(called) // 2 + 1
+        if not isinstance(count, int) or isinstance(count, bool) or not min(1, len(called)) <= count <= len(called):
+            allowed = f"1 to {len(called)}, the number of nodes that it calls" if called else "0, as it calls no node"
+            raise ValueError(f"me.quorum: count = {count!r}: expected {allowed}")
+        return Wait(self._core, "quorum", _timeout("me.quorum", timeout_s), called, count, message)
+
+    def sleep(self, seconds: float) -> Wait:
+        if not _is_duration(seconds):
+            raise ValueError(f"me.sleep({seconds!r}): expected seconds, 0 or more")
+        return Wait(self._core, "sleep", seconds, (), 0, None)
+
+    def _check_node(self, method: str, node: Any) -> None:
+        core = self._core
+        if not isinstance(node, str) or (node not in core.known and node not in core.peers):
+            peers = short(", ".join(core.peers), 1_000) or "none"
+            raise ValueError(f"{method}: there is no node {short(repr(node))}; me.peers are {peers}")
+
+    def begin(self, wait: Wait) -> None:
+        """Send the calls and set the timer of a wait. This runs inside the ``await``, which raises its errors."""
+        core = self._core
+        if self.suspended >= SUSPENDED_MAX:
+            core.refuse(
+                f"{SUSPENDED_MAX:,} callbacks are suspended: give a timeout_s to calls that may never be answered"
+            )
+        message, wait.message = wait.message, None
+        for node in wait.nodes:
+            if node == core.name and wait.method == "quorum":
+                wait.numbers[node] = 0
+                copy = unpack(pack(message, core.classes), core.classes)
+                self._ready.append((Task("on_call", self._answer_own(copy), wait), None, None))
+                continue
+            number = self.counts.get(node, 0) + 1
+            core.me.send(node, [CALL, core.life, number, message])
+            self.counts[node] = wait.numbers[node] = number
+            self.calls[node, number] = wait
+        if wait.seconds is not None:
+            purpose = "me.sleep" if wait.method == "sleep" else f"timeout of {wait!r}"
+            wait.timer = self._timer_numbers.take(purpose)
+            core.me.timer(wait.timer, wait.seconds)
+            self.timers[wait.timer] = wait
+
+    async def _answer_own(self, message: Any) -> Any:
+        """Call this node's own ``on_call`` for its quorum."""
+        function = getattr(self._core.app, "on_call", None)
+        if function is None:
+            return _Refusal(type(self._core.app).__name__)
+        value = function(self._core.name, message)
+        del message  # so that it is no part of the node's state
+        return await value if isinstance(value, AWAITABLE_TYPES) else value
+
+    # events
+
+    def receive(self, sender: str, data: bytes) -> None:
+        """Handle a call or a reply."""
+        core = self._core
+        if getattr(type(core.app), RELAYS_CALLS, False):
+            core.app.on_message(sender, unpack(data))
+            return
+        marker, life, number, *_, value = unpack(data, core.classes)
+        if marker == CALL:
+            caller, function = Caller(sender, life, number, label_of(value)), getattr(core.app, "on_call", None)
+            if function is None:
+                core.me.send(sender, [REFUSE, *caller[1:], type(core.app).__name__])
+            elif isinstance(result := function(sender, value), AWAITABLE_TYPES):
+                self.spawn("on_call", result, caller)
+            else:
+                self._return("on_call", caller, result)
+        elif life == core.life and (wait := self.calls.pop((sender, number), None)) is not None:
+            self._take_reply(wait, sender, value if marker == REPLY else _Refusal(value))
+
+    def expire(self, timer: Hashable) -> None:
+        """Handle the expiry of a timer in ``timers``."""
+        wait = self.timers.pop(timer)
+        if wait.method == "sleep":
+            self._end(wait, None, None)
+            return
+        missing = short(", ".join(wait.numbers), 200)
+        got = f"{len(wait.replies)} of {wait.count} replies; none" if wait.method == "quorum" else "no reply"
+        self._end(wait, None, TimeoutError(f"{wait!r}: {got} from {missing} within {wait.seconds:g} s"))
+
+    def spawn(self, callback: str, awaitable: Any, asker: Asker) -> None:
+        """Continue a callback that has returned ``awaitable`` as a task, which :meth:`run` starts."""
+        coroutine = awaitable if isinstance(awaitable, CoroutineType) else _awaiting(awaitable)
+        self._ready.append((Task(callback, coroutine, asker), None, None))
+
+    def run(self) -> None:
+        """Run tasks until all are suspended or done. An exception of a task propagates, and ``running`` names it."""
+        if self._ready:
+            # The event loop around the node must not adopt its async generators, or it would run their cleanup.
+            hooks = sys.get_asyncgen_hooks()
+            sys.set_asyncgen_hooks(None, partial(self._close_later, self._ready))
+            try:
+                while self._ready:
+                    self._step(*self._ready.popleft())
+                    self._raise_unawaited()
+            finally:
+                sys.set_asyncgen_hooks(*hooks)
+        self._raise_unawaited()
+        self.running = ""
+
+    def _close_later(self, ready: object, generator: AsyncGenerator[Any, Any]) -> None:
+        """Run the cleanup of an abandoned async generator as a task, because it may await."""
+        # A generator from before a `reset` belongs to another state of the model checker.
+        if ready is self._ready and self.running and not self._core.steps.is_halted:
+            self.spawn(self.running, generator.aclose(), None)
+
+    def _step(self, task: Task, value: Any, error: Exception | None) -> None:
+        self.running, coroutine = task.callback, task.coroutine
+        try:
+            wait = coroutine.send(value) if error is None else coroutine.throw(error)
+            while type(wait) is not Wait:
+                wait = coroutine.throw(TypeError(f"a node cannot await this: {AWAITABLES}"))
+        except StopIteration as end:
+            value = end.value
+        except TypeError as wrong:
+            if str(wrong).endswith(_NOT_AWAITABLE):
+                wrong.args = (f"{wrong}: {AWAITABLES}",)
+            raise
+        else:
+            wait.task = task
+            self.suspended += 1
+            if wait.method == "quorum" and not wait.count:
+                self._end(wait, {}, None)
+            return
+        self._return(task.callback, task.asker, value)
+
+    def _return(self, callback: str, asker: Asker, value: Any) -> None:
+        """Pass the result of a callback to whoever has asked for it."""
+        core = self._core
+        if asker is None:
+            return
+        if not isinstance(asker, Caller | Wait):
+            core.answer(asker, value)
+            return
+        try:
+            if isinstance(asker, Caller):
+                core.me.send(asker.node, [REPLY, *asker[1:], value])
+                return
+            if type(value) is not _Refusal:
+                value = unpack(pack(value, core.classes), core.classes)
+        except (TypeError, ValueError) as error:
+            raise core.unsendable_result(callback, value, error) from None
+        if asker.task is not None:
+            self._take_reply(asker, core.name, value)
+
+    def _take_reply(self, wait: Wait, node: str, value: Any) -> None:
+        del wait.numbers[node]
+        if type(value) is not _Refusal:
+            wait.replies[node] = value
+        elif len(wait.replies) + len(wait.numbers) < wait.count:
+            reason = f"{node} cannot reply, because {value.cls} has no method on_call(self, sender, message)"
+            self._end(wait, None, TypeError(f"{wait!r}: {reason}"))
+            return
+        if len(wait.replies) == wait.count:
+            # A fixed order, because the order of arrival would multiply the model checker's states.
+            replies = {name: wait.replies[name] for name in wait.nodes if name in wait.replies}
+            self._end(wait, replies if wait.method == "quorum" else value, None)
+
+    def _end(self, wait: Wait, value: Any, error: Exception | None) -> None:
+        """Remove a wait from the tables, and let its task continue with ``value`` or ``error``."""
+        for call in wait.numbers.items():
+            self.calls.pop(call, None)
+        if wait.timer:
+            self._timer_numbers.release(wait.timer)
+            if self.timers.pop(wait.timer, None) is not None:
+                self._core.me.cancel(wait.timer)
+        if wait.task is not None:  # it has none if the user's code has driven the coroutine itself
+            self._ready.append((wait.task, value, error))
+            self.suspended -= 1
+        wait.task, wait.timer, wait.numbers, wait.replies = None, "", {}, {}
+
+    # awaitables that are never awaited
+
+    def note_unawaited(self, name: str, code: CodeType, line: int) -> None:
+        """Record that the result of the function ``name`` was discarded without ``await``, which fails the callback."""
+        if self._unawaited is None:
+            text = f"{name}(...) was never awaited, so it did nothing: write `await` before it, in an `async def`"
+            self._unawaited = raised_at(RuntimeError(text), code.co_filename, line)
+
+    def _raise_unawaited(self) -> None:
+        if self._unawaited is not None:
+            raise self._unawaited
+
+    # for the model checker
+
+    def waits(self) -> list[Wait]:
+        """Return the waits that a reply or a timer can end, in an order that does not depend on their history."""
+        by_call = [self.calls[call] for call in sorted(self.calls)]
+        return list(dict.fromkeys([*by_call, *(self.timers[timer] for timer in sorted(self.timers, key=str))]))
+
+    def unfinished(self) -> list[Any]:
+        """Return the waits, and the tasks that an exception has kept from running."""
+        return [*self.waits(), *(task for task, _, _ in self._ready)]
+
+    def has_open_calls(self) -> bool:
+        """Return whether the node waits for a reply, or has yet to send one."""
+        askers = (wait.task.asker for wait in self.timers.values() if wait.task is not None)
+        return bool(self.calls) or any(isinstance(asker, Caller) for asker in askers)
+
+    def reset(self, counts: Iterable[tuple[str, int]]) -> None:
+        """Forget all tasks, and continue with the given numbers of calls for each receiver."""
+        self.calls, self.timers, self._ready = {}, {}, deque()
+        self.counts, self._timer_numbers = dict(counts), _TimerNumbers()
+        self.suspended, self.running, self._unawaited = 0, "", None
+
+
+class _Refusal(NamedTuple):
+    """The reply of a node whose class, named ``cls``, has no ``on_call``."""
+
+    cls: str
+
+
+class _TimerNumbers:
+    """Tells apart the timers with one purpose by the lowest free number, so that equal states have equal timers."""
+
+    def __init__(self) -> None:
+        self._taken: dict[str, tuple[str, int]] = {}
+        self._counts: dict[str, int] = {}
+        self._free: dict[str, list[int]] = {}
+
+    def take(self, purpose: str) -> str:
+        """Return an unused timer name, such as ``me.sleep`` or ``me.sleep #2``."""
+        self._counts[purpose] = count = self._counts.get(purpose, 0) + 1
+        free = self._free.setdefault(purpose, [])
+        number = heapq.heappop(free) if free else count
+        name = purpose if number == 1 else f"{purpose} #{number}"
+        self._taken[name] = purpose, number
+        return name
+
+    def release(self, name: str) -> None:
+        purpose, number = self._taken.pop(name)
+        self._counts[purpose] -= 1
+        if self._counts[purpose]:
+            heapq.heappush(self._free[purpose], number)
+        else:
+            del self._counts[purpose], self._free[purpose]
+
+
+async def _awaiting(awaitable: Awaitable[Any]) -> Any:
+    return await awaitable
+
+
+def _is_duration(seconds: Any) -> bool:
+    return isinstance(seconds, int | float) and not isinstance(seconds, bool) and 0 <= seconds < math.inf
+
+
+def _timeout(method: str, timeout_s: Any) -> float | None:
+    if timeout_s is not None and not _is_duration(timeout_s):
+        raise ValueError(f"{method}: timeout_s = {timeout_s!r}: expected seconds, 0 or more, or None for no limit")
+    return None if timeout_s is None else float(timeout_s)

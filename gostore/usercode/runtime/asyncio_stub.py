@@ -1,0 +1,42 @@
+"""The module that a protocol gets for ``import asyncio``: each function raises an error that names the alternative.
+
+A node has no event loop. Refusing the call rather than the import lets the error show the line that has to change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from types import ModuleType
+from typing import Any, Final
+
+AWAITABLES: Final = "await only me.call(...), me.quorum(...), me.sleep(...) and your own `async def` functions"
+
+_CONCURRENT: Final = (
+    "use await me.quorum(message, count) to call many nodes at once, "
+    "or me.timer(name, 0) to start an `async def on_timer` that runs concurrently"
+)
+_TIMEOUT: Final = "pass timeout_s to me.call or me.quorum, and catch TimeoutError"
+_SYNCHRONIZATION: Final = "callbacks interleave only at await, so test an attribute and await me.sleep(seconds)"
+_ALTERNATIVES: Final = {
+    "sleep": "use await me.sleep(seconds)",
+    **dict.fromkeys(("gather", "wait", "as_completed", "create_task", "ensure_future", "TaskGroup"), _CONCURRENT),
+    **dict.fromkeys(("wait_for", "timeout", "timeout_at"), _TIMEOUT),
+    **dict.fromkeys(("Lock", "Event", "Condition", "Semaphore", "Queue", "Future"), _SYNCHRONIZATION),
+}
+
+
+def asyncio_module(refusing: Callable[[str, str], Any]) -> ModuleType:
+    """Return a node's replacement for ``asyncio``. ``refusing(name, why)`` makes a function that raises when called."""
+
+    def attribute(name: str) -> Any:
+        if name.startswith("__"):
+            raise AttributeError(name)
+        if name.endswith("Error"):  # for `except` clauses
+            import asyncio
+
+            return getattr(asyncio, name)
+        return refusing(f"asyncio.{name}", f"a node has no event loop: {_ALTERNATIVES.get(name, AWAITABLES)}")
+
+    module = ModuleType("asyncio", __doc__)
+    vars(module)["__getattr__"] = attribute
+    return module
