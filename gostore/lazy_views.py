@@ -17,7 +17,8 @@ from gostore.system.extras import how_to_install
 HOMES: Final = {
     "ClusterView": "gostore.viz.live.widget",
     "Recording": "gostore.viz.live.journal_player",
-    "Steps": "gostore.viz.spacetime.step_player",
+    "Steps": "gostore.viz.debugger.step_player",
+    "attribute_changes": "gostore.testbed.attribute_history",
     "graph_of": "gostore.viz.cluster.networkx_graph",
     "open_failure": "gostore.play.player",
     "plot": "gostore.viz.figures",
@@ -25,6 +26,7 @@ HOMES: Final = {
     "situations_of": "gostore.play.situation_table",
     "situations_of_search": "gostore.play.situation_table",
     "space_time": "gostore.viz.spacetime.model",
+    "take_over": "gostore.play.player",
     "violation": "gostore.viz.spacetime.violation",
 }
 """The module that defines each class or function that :func:`load_view` can load."""

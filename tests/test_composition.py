@@ -209,7 +209,7 @@ def test_every_engine_gives_the_same_verdict_or_refuses(feature, engine):
     assert outcomes == ["holds", "violated"]
 
 
-def test_an_altered_message_breaks_the_right_class_or_the_engine_says_that_it_cannot_alter():
+def test_an_altered_message_breaks_the_right_class_in_a_replay_and_in_a_game():
     scenario = Scenario(prepare=lambda cluster: cluster.faults.alter_sync(1.0, source="n1"))
     spec = scenario.specification(is_wrong=False)
     clusters = (simulated(scenario, spec, partial(gs.simulate, seed=seed)) for seed in range(20))
@@ -217,9 +217,8 @@ def test_an_altered_message_breaks_the_right_class_or_the_engine_says_that_it_ca
     answer, again = gs.check(cluster, spec), gs.replay(cluster.recording_sync(), spec)
     assert (answer.outcome, again.outcome, again.parted) == ("violated", "violated", None)
     assert answer.turning_point().sentence.startswith("No single step is to blame: the request in step 10 reveals")
-    assert "does not reach the violation" in gs.play(cluster.recording_sync(), spec).view["note"]
-    with pytest.raises(BadRequest, match="needs more"):
-        gs.play(spec, run=cluster)
+    assert gs.play(cluster.recording_sync(), spec).view["wrong"]
+    assert gs.play(spec, run=cluster).view["wrong"]
     with pytest.raises(ConfigError, match="never alters messages"):
         searched_from_a_cluster(scenario, spec)
 

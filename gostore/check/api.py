@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any, Final
 
 from gostore.check.deliveries import CHECKS, Delivered, DeliveryViolation, agreement
@@ -119,6 +120,9 @@ class Answer(Verdict):
         """
         if self.run is None:
             raise BadRequest("this history was not recorded by a cluster of this notebook, so there is no diagram")
+        if hasattr(self.run, "take_over"):
+            options.setdefault("branch", partial(self.run.take_over, check=self.spec))
+            options.setdefault("analyse", self.turning_point if self.outcome == VIOLATED else None)
         if self.outcome != VIOLATED:
             return self.run.space_time(**options)
         return self.run.explain(self.sentence, self.time_s, about=self.about, **options)

@@ -133,6 +133,7 @@ def _continued_failure(result: Exploration, start: Any) -> Wrong:
     assert continued is not None, "the search began in a simulation"
     for event in continued.events:
         start.events.append(event)
+    start.events.states = continued.states
     point = result.turning_point(worlds_max=FUTURES_MAX, limit_s=UNLIMITED_S)
     return Wrong(
         f"{result.found}, {plural(len(result.steps), 'step')} later", time_s=continued.about[-1].time_s,

@@ -256,6 +256,7 @@ class ProcessClusterBase(Cluster):
         env = client_env()
         self._begun_ms = env.wall_ms() - int(self._time()[0] * 1000)
         self._record_faults(env, lambda: asyncio.get_running_loop().time())
+        self.events.origin_s = asyncio.get_running_loop().time() - self._time()[0]
         connection = Connection(env, cluster=self.name, secret=self._secret, host=self._client_host())
         connection.endpoint.register(JournalReceiver(self.events.deliver))
         connection.is_usable = weak_callback(self._answers)

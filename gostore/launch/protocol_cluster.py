@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import signal
-from collections.abc import Mapping
+import weakref
+from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final, cast
 
 from gostore.client.connection import Connection
@@ -33,6 +35,7 @@ from gostore.recordings.recording import Recording
 from gostore.testbed.base import check_number
 from gostore.testbed.protocol_cluster import ProtocolCluster, attributes_in, unwrap_reply
 from gostore.testbed.recording_builder import recording_of
+from gostore.testbed.state_history import StateHistory, history_of_recording
 
 BEGIN_TIMEOUT_S: Final = 15.0
 
@@ -96,6 +99,10 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         """Return the user's protocol code of every node that has run, including the removed ones."""
         return {name: self._others_run.get(name, self._program) for name in self._known}
 
+    def state_history(self) -> StateHistory:
+        """Return the history of the nodes' states so far, from their input logs."""
+        return history_of_recording(self._left or self._recorded({}), self.original_programs())
+
     def _recorded(self, attributes: Mapping[str, Mapping[str, str]]) -> Recording:
         until_s = self._time()[0]
         sources = {name: program.source for name, program in self.original_programs().items()}
@@ -120,6 +127,8 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         connection = await super()._connect()
         # Times in the journal count from the cluster's start.
         self._record_faults(connection.env, lambda: self._time()[0])
+        self.events.origin_s = 0.0
+        self.events.states = partial(_state_history, weakref.ref(self))
         return connection
 
     async def _follow(self, name: str) -> None:
@@ -226,3 +235,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         if self._processes[name].status == -signal.SIGVTALRM:
             return "was ended because a callback did not return; its log shows where it was"
         return super().why_ended(name)
+
+
+def _state_history(cluster: Callable[[], ProtocolProcesses | None]) -> StateHistory | None:
+    return None if (alive := cluster()) is None else alive.state_history()

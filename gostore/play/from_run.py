@@ -14,7 +14,7 @@ from gostore.core.errors import BadRequest
 from gostore.play.game import Game, GameTokenStep
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack_foreign as unpack
-from gostore.recordings.recorder import MESSAGE, MET, REQUEST, key_of_timer
+from gostore.recordings.recorder import BEGUN, MESSAGE, MET, REQUEST, key_of_timer
 from gostore.recordings.recording import RecordedRequest, RecordedStep, Recording
 
 
@@ -58,15 +58,19 @@ def asks_of_recording(recording: Recording, steps: Sequence[RecordedStep]) -> di
     return asks
 
 
-def take_recorded(game: Game, steps: Sequence[RecordedStep], operations: Sequence[RecordedRequest]) -> None:
+def take_recorded(
+    game: Game, steps: Sequence[RecordedStep], operations: Sequence[RecordedRequest], begin: int = 0
+) -> None:
     """Execute the steps of a recorded run in the interactive ``game``, stopping at the first violation.
 
-    ``operations`` lists the recording's requests by number. Raises :class:`BadRequest` for a step that does not fit.
+    ``operations`` lists the recording's requests by number, and ``begin`` recorded steps precede ``steps``. Raises
+    :class:`BadRequest` for a step that does not fit.
     """
     clients = [asks[0].client if asks else "" for asks in game.found.asks]
     left = Counter((step.node, *step.what[:2]) for step in steps if step.kind == MESSAGE)
     arrived: set[tuple[int, int]] = set()
-    for step in steps:
+    game.recorded[0] = begin
+    for number, step in enumerate(steps, begin + 1):
         if game.now.wrong:
             return
         if step.kind == MET or step.node not in game.names:
@@ -95,6 +99,8 @@ def take_recorded(game: Game, steps: Sequence[RecordedStep], operations: Sequenc
                 client = operations[step.what[1]].process
                 if client in clients:
                     game.take(("request", node, clients.index(client), 0))
+        if game.at not in game.recorded or (not game.at and step.kind == BEGUN):
+            game.recorded[game.at] = number
 
 
 def _message_index(game: Game, sender: int, to: int, data: bytes, arrived: set[tuple[int, int]]) -> int:

@@ -93,6 +93,8 @@ class Game:
         self.always = self.found.spec.always
         self.positions: list[Position] = []
         self.at = 0
+        self.recorded: dict[int, int] = {}
+        """Maps each position that repeats a recorded run to the number of its step in the recording."""
         self._budget = budget
         self.answers = answers
         self._stale = True
@@ -312,6 +314,16 @@ class Game:
         while positions[-1].parent is not None:
             positions.append(self.positions[positions[-1].parent])
         return positions[::-1]
+
+    def step_numbers(self) -> list[int]:
+        """Return the step number of each position of :meth:`path`.
+
+        A recording also numbers starts and finished saves, so the numbers of a game that repeats one have gaps.
+        """
+        numbers = [-1]
+        for position in self.path():
+            numbers.append(self.recorded.get(position.number, numbers[-1] + 1))
+        return numbers[1:]
 
     def steps(self) -> list[Step]:
         """Return the steps of the execution that the user has chosen so far.

@@ -1,4 +1,4 @@
-"""The notebook widget for the game that ``gs.play(Turn, 3)`` opens, controlled with the mouse or the keyboard."""
+"""The game that ``gs.play(Turn, 3)`` opens in the debugger, and the ways to begin one."""
 
 from __future__ import annotations
 
@@ -6,24 +6,24 @@ import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from os import PathLike
-from pathlib import Path
 from typing import Any, Final
-
-import traitlets
 
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.specification import BUDGET_MAX, Specification
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import Event
 from gostore.explore.counterexample_token import Token, budget_of
+from gostore.explore.diagnosis.turning_point import TurningPoint, turning_point
 from gostore.explore.model.global_state import Budget
-from gostore.explore.replay.recording_replay import RecordingReplay, replay_recording
+from gostore.explore.replay.recording_replay import RecordingReplay, repeat_run, replay_recording
 from gostore.explore.replay.to_schedule import schedule_of
+from gostore.explore.replay.turning_point import violating_step
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup, setup_for
 from gostore.explore.token_properties import describe_missing
 from gostore.play.from_run import asks_of_recording, asks_of_run, steps_of_run, take_recorded
 from gostore.play.game import POSITIONS_MAX, Game, GameTokenStep, Option
+from gostore.play.game_document import document_of, prologue_of, visiting
 from gostore.play.game_specification import (
     completed_by_replay,
     fault_limit,
@@ -35,13 +35,14 @@ from gostore.play.property_status import describe_checked, has_property, lights_
 from gostore.play.request_discovery import infer_check
 from gostore.play.steps_to_events import GameJournal
 from gostore.play.violation_search import find_violation
-from gostore.recordings.recorder import BEGUN, MET
+from gostore.protocol.class_loading import Runnable
+from gostore.recordings.recorder import BEGUN, MET, SAVED
 from gostore.recordings.recording import RecordedStep, Recording, as_recording
-from gostore.viz.assets import HOME, build_widget_module
+from gostore.viz.debugger.document import packed
+from gostore.viz.debugger.widget import DebuggerWidget
+from gostore.viz.spacetime.labels import state_after
 from gostore.viz.spacetime.model import SpaceTime
-from gostore.viz.spacetime.step_player import state_after
 from gostore.viz.static_image import live_image
-from gostore.viz.widget_base import FallbackWidget
 
 LIMIT_S: Final = 10.0
 """The time limit of the search behind the button "Show me how it breaks"."""
@@ -54,9 +55,14 @@ DOUBLES: Final = 50
 """The default number of duplicated messages allowed in a game. The two constants above limit timers and crashes."""
 BEFORE: Final = 30
 """The number of steps before the violation at which a game starts, if the whole recording cannot be played."""
+FUTURE: Final = 200
+"""The number of recorded steps that a game keeps as its first branch when the user takes over a run."""
+TAKEN_OVER: Final = "You are the network now. Choose a move, or press the right arrow to follow the original run."
+TURNING_S: Final = 2.0
+"""The time limit of the search for the turning point, which the debugger starts by itself."""
 
 
-class Player(FallbackWidget):
+class Player(DebuggerWidget):
     """The notebook widget for an interactive game; see :func:`play`.
 
     ``game`` holds the tree of executions tried so far.
@@ -64,17 +70,6 @@ class Player(FallbackWidget):
     ``not_checked`` names what the protocol class must do beyond the game's properties, such as "whether it answers in
     time".
     """
-
-    _esm = build_widget_module(HOME / "cards.js", Path(__file__).with_name("play.js"))
-    _css = (HOME / "cards.css").read_text(encoding="utf-8") + Path(__file__).with_name("play.css").read_text("utf-8")
-    title = traitlets.Unicode().tag(sync=True)
-    names = traitlets.List(traitlets.Unicode()).tag(sync=True)
-    scope = traitlets.List(traitlets.Unicode()).tag(sync=True)
-    """The lines that say what the game checks, and what it does not."""
-    view = traitlets.Dict().tag(sync=True)
-    """The current position, as the data that the front end draws."""
-    picture = traitlets.Unicode().tag(sync=True)
-    """The space-time diagram of the current position, as SVG. It is large, so it is sent after ``view``."""
 
     def __init__(
         self, found: Setup, budget: Budget, always: Invariant | None, title: str, answers: str = "any", *,
@@ -84,11 +79,23 @@ class Player(FallbackWidget):
         self._config, self.budget, self.not_checked = self.game.found, budget, not_checked
         self._options: list[Option] = []
         self._keeper: asyncio.TimerHandle | None = None
-        self._wrong = ""
-        scope = [describe_checked(self.spec), *([f"Not checked: {not_checked}."] if not_checked else [])]
-        super().__init__(title=title, names=list(found.names), scope=scope)
+        self._wrong = self._note = ""
+        self.names = list(found.names)
+        self.scope = [describe_checked(self.spec), *([f"Not checked: {not_checked}."] if not_checked else [])]
+        """The lines that say what the game checks, and what it does not."""
+        self.view: dict[str, Any] = {}
+        """The current position as plain data."""
+        self.landmarks: dict[int, str] = {}
+        """Maps positions of the game to labels that the debugger shows below their steps."""
+        self._replay: RecordingReplay | None = None
+        """The recorded run that the game repeats, if any."""
+        self._prologue = prologue_of(self.game)
+        self._followed: dict[int, int] = {}
+        """Maps a position to the child that was visited last, through which the debugger shows the steps ahead."""
+        self._turning: dict[int, tuple[int | None, str]] = {}
+        """Maps a violating position that was analysed to the number of its turning point, and a sentence about it."""
+        super().__init__(title=title)
         self._draw()
-        self.on_msg(self._on_message)
 
     # the public interface
 
@@ -114,17 +121,24 @@ class Player(FallbackWidget):
 
     @property
     def steps(self) -> list[str]:
-        """The steps that the user has taken to reach the current state, with one sentence for each."""
-        return [position.words for position in self.game.path()[1:]]
+        """One sentence for each step up to the current state; ``steps[n - 1]`` describes step ``n``.
+
+        In a game that repeats a recorded run, they include the recorded starts and saves.
+        """
+        numbers = self.game.step_numbers()
+        own = {number: position.words for number, position in zip(numbers[1:], self.game.path()[1:], strict=True)}
+        recorded = () if self._replay is None else self._replay.steps
+        return [own.get(number) or str(recorded[number - 1]) for number in range(1, numbers[-1] + 1)]
+
+    @property
+    def picture(self) -> str:
+        """The space-time diagram of the steps so far, as SVG."""
+        return self.space_time().svg()
 
     def space_time(self) -> SpaceTime:
         """Return the steps so far as a space-time diagram."""
-        story = GameJournal(self.game)
-        return story.diagram(story.sentence() if self.game.now.wrong else self.title, WIDTH_PX)
-
-    def save(self, path: str | Path) -> Path:
-        """Write the space-time diagram of the steps so far to a ``.pdf``, ``.svg`` or ``.png`` file."""
-        return self.space_time().save(path)
+        story, (too_late, _) = GameJournal(self.game), self._turning.get(self.game.at, (None, ""))
+        return story.diagram(story.sentence() if self.game.now.wrong else self.title, WIDTH_PX, too_late)
 
     def __repr__(self) -> str:
         if self._wrong:
@@ -139,16 +153,19 @@ class Player(FallbackWidget):
 
     # messages from the front end
 
-    def _on_message(self, _: Any, content: Any, __: Any) -> None:
+    def handle(self, request: Any) -> None:
         note = ""
         try:
-            match content:
+            match request:
                 case {"type": "act", "option": int(number)} if 0 <= number < len(self._options):
                     self.game.act(self._options[number].step)
                 case {"type": "go", "to": int(number)}:
                     self.game.go(number)
                 case {"type": "again"}:
-                    self.game = Game(self._config, self.budget, answers=self.game.answers)
+                    self._renew(self.game.answers)
+                case {"type": "analyse"}:
+                    self._analyse()
+                    note = self._note
                 case {"type": "search"}:
                     note = self._search()
                 case _:
@@ -156,7 +173,50 @@ class Player(FallbackWidget):
         except GoStoreError as error:
             note = error.message
         self._draw(note)
+        self.send({"type": "done"})
         self._keep_soon()
+
+    def _renew(self, answers: str) -> None:
+        """Begin a new game, in which the nodes draw the random numbers ``answers``."""
+        begin = self.game.recorded.get(0)
+        self.game = Game(self._config, self.budget, answers=answers)
+        self.game.recorded |= {} if begin is None else {0: begin}
+        self._followed, self._turning, self.landmarks = {}, {}, {}
+
+    def _last_position(self) -> int:
+        """Return the end of the execution that the debugger shows, which continues beyond the current position."""
+        game = self.game
+        self._followed |= {position.parent: position.number for position in game.path() if position.parent is not None}
+        position = game.now
+        while position.children:
+            position = game.positions[self._followed.get(position.number, position.children[-1])]
+        return position.number
+
+    def _analyse(self) -> None:
+        """Find the turning point of the execution that the debugger shows, if that ends in a violation."""
+        game, last = self.game, self._last_position()
+        if last in self._turning or not game.positions[last].wrong:
+            return
+        with visiting(game, last):
+            try:
+                if self._replay is not None and self._replay.violation and last in game.recorded:
+                    point = self._replay.turning_point(limit_s=TURNING_S)
+                    self._turning[last] = point.step, point.sentence
+                else:
+                    self._turning[last] = self._renumbered(turning_point(game.token(), game.found, limit_s=TURNING_S))
+            except GoStoreError as error:
+                self._turning[last] = None, f"The turning point is unknown: {error.message}"
+
+    def _renumbered(self, point: TurningPoint) -> tuple[int, str]:
+        """Return the game's number for a turning point, and a sentence. A token lacks the losses of a lossy network."""
+        game = self.game
+        numbers = [
+            number for position, number in zip(game.path(), game.step_numbers(), strict=True)
+            if position.step is None or position.step.kind != "lose" or game.found.channels == "fifo"
+        ]  # fmt: skip
+        if numbers == list(range(len(numbers))):
+            return point.step, point.sentence
+        return numbers[point.step], f"It was too late after step {numbers[point.step]}: {point.text}"
 
     def _search(self) -> str:
         """Search for a short counterexample, load it into the game, and return a message for the player."""
@@ -165,7 +225,7 @@ class Player(FallbackWidget):
             return answer.sentence
         if answer.token.answers == self.game.answers:
             return self.load(answer.token.steps)
-        self.game = Game(self._config, self.budget, answers=answer.token.answers)
+        self._renew(answer.token.answers)
         return f"{self.load(answer.token.steps)} The nodes draw other random numbers here, so a new game has begun."
 
     def begin(self, steps: Iterable[GameTokenStep], note: str) -> None:
@@ -179,12 +239,12 @@ class Player(FallbackWidget):
         Return a sentence that says which violation the steps lead to, if any.
         """
         self.game.load(steps)
-        end = self.game.at
+        end, steps_taken = self._last_position(), self.game.step_numbers()[-1]
         wrong = GameJournal(self.game).sentence() or "No violation"
         self.game.at = 0
         if not end:
             return f"{wrong}, before the first step."
-        return f"{wrong}, after {len(self.game.path(end)) - 1} steps. Press the right arrow to see them."
+        return f"{wrong}, after {steps_taken} steps. Press the right arrow to see them."
 
     # drawing
 
@@ -198,7 +258,7 @@ class Player(FallbackWidget):
         says = now.words
         if now.wrong and steps:
             fewer = len(game.fewest())
-            says += f". You broke it in {steps} steps." + (
+            says += f". You broke it in {steps} {'moves' if game.recorded else 'steps'}." + (
                 f" {fewer} are enough." if fewer < steps else " Each of them is needed."
             )
         before = game.positions[now.parent] if now.parent is not None else now
@@ -213,7 +273,23 @@ class Player(FallbackWidget):
             "lights": [[light.name, not light.violated] for light in lights],
             "pending": [light.name for light in lights if not light.evaluated],
         }  # fmt: skip
-        self.picture = story.diagram(self._wrong or self.title, WIDTH_PX).svg()
+        self._note = note
+        self.data = packed(self.document())
+
+    def document(self, *, is_complete: bool = False) -> dict[str, Any]:
+        if is_complete:
+            self._analyse()
+        game, last = self.game, self._last_position()
+        too_late, turning = self._turning.get(last, (None, ""))
+        with visiting(game, last):
+            document, positions = document_of(game, self.title, self._prologue, too_late, self.landmarks)
+            violation = GameJournal(game).sentence()
+        view = {name: value for name, value in self.view.items() if name not in ("nodes", "before", "flight")}
+        return document.finished(
+            key="game", note=self._note, clock="step", violation=violation, turning=turning,
+            canAnalyse=bool(violation) and last not in self._turning,
+            game=view | {"scope": self.scope, "positions": positions},
+        )  # fmt: skip
 
     def _nodes(self, held: Mapping[str, Mapping[str, str]], events: Sequence[Event] = ()) -> dict[str, Any]:
         return {
@@ -225,7 +301,7 @@ class Player(FallbackWidget):
         }
 
     def _flight(self) -> list[str | None]:
-        """Return [sender, receiver, text] of the message or request that has just arrived, for the animation."""
+        """Return [sender, receiver, text] of the message or request that has just arrived."""
         now = self.game.now
         if now.step is None or now.step.kind not in ("message", "double", "request"):
             return [None, None, ""]
@@ -246,13 +322,15 @@ class Player(FallbackWidget):
 
     def still(self) -> str:
         diagram = self.space_time()
-        return live_image(self.place, diagram.svg(), f"{diagram.title}. {'; '.join(self.steps)}")
+        return live_image(self.place, diagram.svg(), f"{diagram.title}. {'; '.join(self.steps[-BEFORE:])}")
 
 
-def open_failure(found: Setup, token: Token, always: Invariant | None = None) -> Player:
-    """Return an interactive game widget that holds a search's counterexample, ready to be stepped through."""
+def open_failure(found: Setup, token: Token, always: Invariant | None = None, step: int = 0) -> Player:
+    """Return an interactive game that holds a search's counterexample, at the position after ``step`` of its steps."""
     player = make_player(found, always, token.answers)
-    player._draw(player.load(token.steps))
+    note = player.load(token.steps)
+    player.game.go(min(step, len(player.game.positions) - 1))
+    player._draw(TAKEN_OVER if step else note)
     return player
 
 
@@ -291,18 +369,8 @@ def play_recording(
         spec = spec.replace(check=infer_check([request.kind for request in loaded.asked]))
     run = recording if isinstance(recording, RecordingReplay) else replay_recording(loaded, spec)
     end = run.broken_at or run.step
-    for begin in _beginnings(run.steps, end) if step is None else [step]:
-        start = run.at(begin).cluster if begin else None
-        names = loaded.nodes if start is None else tuple(start.nodes)
-        asks = asks_of_recording(loaded, [later for later in run.steps[begin:] if later.node in names])
-        classes = {name: own for name, own in (spec.others or {}).items() if name in names}
-        scenario = spec.replace(nodes=names, others=classes, channels=loaded.channels, ask=asks)
-        player = make_player(setup_for(scenario, start))
-        try:
-            take_recorded(player.game, run.steps[begin:end], loaded.asked)
-            note = ""
-        except BadRequest as error:
-            note = f"From here on, this run depends on more than its messages: {error.message}"
+    for begin in _beginnings(run.steps, end, run.cluster.altered_steps) if step is None else [step]:
+        player, note = _recorded_game(run, spec, begin, end, len(run.steps))
         if player.game.now.wrong or not run.violation:
             break
     else:
@@ -311,11 +379,65 @@ def play_recording(
     return player
 
 
-def _beginnings(steps: Sequence[RecordedStep], end: int) -> list[int]:
+def take_over(
+    recording: Recording, programs: Mapping[str, Runnable], check: Any, step: int, *, not_checked: str = ""
+) -> Player:
+    """Return a game that begins after ``step`` steps of a cluster's run, with the rest of the run as its first branch.
+
+    ``check`` is a specification or a property, or None. Raises :class:`BadRequest` and :class:`ConfigError`.
+    """
+    if check is None:
+        check = infer_check([request.kind for request in recording.asked])
+    run = repeat_run(recording, programs, check)
+    if run.parted is not None and run.parted.step <= step:
+        raise BadRequest(f"this run cannot be taken over, because it cannot be repeated: {run.parted}")
+    if run.violation and step >= (violating := violating_step(run)):
+        raise BadRequest(f"the violation has happened in step {violating}; take over before that step")
+    started = max(run.cluster.membership.first_step[name] for name in run.cluster.membership.founders)
+    begin = max(step, started)
+    player, _ = _recorded_game(
+        run, run.spec, begin, min(run.broken_at or run.step, begin + FUTURE), begin + FUTURE, not_checked
+    )
+    player.game.go(0)
+    player._draw(TAKEN_OVER)
+    return player
+
+
+def _recorded_game(
+    run: RecordingReplay, spec: Specification, begin: int, end: int, asked_until: int, not_checked: str = ""
+) -> tuple[Player, str]:
+    """Return a game that repeats the recorded steps from ``begin`` to ``end``, and a note if one of them does not fit.
+
+    Its clients have the requests that were recorded before the step ``asked_until``.
+    """
+    recording = run.recording
+    start = run.at(begin).cluster if begin else None
+    names = recording.nodes if start is None else tuple(start.nodes)
+    asks = asks_of_recording(recording, [later for later in run.steps[begin:asked_until] if later.node in names])
+    classes = {name: own for name, own in (spec.others or {}).items() if name in names}
+    scenario = spec.replace(nodes=names, others=classes, channels=recording.channels, ask=asks)
+    player = make_player(setup_for(scenario, start), not_checked=not_checked)
+    player._replay, game = run, player.game
+    try:
+        take_recorded(game, run.steps[begin:end], recording.asked, begin)
+    except BadRequest as error:
+        return player, f"From here on, this run depends on more than its messages: {error.message}"
+    if game.now.wrong and game.now.step is not None and run.violation:
+        # A game's step includes its save, so it ends where the recorded save releases the violating reply.
+        last = run.steps[(violating := violating_step(run)) - 1]
+        if (last.kind, last.node) == (SAVED, game.names[game.now.step.node]) and violating > game.recorded[game.at]:
+            game.recorded[game.at] = violating
+    return player, ""
+
+
+def _beginnings(steps: Sequence[RecordedStep], end: int, altered: Sequence[int]) -> list[int]:
     """Return the recorded steps at which an interactive game that ends at step ``end`` may begin, best first.
 
-    Step 0 is the start. The nodes of a game are fixed, so it begins after the last node was added or removed.
+    Step 0 is the start. The nodes of a game are fixed, so it begins after the last node was added or removed. A game
+    cannot alter messages, so it begins when the last of the ``altered`` steps has its message in flight.
     """
+    if deliveries := [number for number in altered if number <= end]:
+        return [deliveries[-1] - 1]
     first = {recorded.node: number for number, recorded in reversed([*enumerate(steps, 1)])}
     if changes := [number for number, recorded in enumerate(steps, 1) if recorded.kind == MET]:
         return [max(end - BEFORE, 0, *(number for number in (*first.values(), *changes) if number <= end))]
@@ -401,6 +523,11 @@ def play(
         spec, timers, crashes = with_token(spec, parsed), max(timers, needed.timers), max(crashes, needed.crashes)
         if missing := parsed.properties.missing(spec):
             not_checked = "; ".join(filter(None, (not_checked, describe_missing(missing))))
+    if run is not None and run.events.of_kind("altered"):
+        player = play_recording(run.recording_sync(), spec)
+        if not player.game.now.wrong:
+            raise BadRequest(player.view["note"] or "nothing is wrong in this run, as far as this check can tell")
+        return player
     if run is not None:
         spec = spec.replace(nodes=list(run.nodes), channels=run.channels, ask=asks_of_run(run))
     if not is_given:

@@ -18,13 +18,14 @@ from gostore.play.game import Game, Position
 from gostore.protocol.message_labels import content_of
 from gostore.protocol.values import short, unpack
 from gostore.testbed.protocol_cluster import Delivery
+from gostore.testbed.state_history import StateHistory
 from gostore.trace.export import TESTBED
 from gostore.viz.cluster.view_model import plural
-from gostore.viz.spacetime.model import DiagramRow, SpaceTime, space_time
+from gostore.viz.spacetime.model import SpaceTime, space_time
 
 ROWS_MAX = 60
 NAMES_EVERY = 12
-"""The number of diagram rows after which the node names are repeated. The game shows about twenty rows at a time."""
+"""The number of diagram rows after which the node names are repeated."""
 
 
 class GameJournal:
@@ -37,6 +38,8 @@ class GameJournal:
     def __init__(self, game: Game) -> None:
         self.events: list[Event] = []
         self.words: dict[int, str] = {}
+        self.contents: dict[int, bytes] = {}
+        """Maps the ``id`` of each ``send`` event to its complete message."""
         self.history = History(MODEL)
         self.latest: list[Event] = []
         """The events of the last step."""
@@ -50,7 +53,7 @@ class GameJournal:
         self._delivered: list[Delivery] = []
         if (start := game.found.start) is not None:
             self.history, self._open = history_before(start)
-        for step, position in enumerate(game.path()):
+        for step, position in zip(game.step_numbers(), game.path(), strict=True):
             first_index = len(self.events)
             self._add_position(position, float(step))
             self.latest = self.events[first_index:]
@@ -76,7 +79,7 @@ class GameJournal:
                 continue
             if rules.nodes.states[position.before.nodes[node]].app >= 0:
                 if not from_start:
-                    self.words[len(self.events)] = f"{name}, as recorded"
+                    self.words[len(self.events)] = "continues as recorded"
                 self._start(name, time_s)
             self._outcome(node, rules.nodes.start(node) if from_start else Outcome(0, tuple(sent[node])), time_s)
 
@@ -111,7 +114,7 @@ class GameJournal:
                 )
                 self._latest_event[self._open[number].id] = self.events[-1]
             case "timer":
-                self.words[len(self.events)] = f"timer {step.what} expires"
+                self.words[len(self.events)] = f"sees its timer {step.what!r} expire"
                 self._add(name, "note", time_s, text=f"timer {step.what}")
             case "start":
                 self._start(name, time_s)
@@ -140,6 +143,7 @@ class GameJournal:
             self._add(name, "send", time_s, message=self._sent[node], to=self._game.names[message.to],
                       service="protocol", function=message.label, frame="message", request=0, bytes=len(message.data),
                       transport="udp", content=content_of(message.data))  # fmt: skip
+            self.contents[id(self.events[-1])] = message.data
         for request, ok, data in outcome.told.replies:
             client, request_index = divmod(request, REQUESTS_MAX)
             value = unpack(data)
@@ -188,20 +192,22 @@ class GameJournal:
         """Return the event for an operation or delivery, or None if it happened before the interactive game began."""
         return self._latest_event.get(fact.id) if isinstance(fact, Operation) else fact.event
 
-    def diagram(self, title: str, width_px: int) -> SpaceTime:
-        """Return a space-time diagram of the most recent steps, with the events of any violation marked."""
-        diagram = space_time(self.events, title=title, events_max=ROWS_MAX, width_px=width_px)
+    def diagram(self, title: str, width_px: int, too_late: int | None = None) -> SpaceTime:
+        """Return a space-time diagram of the most recent steps, with the events of any violation marked.
+
+        ``too_late`` is the number of the turning point's step.
+        """
+        history = StateHistory()
+        history.step_starts = range(1, self._game.step_numbers()[-1] + 1)
+        facts = self.judged()[1] if self._game.now.wrong else []
+        diagram = space_time(
+            self.events, title=title, events_max=ROWS_MAX, width_px=width_px, too_late=too_late, violation=facts,
+            states=lambda: history,
+        )  # fmt: skip
         labels = {
             (self.events[position].node, self.events[position].seq): words for position, words in self.words.items()
         }
-        rows = tuple(
-            DiagramRow(row.event, labels.get((row.event.node, row.event.seq), row.words), row.source)
-            for row in diagram.rows
-        )
-        facts = self.judged()[1] if self._game.now.wrong else []
-        marked = tuple(index for index, row in enumerate(rows) if row.event in facts)
-        note = plural(len(self._game.path()) - 1, "step")
-        return replace(
-            diagram, rows=rows, note=note, clock="step", marked=marked, focus=marked[-1] if marked else None,
-            names_every=NAMES_EVERY,
-        )  # fmt: skip
+        rows = tuple(replace(row, words=labels.get((row.event.node, row.event.seq), row.words)) for row in diagram.rows)
+        note = plural(self._game.step_numbers()[-1], "step")
+        diagram.whole_run().words = {id(self.events[position]): words for position, words in self.words.items()}
+        return replace(diagram, rows=rows, note=note, clock="step", names_every=NAMES_EVERY)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import Any, Final
 
@@ -33,15 +33,19 @@ class MemoryInputLog:
         self.stopped: Callable[[], None] = lambda: None
         """A hook that is called when recording stops."""
 
-    def stop(self) -> None:
-        """Discard the log and stop recording."""
+    def stop(self, *, keep: bool = False) -> None:
+        """Stop recording, and discard the log unless ``keep`` is true."""
+        if not keep:
+            self._values.clear()
         if self.active:
             self.active = False
-            self._values.clear()
             self.stopped()
+
+    def entries(self) -> Iterator[tuple[Any, ...]]:
+        """Return the entries that have been logged so far, in order."""
+        values = iter(tuple(self._values))
+        return ((kind, *islice(values, _LENGTHS[kind] - 1)) for kind in values)
 
     def file(self, node: str) -> InputLogFile:
         pack = msgpack.Packer(autoreset=True, use_bin_type=True).pack
-        values = iter(tuple(self._values))
-        entries = ((kind, *islice(values, _LENGTHS[kind] - 1)) for kind in values)
-        return InputLogFile(node, self.life, 1, b"".join(map(pack, entries)))
+        return InputLogFile(node, self.life, 1, b"".join(map(pack, self.entries())))

@@ -48,9 +48,9 @@ from gostore.sim.protocol_process import (
     deliver,
 )
 from gostore.sim.world import SimNode, World
-from gostore.testbed.attribute_history import AttributeRecorder
 from gostore.testbed.protocol_cluster import ProtocolCluster, unwrap_reply
 from gostore.testbed.recording_builder import recording_of
+from gostore.testbed.state_history import InputLog, history_of_logs
 from gostore.usercode.runtime.error_reports import leave_to_debugger
 from gostore.usercode.runtime.module_isolation import on_shared
 from gostore.usercode.runtime.resource_limits import ResourceLimits
@@ -113,12 +113,12 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._removed: dict[str, Runnable] = {}
         self._asked: dict[int, InFlightSimRequest] = {}
         self._last_request = 0
-        self._attributes = AttributeRecorder(self.events.attributes)
         self._shown = True
         """Whether this run keeps the data for diagrams and recordings. :meth:`forgo_notes` turns that off."""
         self.misses_notes = False
         """Whether a recording was requested even though :meth:`forgo_notes` had disabled it."""
-        self._notes: list[tuple[str, MemoryInputLog]] = []
+        self._notes: list[InputLog] = []
+        self.events.states = partial(history_of_logs, self._notes)
         self._noting = nodes <= NOTED_NODES_MAX
         """Whether inputs are still being logged for a recording. Logging stops if the run is too large or too long."""
         world.scheduler.on_collect = weak_method_callback(self._limit_memory)
@@ -341,11 +341,11 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             self._stop_noting()
         notes = MemoryInputLog(life, active=self._noting)
         if self._noting:
-            self._notes.append((place.name, notes))
+            self._notes.append((place.name, notes, place.program))
         return RecordingProtocol(place.program, notes, partial(getattr, self.sim.scheduler, "now"))
 
     def forgo_notes(self) -> None:
-        """Stop logging the nodes' inputs (needed for replay) and their attribute values (shown in diagrams).
+        """Stop logging the nodes' inputs, from which a run is replayed and the debugger computes their states.
 
         The run stays the same, but is faster.
         """
@@ -354,12 +354,16 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def _limit_memory(self) -> None:
         self.events.trim()
-        if self.sim.scheduler.count >= NOTED_MAX:
-            self._stop_noting()
+        if self._noting and sum(record.figures.callbacks for record in self._places.values()) >= NOTED_MAX:
+            self._noting = False
+            for _, notes, _ in self._notes:
+                notes.stop(keep=True)
+            reason = f"a simulation logs only its first {NOTED_MAX:,} callbacks"
+            self.events.states = partial(history_of_logs, self._notes, self.sim.now, reason)
 
     def _stop_noting(self) -> None:
         self._noting = False
-        for _, notes in self._notes:
+        for _, notes, _ in self._notes:
             notes.stop()
         self._notes.clear()
 
@@ -378,7 +382,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             )
         attributes = {name: dict(attributes_of(app)) for name, app in self.apps().items()}
         sources = {name: program.source for name, program in self.original_programs().items()}
-        notes = [remembered.file(name) for name, remembered in self._notes]
+        notes = [remembered.file(name) for name, remembered, _ in self._notes]
         return recording_of(self, notes, self.sim.now, sources, attributes)
 
     def original_programs(self) -> dict[str, Runnable]:
@@ -459,19 +463,13 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             if record.wire is not None:
                 record.wire.watch()
 
-    def after_callback(self, node: str, app: Any, seq: int) -> bool:
-        """Record the attributes of a node's protocol instance and check the invariants after one of its callbacks.
+    @property
+    def has_invariants(self) -> bool:
+        """Whether :meth:`check_invariants` must be called after every callback of a node."""
+        return bool(self._watchers)
 
-        ``seq`` is the sequence number of the node's latest event. Return whether to call this method after the next
-        callback too.
-        """
-        if noting := self._shown and not self._attributes.full:
-            self._attributes.note(node, app, self.sim.now, seq)
-        if self._watchers:
-            self._check_invariants()
-        return noting or bool(self._watchers)
-
-    def _check_invariants(self) -> None:
+    def check_invariants(self) -> None:
+        """Stop the run if the nodes' current states violate an invariant that was passed to :meth:`always`."""
         apps = self.running_apps()
         for watcher in self._watchers:
             try:

@@ -192,15 +192,12 @@ class NodeWire:
         )  # fmt: skip
 
     def watch(self) -> None:
-        """Record the attributes of this node's protocol instance and check invariants after each of its callbacks.
-
-        This continues until the cluster's ``after_callback`` returns False.
-        """
-        self._driver.after_callback = self._after_callback
+        """Check the cluster's invariants, if it has any, after each of this node's callbacks."""
+        if self._cluster.has_invariants:
+            self._driver.after_callback = self._after_callback
 
     def _after_callback(self) -> None:
-        if not self._cluster.after_callback(self._place.name, self._driver.core.app, self._node.env.events.seq):
-            self._driver.after_callback = None
+        self._cluster.check_invariants()
 
     def start(self) -> None:
         self._name = self._host.bind(socket.SOCK_DGRAM, None, PORT, self)

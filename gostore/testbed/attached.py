@@ -63,6 +63,7 @@ class AttachedCluster(Testbed):
         self._asked_about: dict[str, None] = {}
         """New members whose addresses are being requested from the node that reported them."""
         self._record_faults(connection.env, lambda: asyncio.get_running_loop().time(), "client")
+        self.events.origin_s = asyncio.get_running_loop().time() - self._time()[0]
         self.faults = AttachedFaults(self, lambda name: self.life_of(name).answers)
         connection.endpoint.register(JournalReceiver(self.events.deliver))
 

@@ -1,21 +1,24 @@
-"""Records which attributes of the user's protocol objects each callback changed during a simulated run.
+"""The attribute changes of the first callbacks of a run as plain values, which ``cluster.events.attributes`` returns.
 
-The step-by-step replay shows these changes. Only the first :data:`CALLBACKS_MAX` callbacks are recorded, so a long
-simulation costs no more than a short one.
+The debugger does not use them; it reads the complete :mod:`gostore.testbed.state_history`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from bisect import bisect_right
+from collections.abc import Iterable
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
+from gostore.core.events import Event
+from gostore.protocol.state_observer import SAVED, TIMERS
 from gostore.protocol.values import short
+from gostore.testbed.state_history import StateHistory, apply_splices
 
 CALLBACKS_MAX: Final = 2_000
 CHARACTERS: Final = 60
 PARTS_MAX: Final = 12
-"""Maximum number of items of a collection that the preview of an attribute shows."""
+"""Maximum number of items of a collection that the preview of a value shows."""
 
 _COLLECTIONS: Final = (list, tuple, set, frozenset, dict)
 
@@ -24,7 +27,7 @@ class AttributeChange(NamedTuple):
     """The attributes of one node's protocol object that one callback changed.
 
     ``seq`` is the sequence number of the node's latest event when the callback ended. ``values`` maps the name of each
-    changed attribute to a short preview of its new value.
+    changed attribute to the complete text of its new value.
     """
 
     node: str
@@ -33,27 +36,21 @@ class AttributeChange(NamedTuple):
     values: dict[str, str]
 
 
-class AttributeRecorder:
-    """Records the attribute changes of all nodes of a cluster by appending them to the list ``changes``."""
-
-    def __init__(self, changes: list[AttributeChange]) -> None:
-        self.changes = changes
-        self._previous: dict[str, dict[str, str]] = {}
-
-    @property
-    def full(self) -> bool:
-        """Whether :data:`CALLBACKS_MAX` callbacks have been recorded, so that recording must stop."""
-        return len(self.changes) >= CALLBACKS_MAX
-
-    def note(self, node: str, app: Any, time_s: float, seq: int) -> None:
-        """Record which attributes of the user's object ``app`` changed in the callback that just ended."""
-        previous = self._previous.setdefault(node, {})
-        values: Mapping[str, Any] = getattr(app, "__dict__", {})
-        changed = {}
-        for name, value in values.items():
-            if type(value).__name__ != "Me" and previous.get(name) != (text := preview_value(value)):
-                changed[name] = previous[name] = text
-        self.changes.append(AttributeChange(node, time_s, seq, changed))
+def attribute_changes(history: StateHistory, events: Iterable[Event]) -> list[AttributeChange]:
+    """Return what each of the first :data:`CALLBACKS_MAX` callbacks of a run has changed."""
+    history.advance(CALLBACKS_MAX - history.replayed)
+    by_node: dict[str, list[Event]] = {}
+    for event in events:
+        by_node.setdefault(event.node, []).append(event)
+    texts: dict[str, dict[str, str]] = {}
+    changes = []
+    for change in history.changes[:CALLBACKS_MAX]:
+        apply_splices(own := texts.setdefault(change.node, {}), change.splices)
+        values = {name: own[name] for name, *_ in change.splices if name in own and name not in (SAVED, TIMERS)}
+        earlier = bisect_right(by_node.get(change.node, ()), change.time_s, key=lambda event: event.time_s)
+        seq = by_node[change.node][earlier - 1].seq if earlier else 0
+        changes.append(AttributeChange(change.node, change.time_s, seq, values))
+    return changes
 
 
 def preview_value(value: Any) -> str:

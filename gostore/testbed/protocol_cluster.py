@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import logging
+import weakref
 from abc import abstractmethod
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
@@ -112,6 +113,7 @@ class ProtocolCluster(Cluster):
         self.history = History(MODEL, now=lambda: self._time()[0])
         """The requests of clients and their results."""
         self.history.run = self
+        self.events.cluster = weakref.ref(self)
         self.failures: list[Failure] = []
         """The exceptions that the protocol class raised, in order of arrival."""
         self.late_nodes: set[str] = set()
@@ -228,6 +230,13 @@ class ProtocolCluster(Cluster):
         """
         replay = load_view("repeat_run", "turning_point")(self.recording_sync(), self.original_programs(), check)
         return replay.turning_point()
+
+    def take_over(self, step: int, check: Any = None) -> Any:
+        """Return a game (``gs.play``) that begins after ``step`` steps of this run, as the debugger numbers them.
+
+        ``check`` is as for :meth:`turning_point`. Raises :class:`BadRequest` if the run cannot be branched there.
+        """
+        return load_view("take_over", "take_over")(self.recording_sync(), self.original_programs(), check, step)
 
     def situations(self, check: Any = None) -> Any:
         """Report which common triggers of bugs, such as a power cut, occurred in this run and which never did.

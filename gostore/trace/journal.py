@@ -97,10 +97,18 @@ class Journal(SyncTwins):
         """The journals of temporary subscriptions, by name. Their events would be duplicates in this journal."""
         self.sampled = 0
         """Number of message events that the nodes omitted because of a subscription's rate limit."""
-        self.attributes: list[Any] = []
-        """In a simulated run, the attribute changes of the user's objects
-        (:mod:`gostore.testbed.attribute_history`).
-        """
+        self.origin_s = 0.0
+        """The ``time_s`` of an event at the cluster's start. It is 0 unless the nodes count the machine's uptime."""
+        self.states: Callable[[], Any] | None = None
+        """For a user's protocol, returns the :class:`~gostore.testbed.state_history.StateHistory` of the run so far."""
+        self.cluster: Callable[[], Any] = type(None)
+        """Returns the cluster whose run the debugger can take over, or None."""
+
+    @property
+    def attributes(self) -> list[Any]:
+        """The changes of the user's objects in the first callbacks (:mod:`gostore.testbed.attribute_history`)."""
+        history = None if self.states is None else self.states()
+        return [] if history is None else list(load_view("attribute_changes", "attributes")(history, self))
 
     # adding events
 
@@ -299,7 +307,13 @@ class Journal(SyncTwins):
         """
         events = tuple(self)
         gaps = [[gap.node, gap.incarnation, gap.after, gap.upto, gap.reason] for gap in self._gaps]
-        header = {"events": len(events), "position": self.position, "sampled": self.sampled, "gaps": gaps}
+        header: dict[str, Any] = {
+            "events": len(events),
+            "position": self.position,
+            "sampled": self.sampled,
+            "gaps": gaps,
+        }
+        header |= {"origin_s": self.origin_s} if self.origin_s else {}
         journal_file.write(Path(path), header, events)
 
     @classmethod
@@ -313,10 +327,11 @@ class Journal(SyncTwins):
         journal._kept.restore(events, max(header["position"], len(events)))
         journal._gaps.extend(Gap(*gap) for gap in header["gaps"])
         journal.sampled = header["sampled"]
+        journal.origin_s = origin_s if isinstance(origin_s := header.get("origin_s"), float) else 0.0
         return journal
 
     def play(self, *, title: str = "", by_time: bool = False) -> Any:
-        """Play the run back in a notebook: a user's protocol message by message, other runs with a time slider.
+        """Play the run back in a notebook: a user's protocol in the debugger, other runs with a time slider.
 
         ``by_time`` selects the time slider for a protocol too. Raises :class:`BadRequest` if the journal is empty, and
         :class:`NotSupported` without the notebook packages.

@@ -14,15 +14,17 @@ from gostore.lazy import lazy
 if TYPE_CHECKING:
     from gostore.viz.cluster.networkx_graph import graph_of
     from gostore.viz.cluster.svg import svg_of
+    from gostore.viz.debugger.widget import Debugger
     from gostore.viz.figures import plot
     from gostore.viz.live.widget import ClusterView, GraphView
     from gostore.viz.prediction import predict
     from gostore.viz.spacetime.model import space_time
 
-__all__ = ["ClusterView", "GraphView", "graph_of", "plot", "predict", "space_time", "svg_of"]
+__all__ = ["ClusterView", "Debugger", "GraphView", "graph_of", "plot", "predict", "space_time", "svg_of"]
 
 _HOMES = {
     "ClusterView": "gostore.viz.live.widget",
+    "Debugger": "gostore.viz.debugger.widget",
     "GraphView": "gostore.viz.live.widget",
     "graph_of": "gostore.viz.cluster.networkx_graph",
     "plot": "gostore.viz.figures",

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import base64
 import os
+import sys
 from html import escape
 from typing import Any, Final
 
@@ -41,6 +42,12 @@ def live_image(place: str, svg: str, about: str) -> str:
 def supports_placeholders() -> bool:
     """Return whether this kernel's front end lets a widget render into the placeholder in a static output."""
     return not any(name.startswith(WIDGETS_ONLY) for name in os.environ)
+
+
+def can_be_replaced() -> bool:
+    """Return whether this process is a kernel whose widgets can replace the static images in its outputs."""
+    shell = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
+    return hasattr(shell, "kernel") and supports_placeholders()
 
 
 def show(data: dict[str, Any], place: str, *, update: bool = False) -> None:

@@ -52,7 +52,7 @@ class Client:
             await self.cluster.sleep(0.05)
         who = f"{nodes[0]} can reach most nodes" if len(nodes) == 1 else f"{', '.join(nodes)} can reach each other"
         raise Wrong(f"{who}, and no node took {command!r} within {within_s:g} s",
-                    time_s=begin, hint=hint,
+                    hint=hint,
                     about=[asked(self.cluster, node, "append", command) for node in nodes])  # fmt: skip
 
 
@@ -89,24 +89,24 @@ def judge(cluster, client, hint="", answers=True):
         for number in sorted(at):
             if mine and number < max(mine) and number not in mine:
                 there, other = at[number]
-                raise Wrong(f"{node} delivered number {max(mine)} and never {number}, which is {there!r} at "
-                            f"{other.node}", time_s=cluster.sim.now, hint=hint,
-                            about=[other, next(mine[one] for one in sorted(mine) if one > number)])  # fmt: skip
+                later = min(one for one in mine if one > number)
+                raise Wrong(f"{node} delivered number {later} and never {number}, which is {there!r} at {other.node}",
+                            hint=hint, about=[other, mine[later]])  # fmt: skip
     if client.answered and not at:
-        raise Wrong("commands were answered, and no node delivered any", time_s=cluster.sim.now,
+        raise Wrong("commands were answered, and no node delivered any",
                     hint="me.deliver([number, command]), when the command is decided.",
                     about=list(client.answers.values())[:1])  # fmt: skip
     for command, number in client.answered.items() if answers else ():
         if at.get(number, ("",))[0] != command:
             there = repr(at[number][0]) if number in at else "nothing"
             raise Wrong(f"{command!r} was answered with number {number}, and {there} is there",
-                        time_s=cluster.sim.now, hint=hint,
+                        hint=hint,
                         about=[client.answers[command], *([at[number][1]] if number in at else [])])  # fmt: skip
     places = {}
     for number, (command, delivery) in sorted(at.items(), key=lambda item: item[0]):
         if command in places:
             raise Wrong(f"{command!r} is there twice, as number {places[command]} and number {number}",
-                        time_s=cluster.sim.now, hint="The client didn't hear you and asks again.",
+                        hint="The client didn't hear you and asks again.",
                         about=[at[places[command]][1], delivery])  # fmt: skip
         places[command] = number
     return at
@@ -162,7 +162,7 @@ async def arrived(cluster, node, command, within_s=8.0):
     begin = cluster.sim.now
     while repr(command) not in repr(cluster.delivered(node)):
         if cluster.sim.now > begin + within_s:
-            raise Wrong(f"{command!r} was answered, and {node} did not deliver it in {within_s:g} s", time_s=begin,
+            raise Wrong(f"{command!r} was answered, and {node} did not deliver it in {within_s:g} s",
                         hint="The leader knows what is decided. How do the others learn it?",
                         about=[asked(cluster, None, "append", command)])  # fmt: skip
         await cluster.sleep(0.05)
@@ -234,7 +234,7 @@ def any_majority_goes_on(log, rng):
     cluster = play(log, rng, script, CALM)
     for node in cluster.nodes:
         if "the end" not in [command for _, command in cluster.delivered(node)]:
-            raise Wrong(f"{node} never delivered the last command", time_s=cluster.sim.now,
+            raise Wrong(f"{node} never delivered the last command",
                         hint="The leader knows what is decided. How do the others learn it?",
                         about=[asked(cluster, None, "append", "the end")])  # fmt: skip
 
@@ -543,7 +543,7 @@ def messages_to_catch_up(log, rng):
         begin = len(cluster.events)
         while "c99" not in [command for _, command in cluster.delivered(late)]:
             if cluster.sim.now > 120:
-                raise Wrong(f"{late} never caught up", time_s=cluster.sim.now,
+                raise Wrong(f"{late} never caught up",
                             about=[asked(cluster, None, "append", "c99"), restarted])  # fmt: skip
             await cluster.sleep(0.02)
         sent = [event for event in list(cluster.events)[begin:] if event.kind == "send"]

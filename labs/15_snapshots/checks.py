@@ -70,7 +70,7 @@ class Clients:
                     return node
             await self.cluster.sleep(0.05)
         who = f"{nodes[0]} can reach most nodes" if len(nodes) == 1 else f"{', '.join(nodes)} can reach each other"
-        raise Wrong(f"{who}, and no node answered {named(request)} within {within_s:g} s", time_s=begin,
+        raise Wrong(f"{who}, and no node answered {named(request)} within {within_s:g} s",
                     hint=hint or self.hint,
                     about=[asked(self.cluster, node, "add", *request) for node in nodes])  # fmt: skip
 

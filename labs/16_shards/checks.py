@@ -66,7 +66,7 @@ class Clients:
                     self.nodes = [node, *(other for other in self.nodes if other != node)]  # probably the next one, too
                     return node
             await self.cluster.sleep(0.05)
-        raise Wrong(f"no node answered {what} within {WITHIN_S:g} s", time_s=begin, hint=hint or self.hint,
+        raise Wrong(f"no node answered {what} within {WITHIN_S:g} s", hint=hint or self.hint,
                     about=facts())  # fmt: skip
 
     async def repeat(self, request, nodes=None, hint=""):

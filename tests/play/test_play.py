@@ -216,7 +216,7 @@ def test_a_card_says_who_is_inside_and_a_node_that_starts_again_has_another_life
     act(player, 0, "message", "ok")
     assert player.view["nodes"]["n1"]["state"] == "inside"
     lives = [row.words for row in player.space_time().rows if row.event.kind == "node_started"]
-    assert lives == ["starts, life 1", "starts, life 1", "starts, life 2"]
+    assert lives == ["starts", "starts", "starts again (life 2)"]
     act(player, 0, "request", "leave")
     assert player.view["nodes"]["n1"]["state"] == ""
 
@@ -247,7 +247,12 @@ def test_a_player_cuts_the_power_in_the_middle_of_a_save() -> None:
     assert player.steps[-1] == 'n2 gets "vote?" from n1, but loses its power before this is saved, and starts again'
     assert player.view["nodes"]["n2"]["attributes"] == [["voted", "None"]]
     words = [row.words for row in player.space_time().rows if row.event.time_s == 2.0]
-    assert words == ["vote? ← n1", "yes → n1", "n2 loses its power before this is saved", "starts, life 2"]
+    assert words == [
+        'receives "vote?" from n1',
+        'sends "yes" to n1',
+        "n2 loses its power before this is saved",
+        "starts again (life 2)",
+    ]
     assert (0, "message", "yes ← n2") in offered(player), "what it had sent before is under way"
 
 

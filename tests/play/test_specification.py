@@ -208,9 +208,7 @@ def test_a_player_cuts_the_power_in_the_first_start() -> None:
     act(player, 1, "message")
     act(player, 1, "message")
     assert player.view["wrong"] == "n2 delivered 1 twice"
-    assert [row.words for row in player.space_time().rows if row.event.kind == "node_started"].count(
-        "starts, life 1"
-    ) == 2
+    assert [row.words for row in player.space_time().rows if row.event.kind == "node_started"].count("starts") == 2
     assert gs.replay(player.token, Announcer).violation == "n2 delivered 1 twice"
     assert searched(gs.play(player.spec)).startswith("n2 delivered 1 twice")
 

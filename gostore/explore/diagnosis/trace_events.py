@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.events import Event
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
+from gostore.explore.diagnosis.model_states import ModelStates
 from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.transitions import Outcome
@@ -17,6 +18,9 @@ from gostore.lazy_views import load_view
 from gostore.protocol.driver import fields_received, fields_sent
 from gostore.protocol.message_labels import content_of
 from gostore.protocol.values import short, unpack
+from gostore.recordings.recorder import TIMER, key_of_timer
+from gostore.recordings.recording import RecordedStep
+from gostore.testbed.state_history import StateHistory
 from gostore.trace.export import TESTBED
 
 if TYPE_CHECKING:
@@ -53,8 +57,14 @@ class JournalContinuation:
         """Maps each request that the simulation left unanswered to its operation number and kind."""
         self._read(start)
         world = rules.first()
+        self._earlier_states = start.events.states
+        self._states = ModelStates(rules)
+        self._timers: list[RecordedStep] = []
+        self._starts: list[float] = []
         for step in failure.steps:
             self._now += STEP_S
+            self._starts.append(self._now)
+            self._states.take(world, step, self._now)
             self._take(world, step)
             try:
                 world = rules.after(world, step)
@@ -69,8 +79,18 @@ class JournalContinuation:
         begun_s = self._begun_s + (step - 0.5) * STEP_S
         return next((event for event in self.events if event.time_s > begun_s), None)
 
+    def states(self) -> StateHistory:
+        """Return the nodes' states in the original run and in the counterexample, whose steps are the numbered ones."""
+        history: StateHistory = StateHistory() if self._earlier_states is None else self._earlier_states()
+        history.inputs = [step for step in history.inputs if step.time_s <= self._begun_s]
+        history.advance(len(history.inputs))
+        history.inputs = [*history.inputs, *self._timers]
+        history.replayed, history.step_starts, history.has_prologue = len(history.inputs), self._starts, True
+        return self._states.append_to(history)
+
     def space_time(self, **options: Any) -> Any:
         """Draw the original run, followed by the counterexample, as a space-time diagram."""
+        options = {"states": self.states, "violation": self.about, **options}
         return load_view("space_time", "space_time")([*self._earlier, *self.events], self.about, **options)
 
     def _read(self, start: SimProtocolCluster) -> None:
@@ -106,15 +126,20 @@ class JournalContinuation:
                 client, position = divmod(rules.clients.request(world.clients, step.what), REQUESTS_MAX)
                 ask = rules.clients.asks[client][position]
                 self._add(name, "request", operation=-1, name=ask.kind, args=[short(arg) for arg in ask.args])
+            case "timer":
+                self._timers.append(RecordedStep(self._now, name, TIMER, (key_of_timer(step.what),), (0, [])))
             case "lose":
                 self._lose(step)
             case "crash" | "restart" if rules.nodes.states[world.nodes[step.node]].app >= 0:
                 self._power_cut(name)
         until, *restart = rules.effects(world, step)
+        if step.kind == "restart":
+            self._start(name)
         self._outcome(name, until)
         if step.cut:
             self._power_cut(name)
         for outcome in restart:
+            self._start(name)
             self._outcome(name, outcome)
 
     def _in_flight(self, step: Step) -> tuple[str, str, bytes, Event] | None:
@@ -135,6 +160,10 @@ class JournalContinuation:
             return self._before[request]
         client, position = divmod(request, REQUESTS_MAX)
         return -1, self._rules.clients.asks[client][position].kind
+
+    def _start(self, name: str) -> None:
+        lives = sum(event.kind == "node_started" and event.node == name for event in (*self._earlier, *self.events))
+        self._add(name, "node_started", incarnation=lives + 1)
 
     def _power_cut(self, name: str) -> None:
         self._add(TESTBED, "fault", fault="power_cut", arguments={"node": name})

@@ -37,6 +37,7 @@ from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Note, Reply, Send, SetTimer, Write
 from gostore.protocol.saved_value import SavedValue
+from gostore.protocol.state_observer import trace_lines
 
 if TYPE_CHECKING:
     from gostore.sim.world import SimNode
@@ -384,6 +385,16 @@ class NodeTransitions:
         if -1 in shapes:
             return None
         return shapes, *((state.timers, state.bounds, state.disk, state.clock_s, state.life) for state in states)
+
+    def lines(self, state: int, event: Event) -> list[int]:
+        """Return the source lines that ``event`` executes in ``state``; empty if the protocol runs remotely."""
+        before = self.states[state]
+        effects = _EffectCollector.continuing(before)
+        args, apps = self._arguments(effects, event), self._apps[before.node]
+        return trace_lines(
+            lambda: apps.run(before.app, before.disk, before.life, effects.clock_s, event.kind, *args),
+            self.source_of(before.node).filename,
+        )[1]
 
     def attributes(self, number: int) -> list[list[str]]:
         """Return the name and shortened value of each attribute in a node state; empty while the node is down."""

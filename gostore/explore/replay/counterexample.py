@@ -5,6 +5,7 @@ from __future__ import annotations
 import html
 import math
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final, cast
 
 from gostore.core.errors import BadRequest
@@ -18,7 +19,9 @@ from gostore.explore.replay.result import ReplayResult
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
 from gostore.explore.token_properties import describe_missing
+from gostore.lazy_views import load_view
 from gostore.protocol import prepare, programs
+from gostore.viz.spacetime.violation import events_of
 
 SEEDS_MAX: Final = 32
 """The maximum number of seeds that a replay tries. The seed decides whether an unfinished save survives a crash."""
@@ -129,7 +132,12 @@ class CounterexampleReplay(ReplayResult):
         """
         shown: dict[str, Any] = {"title": self.violation or (self.token.what if self._is_failure else "")} | options
         if "too_late" not in shown and self._is_failure and self.token.steps:
-            shown["too_late"] = self.event_of(self.turning_point().step)
+            shown["too_late"] = self.turning_point().step
+        director = self._director
+        shown.setdefault(
+            "branch", partial(load_view("open_failure", "play"), director.found, self.token, director.always)
+        )
+        shown.setdefault("violation", events_of(self.cluster, self.about))
         return self.cluster.space_time(**shown)
 
     def __repr__(self) -> str:

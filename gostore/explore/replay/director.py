@@ -7,9 +7,10 @@ decides which message arrives next and which timer fires next. A timer never fir
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final, cast
 
 from gostore.check.deliveries import agreement
@@ -25,11 +26,13 @@ from gostore.explore.search.subsumption_search import Invariant, evaluate_invari
 from gostore.explore.search_config import Setup
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.node import Action, CancelTimer, Core, SetTimer, Write
+from gostore.protocol.state_observer import Observation
 from gostore.sim import simulate
 from gostore.sim.net import Host
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_process import deliver
 from gostore.testbed.protocol_cluster import PRINTED_MAX
+from gostore.testbed.state_history import StateHistory, observe
 
 STEP_S: Final = 0.01
 """The virtual time between two steps, which lets the effects of the first one finish."""
@@ -73,7 +76,8 @@ class _DirectedCore:
     Timers fire only on command, and the clock and random numbers match those of the model checker.
     """
 
-    def __init__(self, core: Core, answers: FixedRandom, director: Director) -> None:
+    def __init__(self, core: Core, answers: FixedRandom, director: Director, latest: Callable[[], Observation]) -> None:
+        self._latest = latest
         self._core = core
         self._answers = answers
         self._director = director
@@ -89,6 +93,8 @@ class _DirectedCore:
         def call(*args: Any) -> list[Action]:
             self._answers.begin()
             actions = self._until_halt(name, attribute(*args))
+            now_s = self._director.cluster.sim.now
+            self._director.states.add(self._core.name, now_s, self._latest(), is_start=name == "start", actions=actions)
             self.calls += 1
             self.written_calls += name == "written"
             if name == "written" or not self.writing:
@@ -129,7 +135,8 @@ class _DirectedProgram:
         index = list(director.names).index(name)
         answers = FixedRandom(director.token.answers, index, first_unique_id(index, options["life"]))
         options |= {"rng": answers, "clock": lambda: director.clocks.get(name, 0.0)}
-        core = _DirectedCore(self._program.core(name, peers, saved=saved, **options), answers, director)
+        inner = self._program.core(name, peers, saved=saved, **options)
+        core = _DirectedCore(inner, answers, director, observe(inner, self._program))
         director.cores[name] = core
         return cast(Core, core)
 
@@ -189,6 +196,12 @@ class Director:
         )
         self.cluster.printed = PRINTED_MAX  # suppress the nodes' printed output; the diagram shows it
         self.cluster.mail.carrier = self._carrier
+        # The input logs lack the clocks and random numbers of the search, so the states are observed as the run goes.
+        self.states = StateHistory(programs=dict(zip(found.names, found.programs, strict=True)))
+        self.states.step_starts = self.began
+        logged = cast(Callable[[], StateHistory], self.cluster.events.states)
+        self.cluster.events.states = partial(self.states.with_inputs, logged)
+        self.cluster.events.cluster = type(None)
         # As in the search, a reply reaches its client immediately, even if the node crashes right afterwards.
         links = self.cluster.sim.net.links
         links.default = replace(links.default, latency_s=0.0)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import html
 import os
 import struct
 from bisect import bisect_right
@@ -154,7 +155,9 @@ class RecordingReplay(ReplayResult):
 
     def space_time(self, **options: Any) -> Any:
         """Draw the run as a space-time diagram. For a violation, the diagram shows the events that led to it."""
+        options.setdefault("branch", functools.partial(self.cluster.take_over, check=self.spec))
         if self.violation:
+            options.setdefault("analyse", self.turning_point)
             return self.cluster.explain(self.violation, about=self.about, **options)
         return self.cluster.space_time(**options)
 
@@ -171,6 +174,9 @@ class RecordingReplay(ReplayResult):
         if self.violation and self.parted is not None:
             text += f"; the run diverges from the recording: {self.parted}"
         return f"{text}. {self.why}" if self.why else text
+
+    def _repr_html_(self) -> str:
+        return f"<p>{html.escape(repr(self))}</p>{self.space_time()._repr_html_()}"
 
 
 def _time_of(fact: Any) -> float | None:

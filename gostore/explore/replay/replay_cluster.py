@@ -14,8 +14,6 @@ from __future__ import annotations
 import asyncio
 import heapq
 import math
-import os
-import random
 import weakref
 from bisect import bisect_right
 from collections import deque
@@ -39,6 +37,7 @@ from gostore.protocol.values import unpack_foreign as unpack
 from gostore.recordings.checkpoints import ModuleVariables, restore_app
 from gostore.recordings.clock_constants import with_recorded_constants
 from gostore.recordings.memory_input_log import MemoryInputLog
+from gostore.recordings.recorded_reads import RecordedReads
 from gostore.recordings.recorder import (
     BEGUN,
     COPY,
@@ -57,7 +56,8 @@ from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_process import NodeNames, NodeWire, ProtocolNodeRecord
 from gostore.sim.world import SimNode
 from gostore.testbed.protocol_cluster import PRINTED_MAX
-from gostore.usercode.runtime.virtual_time import EPOCH_S, Clock
+from gostore.testbed.state_history import StateHistory
+from gostore.usercode.runtime.virtual_time import Clock
 
 if TYPE_CHECKING:
     from gostore.explore.replay.invariant_monitor import RecordedInvariant
@@ -129,41 +129,6 @@ class _ReplayProgram:
             vars(core)["start"] = partial(cluster.resume, name, core, copied)
         cluster.follow(name, core)
         return core
-
-
-class _RecordedReads:
-    """Replays the values that the current callback read from clocks and from the machine's entropy source."""
-
-    def __init__(self, now_s: Callable[[], float]) -> None:
-        self.left: deque[Any] = deque()
-        self._now_s = now_s
-
-    def clock(self, facts: Mapping[str, Any]) -> Clock:
-        """Return a clock that yields the recorded readings. ``facts`` describes the recorded process."""
-
-        def read() -> float:
-            return float(self._next(float, self._now_s))
-
-        return Clock(read, read if facts["virtual"] else None, facts["begun_s"], self._through)
-
-    def _next(self, kind: type, otherwise: Callable[[], Any]) -> Any:
-        """Return the next value of type ``kind`` that the callback read from a clock or entropy source when recorded.
-
-        If none is left, because a modified protocol class reads more values, return ``otherwise()``.
-        """
-        while self.left:
-            if type(value := self.left.popleft()) is kind:
-                return value
-        return otherwise()
-
-    def _through(self, function: Callable[[], Any]) -> Any:
-        called: Any = getattr(function, "func", function)
-        args: tuple[Any, ...] = getattr(function, "args", ())
-        if called is os.urandom:
-            return self._next(bytes, lambda: random.Random(args[0]).randbytes(args[0]))
-        if called.__name__.endswith("_ns"):
-            return self._next(int, lambda: round((EPOCH_S + self._now_s()) * 1e9))
-        return self._next(float, lambda: EPOCH_S + self._now_s())
 
 
 class _HeldTimer:
@@ -275,12 +240,22 @@ class RecordedCluster(SimProtocolCluster):
         )  # fmt: skip
         self._programs_end += ends
         self.channels = recording.channels
+        self._prepare_debugging()
         self.printed = PRINTED_MAX  # suppress the nodes' printed output; the diagram shows it
-        self.reads = _RecordedReads(lambda: self.sim.now)
+        self.reads = RecordedReads(lambda: self.sim.now)
         self._outside: dict[str, Runnable] = {}
         """The programs of the nodes that have not been added yet, or have been removed."""
         for name in self.membership.joiners:
             self._leave(name)
+
+    def _prepare_debugging(self) -> None:
+        self.altered_steps: list[int] = []
+        """The numbers of the replayed steps in which an altered message has arrived."""
+        self._replayed: list[RecordedStep] = []
+        """The steps as they were replayed: at the times of this simulation, and with the messages sent in it."""
+        self.events.states = partial(
+            StateHistory, self._replayed, self._original_programs, is_faithful=False, sources=self.played.sources
+        )
 
     def original_programs(self) -> dict[str, Runnable]:
         """Return the protocol code of every recorded node, without the wrapper that feeds it recorded values."""
@@ -392,6 +367,7 @@ class RecordedCluster(SimProtocolCluster):
         self.reads.left = deque(step.did[1])
         name, fields = step.node, step.what
         self.latest_step[name] = self.taken = self.taken + 1
+        self._replayed.append(step._replace(time_s=self.sim.now))
         self._follow_membership(step)
         slot = self._places[name]
         if step.kind in (BEGUN, COPY):
@@ -408,6 +384,8 @@ class RecordedCluster(SimProtocolCluster):
         match step.kind:
             case 1:  # MESSAGE
                 sent = self._message(name, *fields)
+                if sent.data != fields[2]:  # a modified class has sent another message
+                    self._replayed[-1] = self._replayed[-1]._replace(what=(*fields[:2], sent.data))
                 self._post(name, driver.on_message, fields[0], fields[1], sent.stamp, self.sim.now - sent.sent_s,
                            sent.label, sent.data)  # fmt: skip
             case 2:  # TIMER
@@ -479,6 +457,8 @@ class RecordedCluster(SimProtocolCluster):
             raise self._end(f'{sender} does not send "{text_of(unpack(data))}" to {to}')
         if (sender, number) in self._altered:
             unpack(data)
+            known[-1].arrived = True
+            self.altered_steps.append(self.taken)
             return replace(known[-1], data=data)
         return known[-1]
 
@@ -527,6 +507,7 @@ class RecordedCluster(SimProtocolCluster):
         if self.parted is None:
             self.parted = Divergence(self.taken, self._step.node if self._step else "", why)
         self.taken -= 1
+        del self._replayed[self.taken :]
         return _ReplayEnded()
 
     def _is_broken(self) -> bool:
@@ -552,9 +533,11 @@ class RecordedCluster(SimProtocolCluster):
 
     def under_way(self) -> list[tuple[str, str, str, bytes]]:
         """Return the undelivered messages that arrive later in the recording, or are still in flight at its end."""
-        later = {(step.what[0], step.what[1], step.node) for step in self._steps[self.taken :] if step.kind == MESSAGE}
+        steps = self._steps[self.taken :]
+        later = {(step.what[0], step.what[1], step.node): step.what[2] for step in steps[::-1] if step.kind == MESSAGE}
+        altered = {key: data for key, data in later.items() if key[:2] in self._altered}
         return [
-            (sender, sent.to, sent.label, sent.data)
+            (sender, sent.to, sent.label, altered.get((sender, number, sent.to), sent.data))
             for (sender, number), messages in self.sent.items()
             for sent in messages
             if not sent.arrived and ((sender, number, sent.to) in later or self._is_in_flight_at_end(sender, sent))

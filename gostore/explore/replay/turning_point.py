@@ -13,6 +13,7 @@ from __future__ import annotations
 import time
 from bisect import bisect_left
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.history import Operation
@@ -139,9 +140,9 @@ def _refusal(why: str) -> BadRequest:
     return BadRequest(f"the turning point of this run cannot be found: {why}")
 
 
-def _violating_step(repeated: RecordingReplay, broken_at: int) -> int:
+def violating_step(repeated: RecordingReplay) -> int:
     """Return the step that completes the violation. A client may receive the reply of that step several steps later."""
-    replied = repeated.cluster.reply_steps
+    replied, broken_at = repeated.cluster.reply_steps, repeated.broken_at or 0
     steps = [replied.get(fact.id) if isinstance(fact, Operation) else None for fact in repeated.about]
     return min(broken_at, max((broken_at if step is None else step for step in steps), default=broken_at))
 
@@ -166,7 +167,7 @@ def turning_point_of(repeated: RecordingReplay, worlds_max: int, limit_s: float)
     if not last or not violation:
         advice = repeated.reason or "name another check"
         raise BadRequest(f"nothing is wrong in this run, as far as this check can tell: {advice}")
-    last = _violating_step(repeated, last)
+    last = violating_step(repeated)
     steps, membership = repeated.steps, repeated.cluster.membership
     earliest = min(last, max(membership.first_step[name] for name in membership.founders))
     moments = RecordedTurningPointSearch(repeated, worlds_max, limit_s)
@@ -188,6 +189,6 @@ def turning_point_of(repeated: RecordingReplay, worlds_max: int, limit_s: float)
     return TurningPoint(
         step, recorded.node, str(recorded), text_of(unpack(recorded.what[2])) if recorded.kind == MESSAGE else "",
         0, "", last - step, violation, moments.complete,
-        1.0 if moments.complete else proportion_interval([1.0], DRAWN)[1], repeated.space_time,
+        1.0 if moments.complete else proportion_interval([1.0], DRAWN)[1], partial(repeated.space_time, too_late=step),
         unavoidable_after=lost if lost < step == last else None, is_request=recorded.kind == REQUEST,
     )  # fmt: skip

@@ -12,6 +12,7 @@ treated as blocked forever.
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import re
 import select
@@ -32,6 +33,7 @@ from gostore.lab.sandbox.reply_decoding import StudentError, action_of
 from gostore.lab.sandbox.set_codec import Members, pack_with_sets, unpack_with_sets
 from gostore.protocol.class_loading import StartArguments
 from gostore.protocol.node import Action, Core, Failed, Reply
+from gostore.protocol.state_observer import Observation
 from gostore.protocol.values import pack, short
 from gostore.system import pipe_framing
 from gostore.system.process.usage import processor_s
@@ -386,6 +388,9 @@ def _value(student: SandboxProcess, answer: Any) -> Any:
 class RemoteProgram:
     """Adapts a protocol class in a sandbox process for use with ``gs.simulate(protocol=...)``."""
 
+    is_observable = True
+    """The debugger can read the states of its nodes; see :meth:`RemoteCore.observe`."""
+
     def __init__(self, student: SandboxProcess) -> None:
         self.student = student
         self.name = student.source.name
@@ -455,6 +460,24 @@ class RemoteCore:
 
     def refuse(self, why: str) -> None:
         """Ignore a request to terminate the node for flooding its cluster; graded runs already limit callbacks."""
+
+    def observe(self) -> Callable[[], Observation]:
+        """Let the sandbox observe this node, and return a function that reports what its latest callback did."""
+        self._program.actions = 0  # the debugger repeats a run that has been counted
+        self._student.ask("observe", self.name)
+        return self._observation
+
+    def _observation(self) -> Observation:
+        if self._student.broken:
+            return Observation({}, {}, [])
+        answer = self._student.ask("observation", self.name)
+        try:
+            changed, removed, lines, timer = json.loads(answer)
+            texts = {str(name): None if text is None else str(text) for name, text in changed.items()}
+            counts = {str(path): int(count) for path, count in removed.items()}
+            return Observation(texts, counts, [int(line) for line in lines], str(timer))
+        except Exception:  # the process may have sent anything
+            raise StudentError("the student's process sent an unreadable answer") from None
 
     # The state that the model checker reads when it starts from a running simulation
 

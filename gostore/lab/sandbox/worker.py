@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import gc
+import json
 import os
 import random
 import sys
@@ -31,6 +32,7 @@ from gostore.lab.sandbox.remote_search import SearchHost, generator_of
 from gostore.lab.sandbox.set_codec import pack_with_sets, unpack_with_sets
 from gostore.protocol.class_loading import Program
 from gostore.protocol.node import Action, CancelTimer, Core, Failed, Me, Note, Request, SetTimer
+from gostore.protocol.state_observer import CallbackObserver, Observation
 from gostore.protocol.values import unpack
 from gostore.system import pipe_framing
 from gostore.usercode.runtime.bounded_iterators import EndlessLoop
@@ -152,6 +154,8 @@ class Runner:
         if as_protocol:
             self._program.check(self._moment.clock)
         self._nodes: dict[str, Core] = {}
+        self._observers: dict[str, CallbackObserver | None] = {}
+        """The observer of each node that the debugger follows; None until the node's next start."""
         self._names: dict[Hashable, int] = {}
         self._timers: list[Hashable] = []
         self._hosted = SearchHost(self._program, self._packed, self._timers, self._nodes)
@@ -267,7 +271,18 @@ class Runner:
         except BaseException as error:
             return self._packed([*notes, Failed("the class itself", error)])
         self._nodes[node] = core
+        if node in self._observers and self._observers[node] is None:
+            self._observers[node] = CallbackObserver(core, self._source.filename)
         return self._packed(notes + core.start())
+
+    def ask_observe(self, node: str) -> None:
+        """Observe the incarnation of a node that starts next."""
+        self._observers[node] = None
+
+    def ask_observation(self, node: str) -> Any:
+        """Return what the latest callback of an observed node did, as JSON, which can carry any text."""
+        observer = self._observers[node]
+        return json.dumps(Observation({}, {}, []) if observer is None else observer.latest())
 
     def ask_search(self, what: str, *args: Any) -> Any:
         """Forward a model-checking request to the method ``what`` of

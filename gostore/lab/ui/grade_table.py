@@ -13,7 +13,6 @@ import traitlets
 from gostore.lab.grading.grader import GIVEN
 from gostore.lab.results import CheckResult, Grade
 from gostore.viz.assets import build_widget_module
-from gostore.viz.spacetime.widget import SpaceTimeWidget
 from gostore.viz.static_image import live, supports_placeholders
 from gostore.viz.widget_base import FallbackWidget
 
@@ -116,11 +115,7 @@ class Table(FallbackWidget):
         if check is None:
             return
         try:
-            html = (
-                SpaceTimeWidget(self._grade.show(check)).still()
-                if what == "see"
-                else self._game(self._grade.play(check))
-            )
+            html = self._grade.show(check).debugger().still() if what == "see" else self._game(self._grade.play(check))
         except Exception as error:  # the student's class may raise anything
             html = f"<pre>{escape(str(error))}</pre>"
         number = self.shown.get("number", 0) + 1  # so that an identical reply still counts as a change

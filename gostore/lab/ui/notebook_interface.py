@@ -8,7 +8,7 @@ from dataclasses import fields
 from functools import partial
 from html import escape
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import BadRequest, ErrorWithGlossary, NotFound
 from gostore.core.policy_slots import PolicySource
@@ -25,12 +25,25 @@ from gostore.viz.cluster.view_model import plural
 if TYPE_CHECKING:
     from gostore.lab.ui.grade_table import NotebookGrade
     from gostore.lab.ui.regrade_on_change import GradeWatcher
+    from gostore.trace import Journal
+
+STATES_MAX: Final = 20_000
+"""The number of steps of a check's run whose node states are fetched from the sandbox."""
 
 
 def _tell(line: StatusLine, failed: CheckResult) -> None:
     """Show the first failure in the status line, until the table of results replaces it."""
     if is_notebook():
         line.show(f"{escape(failed.name.replace('_', ' '))}: {escape(failed.told[0])}<br>The other checks go on.")
+
+
+def _keep_states(journal: Journal) -> None:
+    """Compute the node states of a run for the debugger now, because they need the sandbox, which is about to end."""
+    if journal.states is not None:
+        history = journal.states()
+        history.advance(STATES_MAX)
+        history.end(f"a lab shows the states of its first {STATES_MAX:,} steps")
+        journal.states = lambda: history
 
 
 class CheckFailed(ErrorWithGlossary, AssertionError):
@@ -150,20 +163,22 @@ class OpenLab:
         ``options`` are passed to ``cluster.space_time``; for example, ``since_s`` and ``until_s`` select part of the
         run.
         """
-        wrong, cluster, _ = self._run(cls, check, seed)
+        from gostore.lab.ui.play import take_over
+
+        wrong, cluster, found = self._run(cls, check, seed)
+        options.setdefault("branch", partial(take_over, self.lab, self._source(cls), cluster, found))
         if wrong is None:
             return cluster.space_time(**options)
         options.setdefault("too_late", wrong.too_late)
         return cluster.explain(wrong.text, wrong.time_s, about=wrong.about, **options)
 
-    def _run(self, cls: type | str, check: str, seed: int, *, here: bool = False) -> tuple[Wrong | None, Any, Any]:
+    def _run(self, cls: type | str, check: str, seed: int) -> tuple[Wrong | None, Any, Any]:
         """Run one check, and return its failure, its cluster, and the model-checking run that found the failure, if
         any.
 
-        ``here`` runs the class in this process, so that a diagram can show its attributes. Raises :class:`BadRequest`
-        if the check simulates no cluster.
+        Raises :class:`BadRequest` if the check simulates no cluster.
         """
-        subject = subject_of(self._source(cls), protocol=self.lab.kind == "protocol", trusted=here)
+        subject = subject_of(self._source(cls), protocol=self.lab.kind == "protocol")
         subject.shown = True
         try:
             with quiet():
@@ -171,6 +186,7 @@ class OpenLab:
             if not subject.clusters:
                 raise BadRequest(f"{check} runs no simulated cluster, so there is no diagram")
             run = next((cluster for cluster in subject.clusters if cluster.failures), subject.clusters[-1])
+            _keep_states(run.events)
             return wrong, run, getattr(subject, "searched", None)
         finally:
             subject.close()
@@ -180,7 +196,7 @@ class OpenLab:
 
         An indicator shows whether the lab's safety property holds. With ``check``, the game starts from that check's
         failure, reduced to as few steps as are needed. If the failure depends on more than the order of steps, such as
-        when a timer expires, the recorded run opens instead.
+        when a timer expires, the recorded run opens instead, and "Take over from here" starts the game at any step.
 
         Raises :class:`BadRequest` if the check simulates no cluster.
         """
@@ -189,11 +205,7 @@ class OpenLab:
         source = self._source(cls)
         if check is None:
             return begin(self.lab, source)
-        outcome = self._run(cls, check, seed)
-        in_process = self._run(cls, check, seed, here=True)
-        if outcome[0] is not None and in_process[0] is not None and outcome[0].text == in_process[0].text:
-            outcome = in_process  # the same run, but its attributes can be shown
-        return open_run(self.lab, source, *outcome)
+        return open_run(self.lab, source, *self._run(cls, check, seed))
 
     def break_it(self, node: int | None = None, schedule: Sequence[Any] | None = None) -> Any:
         """Play the "Break it" game: run your ``schedule`` of requests and faults to expose an injected bug.

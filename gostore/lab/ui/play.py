@@ -2,15 +2,19 @@
 
 The game has the nodes, requests, fault budget and property of the lab's ``SPECIFICATION``. A failure opens in one of
 three ways. A counterexample from model checking opens with its steps. A run that depends only on its
-messages opens with the few messages that suffice. Any other run opens as a step-by-step recording, at the first of the
-conflicting facts.
+messages opens with the few messages that suffice. Any other run opens as a recording, which the student can take
+over at any step.
 """
 
 from __future__ import annotations
 
+import ast
 from contextlib import suppress
-from dataclasses import fields
+from dataclasses import fields, replace
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
+
+import msgpack
 
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, ConfigError, PolicyError
@@ -18,7 +22,13 @@ from gostore.lab.checks import Draws, Wrong
 from gostore.lab.labs import Lab
 from gostore.play import play
 from gostore.play.player import CRASHES, TIMERS
-from gostore.viz.spacetime.step_player import Steps
+from gostore.play.player import take_over as take_over_recording
+from gostore.protocol import prepare
+from gostore.recordings.input_log import InputLogFile, entries_in
+from gostore.recordings.recorder import TIMER, key_of_timer
+from gostore.recordings.recording import Recording
+from gostore.testbed.state_history import StateHistory
+from gostore.viz.debugger.step_player import Steps
 from gostore.viz.spacetime.violation import events_of
 
 if TYPE_CHECKING:
@@ -89,12 +99,69 @@ def open_run(
             spec = _specification_of(found[0]).replace(protocol=source)
             return play(spec, token=found[1], timers=timers, crashes=crashes, not_checked=_not_checked(lab))
     with suppress(BadRequest, ConfigError, PolicyError):  # the run depends on more than its messages, or is too large
-        # A lab's own model or invariant may rely on the declared nodes and requests, which this run does not have.
-        builtin: dict[str, Any] = {}
-        if declared is not None and isinstance(declared.check, str):
-            builtin = {"check": declared.check, "initial": declared.initial, "kinds": declared.kinds}
+        builtin = _builtin_check(lab)
         return play(source, run=cluster, timers=timers, crashes=crashes, not_checked=BEYOND_PROPERTY, **builtin)
-    return Steps(cluster.events, title=wrong.text, about=events_of(cluster, wrong.about))
+    return Steps(
+        cluster.events, title=wrong.text, about=events_of(cluster, wrong.about), too_late=wrong.too_late,
+        branch=partial(take_over, lab, source, cluster, found),
+    )  # fmt: skip
+
+
+def take_over(
+    lab: Lab, source: PolicySource, cluster: Any, found: tuple[Specification | Search, str] | None, step: int
+) -> Any:
+    """Return a game that continues a check's run after ``step`` steps. ``found`` is as for :func:`open_run`."""
+    if found is not None:
+        spec = _specification_of(found[0]).replace(protocol=source)
+        game = play(spec, token=found[1], timers=TIMERS, crashes=CRASHES, not_checked=_not_checked(lab))
+        game.handle({"type": "go", "to": step})
+        return game
+    history = cluster.events.states()
+    if history.has_prologue:
+        raise BadRequest(
+            "a counterexample that continues a simulation cannot be taken over; start a game with lab.play"
+        )
+    # The sandbox has ended, and a game runs the student's class in this process.
+    own = prepare(source)
+    programs = {
+        name: own if program.source == source else program for name, program in cluster.original_programs().items()
+    }
+    spec = Specification(**_builtin_check(lab))
+    return take_over_recording(
+        _with_timer_names(cluster.recording_sync(), history), programs, spec, step, not_checked=BEYOND_PROPERTY
+    )
+
+
+def _with_timer_names(recording: Recording, history: StateHistory) -> Recording:
+    """Return a recording with the names of the student's timers, which the sandbox has replaced by numbers."""
+    keys: dict[tuple[str, Any], str | bytes] = {}
+    for change in history.changes:
+        if change.timer and change.input >= 0:
+            try:
+                key = key_of_timer(ast.literal_eval(change.timer))
+            except (ValueError, SyntaxError):
+                key = f"\0{change.timer}"
+            keys[change.node, history.inputs[change.input].what[0]] = key
+
+    def renamed(file: InputLogFile) -> InputLogFile:
+        entries = (
+            [*entry[:2], keys.get((file.node, entry[2]), entry[2])] if entry[0] == TIMER else entry
+            for entry in entries_in(file.packed())
+        )
+        return file._replace(data=b"".join(map(msgpack.packb, entries)))
+
+    return replace(recording, notes=tuple(map(renamed, recording.notes)))
+
+
+def _builtin_check(lab: Lab) -> dict[str, Any]:
+    """Return the lab's property as fields of a specification, if it is a built-in check.
+
+    A lab's own model or invariant may rely on the declared nodes and requests, which a check's run does not have.
+    """
+    declared = lab.specification
+    if declared is None or not isinstance(declared.check, str):
+        return {}
+    return {"check": declared.check, "initial": declared.initial, "kinds": declared.kinds}
 
 
 def _not_checked(lab: Lab) -> str:

@@ -15,7 +15,6 @@ from gostore.core.policy_slots import PolicySource
 from gostore.lab.ui.grade_table import NotebookGrade, Table
 from gostore.usercode.capture.from_object import policy_source
 from gostore.viz import static_image
-from gostore.viz.spacetime.widget import SpaceTimeWidget
 
 if TYPE_CHECKING:
     from gostore.lab.ui.notebook_interface import OpenLab
@@ -71,7 +70,7 @@ class GradeWatcher:
                 self._table.close()
             self._table = Table(marks)
             failed = next(filter(marks.way_to, marks.checks), None)
-            diagram = SpaceTimeWidget(marks.show(failed)).still() if failed is not None else ""
+            diagram = marks.show(failed).debugger().still() if failed is not None else ""
             note = f"For speed, each check ran with one seed; grade() uses {self._lab.lab.seeds}."
             self._bundle = {
                 "text/plain": f"{marks!r}\n{note}",

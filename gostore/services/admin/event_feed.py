@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from gostore.comm import Endpoint
@@ -48,6 +48,31 @@ PAUSE_S_MAX: Final = 5.0
 """Upper limit, in seconds, of the exponential backoff between attempts to reach an unresponsive journal."""
 
 DELIVERY_TIMEOUT_S: Final = 2.0
+
+STARTUP_S: Final = 30.0
+"""Seconds after a node's start during which its first subscriber also gets the membership events that it has missed."""
+
+
+class StartupEvents:
+    """Keeps a node's first membership events, because a cluster often forms before its launcher has subscribed."""
+
+    def __init__(self, env: Env) -> None:
+        self._events: list[Event] = []
+        # A simulation has subscribed before the node starts.
+        self._unsubscribe = None if env.events.active else env.events.subscribe(self._keep, ["cls"])
+
+    def _keep(self, event: Event) -> None:
+        self._events.append(event)
+        if len(self._events) > BATCH_EVENTS_MAX or event.time_s - self._events[0].time_s > STARTUP_S:
+            self.take([])
+
+    def take(self, categories: Sequence[str]) -> list[Event]:
+        """Stop keeping events. Return those kept so far if they are recent and belong to ``categories``."""
+        if self._unsubscribe is not None:
+            self._unsubscribe()
+        events, self._events, self._unsubscribe = self._events, [], None
+        is_recent = bool(events) and asyncio.get_running_loop().time() - events[0].time_s <= STARTUP_S
+        return events if is_recent and "cls" in categories else []
 
 
 class Feed:
@@ -86,6 +111,13 @@ class Feed:
         if message_rate == 0:
             categories = [category for category in categories if category != "message"]
         self._unsubscribe: Callable[[], None] = env.events.subscribe(self._on_event, categories)
+
+    def prepend(self, events: Sequence[Event]) -> int:
+        """Begin with the node's latest events, and return the sequence number after which this feed begins."""
+        self._after -= len(events)
+        for event in events:
+            self._on_event(event)
+        return self._after
 
     def close(self) -> None:
         self._unsubscribe()

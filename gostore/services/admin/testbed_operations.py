@@ -13,7 +13,7 @@ from gostore.comm import Call, Endpoint, remote
 from gostore.core.errors import BadRequest
 from gostore.core.link_fault import LinkFault
 from gostore.env import Env
-from gostore.services.admin.event_feed import Feed
+from gostore.services.admin.event_feed import Feed, StartupEvents
 
 FEEDS_MAX: Final = 16
 """Maximum number of event subscriptions per node. One more subscription evicts the oldest."""
@@ -33,6 +33,7 @@ class ControlService:
         self._endpoint = endpoint
         self._stop = stop
         self._feeds: dict[tuple[str, str], tuple[Feed, asyncio.Task[None]]] = {}
+        self._startup = StartupEvents(env)
 
     @remote
     async def subscribe(
@@ -52,7 +53,7 @@ class ControlService:
         except ValueError as error:
             raise BadRequest(f"categories: {error}") from None
         self._feeds[key] = (feed, self._env.tasks.start(feed.run(), name=f"feed {subscription}"))
-        return {"incarnation": self._endpoint.incarnation, "seq": self._env.events.seq}
+        return {"incarnation": self._endpoint.incarnation, "seq": feed.prepend(self._startup.take(categories))}
 
     @remote
     async def unsubscribe(self, call: Call, subscription: str) -> None:

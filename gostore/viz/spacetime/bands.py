@@ -10,6 +10,7 @@ from typing import Any
 from gostore.core.events import Event
 from gostore.faults.injector import NETWORK_FAULTS
 from gostore.trace import Causality
+from gostore.trace.export import TESTBED
 from gostore.viz.cluster.recent_events import affected_nodes
 from gostore.viz.spacetime.labels import ENTER, LEAVE, describe_diagram_event, grants_lock
 
@@ -57,6 +58,18 @@ def bands_of(
     bands.close((float("inf"), 0), (DOWN, PAUSED, NETWORK, DISK))
     all_bands = [*bands.closed, *_critical_sections(sorted(client_events, key=key), key, keys, nodes)]
     return tuple(sorted(all_bands, key=lambda band: (band.first, nodes.index(band.node), band.look, band.last)))
+
+
+def fault_bands(events: Iterable[tuple[int, Event]], last: int, nodes: Sequence[str]) -> list[Band]:
+    """Return the intervals in which nodes have a fault, for a diagram that ends with the row ``last``.
+
+    ``events`` holds the row and the event of each fault and of each start of a node, in order.
+    """
+    bands = _Bands([(0.0, row) for row in range(last + 2)], nodes)
+    for row, event in events:
+        bands.take(event, (0.0, max(row, 0)))
+    bands.close((float("inf"), 0), (DOWN, PAUSED, NETWORK, DISK))
+    return bands.closed
 
 
 Place = tuple[float, int]
@@ -145,6 +158,12 @@ def _look(kind: Any, arguments: Mapping[str, Any]) -> str | None:
     if kind in NETWORK_FAULTS:
         return NETWORK
     return DISK if kind in ("slow_disk", "full_disk") else None
+
+
+def injected_faults(causality: Causality) -> list[Event]:
+    """Return the faults that the testbed injected, without the duplicates that the affected nodes reported."""
+    faults = effective_faults([event for event in causality.events if event.kind == "fault"])
+    return [fault for fault in faults if fault.node == TESTBED] or faults
 
 
 def effective_faults(faults: Iterable[Event]) -> list[Event]:

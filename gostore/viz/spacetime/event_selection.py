@@ -34,13 +34,17 @@ TELLING: Final = frozenset({"reply", "deliver", "saved", "note", "node_failed", 
 WAY_EACH: Final = 8
 """Baseline allowance of events for each part of an explanation: the effects of a request, or the lost messages."""
 
+LATE_MAX: Final = 3
+"""The number of overtaken messages that an explanation includes, those with the longest delay first."""
+
 
 def select_explanation(causality: Causality, facts: Sequence[Event], most: int) -> list[Event]:
     """Select the events that explain a failed check, and return them in an order consistent with happened-before.
 
     ``facts`` are the events that the check found to contradict each other. The result holds them, the message paths
     between them and their nearest causes: about ``most`` events, or more if the facts and paths need them. A request is
-    among the facts if it was not answered, so its effects are included too. So are the relevant lost messages.
+    among the facts if it was not answered, so its effects are included too. So are the relevant lost messages, and
+    the late messages that the facts may depend on.
     """
     facts = sorted(facts, key=causality.position)
     news = NovelSteps(causality)
@@ -62,13 +66,14 @@ def select_explanation(causality: Causality, facts: Sequence[Event], most: int) 
             roots += followed
             add(followed)
     add(_lost_between(causality, facts, list(selected.values()))[:WAY_EACH])
+    add(_late_messages(causality, facts))
     add(find_nearest_causes(causality, roots, most - len(selected), news, selected))
     end_s = max(event.time_s for event in selected.values())
     sent = {event.id for event in selected.values() if event.kind == "send"}
     lost = [
         event for event in causality.events if event.kind == "drop" and event.cause in sent and event.time_s <= end_s
     ]
-    add(lost[: max(most // 4, WAY_EACH)])
+    add(_first_of_each_link(lost)[: max(most // 4, WAY_EACH)])
     return [selected[index] for index in sorted(selected)]
 
 
@@ -120,13 +125,40 @@ def _lost_between(causality: Causality, facts: Sequence[Event], selected: Sequen
     """
     nodes = {event.node for event in selected}
     begin, end = facts[0].time_s, facts[-1].time_s
-    pairs = []
-    for event in causality.events:
-        if event.kind == "drop" and begin <= event.time_s <= end and {event.node, event.data.get("peer")} <= nodes:
-            cause = causality.cause(event)
-            if cause is not None:
-                pairs.append([cause, event])
-    return [event for pair in pairs for event in pair]
+    lost = [
+        event for event in causality.events
+        if event.kind == "drop" and begin <= event.time_s <= end and {event.node, event.data.get("peer")} <= nodes
+    ]  # fmt: skip
+    return [event for drop in _first_of_each_link(lost) if (send := causality.cause(drop)) for event in (send, drop)]
+
+
+def _first_of_each_link(drops: Iterable[Event]) -> list[Event]:
+    """Return the first loss for each sender, receiver and reason. Repeating it explains nothing more."""
+    first: dict[tuple[object, ...], Event] = {}
+    for drop in drops:
+        first.setdefault((drop.node, drop.data.get("peer"), drop.data.get("reason")), drop)
+    return list(first.values())
+
+
+def _late_messages(causality: Causality, facts: Sequence[Event]) -> list[Event]:
+    """Return the events of the most delayed messages that arrived, before the facts, after a later one of their sender.
+
+    Such a message can undo newer state long before the violation shows, so it is rarely among the nearest causes. The
+    result has the send, the receive, and what the receiver printed, replied or delivered in that step.
+    """
+    newest: dict[tuple[str, str], int] = {}
+    late = []
+    for event in sorted([*causality.past(*facts), *facts], key=causality.position):
+        if event.kind == "recv" and event.data.get("service") == "protocol" and (send := causality.cause(event)):
+            link, position = (send.node, event.node), causality.position(send)
+            if position < newest.get(link, -1):
+                late.append((send, event))
+            newest[link] = max(position, newest.get(link, -1))
+    events = []
+    for send, receive in heapq.nlargest(LATE_MAX, late, key=lambda pair: pair[1].time_s - pair[0].time_s):
+        following = (event for event in causality.events[causality.position(receive) :] if event.node == receive.node)
+        events += [send, receive, *(event for event in next(steps_of(following)) if event.kind in TELLING)]
+    return events
 
 
 class NovelSteps:
@@ -170,7 +202,7 @@ class NovelSteps:
         return None if position < 0 else causality.events[position]
 
 
-def steps_of(events: Sequence[Event]) -> Iterator[list[Event]]:
+def steps_of(events: Iterable[Event]) -> Iterator[list[Event]]:
     """Yield the events of one node in lists, one for each callback: the trigger and the node's reaction."""
     current: list[Event] = []
     for event in events:

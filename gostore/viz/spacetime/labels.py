@@ -27,20 +27,49 @@ def grants_lock(event: Event, acquiring: frozenset[str] = ENTER) -> bool:
     return event.kind == "reply" and data["name"] in acquiring and data["ok"] and data["value"] != "False"
 
 
-def describe_diagram_event(event: Event, send: Event | None = None) -> str:
-    """Describe an event in a few words for a space-time diagram, without its node.
+def state_after(events: Sequence[Event]) -> str | None:
+    """Return a node's status label after these events, or None if they do not change it.
 
-    For a receive, ``send`` is the matching send.
+    The label is "inside" while the node's client holds a lock, "down" after the node has failed, and "" otherwise.
+    """
+    for event in reversed(events):
+        if grants_lock(event):
+            return "inside"
+        if (event.kind == "request" and event.data["name"] in LEAVE) or event.kind == "node_started":
+            return ""
+        if event.kind == "node_failed":
+            return "down"
+    return None
+
+
+def describe_diagram_event(event: Event, send: Event | None = None, arrived: str | None = None) -> str:
+    """Describe an event as a sentence that lacks only its subject, the node: ``sends "ok" to n2``.
+
+    For a receive or a drop, ``send`` is the matching send. ``arrived`` is the text of an altered message.
     """
     data = event.data
     if event.kind == "send":
-        return f"{label_of(event) or _frame(data)} → {data.get('to') or 'an address'}"
+        return f"sends {_message(event)} to {data.get('to') or 'an address'}"
+    if event.kind == "recv" and arrived is not None:
+        return f'receives "{arrived}" from {data.get("from")}, altered on the way'
     if event.kind == "recv":
-        return f"{label_of(send or event) or _frame(data)} ← {data.get('from')}"
+        return f"receives {_message(send or event)} from {data.get('from')}"
+    if event.kind == "drop" and send is not None and send.kind == "send":
+        return f"loses {_message(send)} to {data.get('peer')}: {describe_loss(data)}"
     if (describe := _WORDS.get(event.kind)) is not None:
         return describe(data)
     fields = [f"{name} {_list(value) if isinstance(value, list | tuple) else value}" for name, value in data.items()]
-    return ", ".join([event.kind.replace("_", " "), *fields])
+    return f"reports {event.kind.replace('_', ' ')}: {', '.join(fields)}".removesuffix(": ")
+
+
+def describe_loss(data: Mapping[str, Any]) -> str:
+    """Say why a message was lost, given the data of its ``drop`` event."""
+    reason = str(data.get("reason"))
+    return _LOSSES.get(reason, reason).replace("{peer}", str(data.get("peer")))
+
+
+def _message(event: Event) -> str:
+    return f'"{label}"' if (label := label_of(event)) else frame_of(event.data)
 
 
 def label_of(event: Event) -> str:
@@ -53,7 +82,8 @@ def label_of(event: Event) -> str:
     return text_of_content(event.data.get("content", b"")) or str(event.data["function"])
 
 
-def _frame(data: Mapping[str, Any]) -> str:
+def frame_of(data: Mapping[str, Any]) -> str:
+    """Name a message of GoStore's own services, given the data of its event: ``request db.replicate``."""
     called = f" {data['service']}.{data['function']}" if data.get("function") else ""
     return f"{data.get('frame', 'message')}{called}"
 
@@ -64,10 +94,7 @@ def _list(values: Sequence[Any]) -> str:
 
 
 def describe_reply_event(data: Mapping[str, Any]) -> str:
-    """Describe a node's reply to a client, given its event's data: "answers read: 3", or "may enter" for a lock.
-
-    An example is "may enter".
-    """
+    """Describe a node's reply to a client, given its event's data: "answers read: 3", or "may enter" for a lock."""
     value = str(data["value"])
     if not data["ok"]:
         return f"refuses {data['name']}: {value}"
@@ -76,23 +103,43 @@ def describe_reply_event(data: Mapping[str, Any]) -> str:
     return f"answers {data['name']}" + ("" if value == "None" else f": {value}")
 
 
+_LOSSES: Final = {
+    "cut": "the link is cut", "loss": "the network drops it", "down": "{peer} is down", "fault": "a fault drops it",
+    "no such port": "{peer} is down", "buffer full": "the buffer of {peer} is full", "overflow": "a queue is full",
+}  # fmt: skip
+
 _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
-    "drop": lambda d: f"dropped ({d.get('reason')}), to or from {d.get('peer')}",
-    "member": lambda d: f"{d['member']} is {d['state']}, epoch {d['epoch']}",
-    "view": lambda d: f"view of epoch {d['epoch']}: {_list(d['online'])}",
-    "master": lambda d: f"master is {d['member']}, epoch {d['epoch']}",
+    "drop": lambda d: f"drops a message to or from {d.get('peer') or 'an address'}: {describe_loss(d)}",
+    "member": lambda d: f"learns that {d['member']} is {d['state']} (epoch {d['epoch']})",
+    "view": lambda d: f"sees {_list(d['online'])} online (epoch {d['epoch']})",
+    "master": lambda d: f"learns that {d['member']} is the master (epoch {d['epoch']})",
     "suspect": lambda d: f"suspects {d['member']}",
-    "refute": lambda d: f"{d['member']} is alive after all",
-    "node_started": lambda d: f"starts, life {d['incarnation']}",
-    "commit": lambda d: f"commit {d['container']} {_list(d['keys'])}, shard {d['shard']}, index {d['index']}",
-    "conflict": lambda d: f"conflict {d['container']} {d['key']}, shard {d['shard']}",
-    "shard_primary": lambda d: f"serves shard {d['shard']}, generation {d['generation']}: {_list(d['replicas'])}",
-    "raft_leader": lambda d: f"leads {d['group']}, term {d['term']}",
-    "raft_snapshot": lambda d: f"snapshot of {d['group']}, index {d['index']}, {format_bytes(d['bytes'])}",
-    "raft_configuration": lambda d: f"members of {d['group']}, index {d['index']}: {_list(d['voters'])}",
-    "transaction_recovered": lambda d: f"{d['outcome']} of {d['transaction']}, abandoned by its coordinator",
-    "wal_sync": lambda d: f"sync of {plural(d['records'], 'record')}, {d['duration_s'] * 1000:.1f} ms",
-    "fs_write": lambda d: f"wrote {d['path']}, {format_bytes(d['size'])}",
+    "refute": lambda d: f"learns that {d['member']} is alive after all",
+    "node_started": lambda d: "starts" if d["incarnation"] <= 1 else f"starts again (life {d['incarnation']})",
+    "node_ready": lambda d: f"has joined the cluster (epoch {d['epoch']})",
+    "node_stopping": lambda d: f"stops: {d['reason']}",
+    "commit": lambda d: f"commits {_list(d['keys'])} in {d['container']} (shard {d['shard']}, index {d['index']})",
+    "conflict": lambda d: f"rejects a transaction: {d['key']} in {d['container']} has changed (shard {d['shard']})",
+    "shard_primary": lambda d: f"serves shard {d['shard']} with the replicas {_list(d['replicas'])}",
+    "raft_leader": lambda d: f"is elected leader of {d['group']} (term {d['term']})",
+    "raft_snapshot": lambda d: f"installs a snapshot of {d['group']} (index {d['index']}, {format_bytes(d['bytes'])})",
+    "raft_configuration": lambda d: f"changes the voters of {d['group']} to {_list(d['voters'])}",
+    "transaction_recovered": lambda d: f"finishes the abandoned transaction {d['transaction']}: {d['outcome']}",
+    "wal_sync": lambda d: f"syncs {plural(d['records'], 'record')} to its disk in {d['duration_s'] * 1000:.1f} ms",
+    "wal_recovered": lambda d: f"reads {plural(d['records'], 'record')} from its write-ahead log",
+    "disk_failed": lambda d: f"cannot write {d['what']}: {d['error']}",
+    "fs_write": lambda d: f"has written {d['path']} ({format_bytes(d['size'])})",
+    "fs_delete": lambda d: f"has removed {d['path']}",
+    "fs_move": lambda d: f"has moved {d['path']} to {d['target']}",
+    "chunk_stored": lambda d: f"stores a chunk of {format_bytes(d['bytes'])}",
+    "chunk_copied": lambda d: f"copies a chunk of {format_bytes(d['bytes'])} from {d['source']}",
+    "chunk_collected": lambda d: "removes a chunk that no file uses",
+    "repair_started": lambda d: f"starts a repair: {plural(d['missing'], 'replica')} missing",
+    "repair_done": lambda d: f"has repaired {plural(d['copied'], 'replica')} ({format_bytes(d['bytes'])})",
+    "policy_installed": lambda d: f"installs {d['name']} as its {d['slot']}",
+    "policy_failed": lambda d: f"sees {d['name']} fail as its {d['slot']}: {d['error']}",
+    "task_failed": lambda d: f"loses its task {d['task']}: {d['error']}",
+    "altered": lambda d: f'has its message to {d["to"]} altered to "{d["text"]}"',
     "request": lambda d: f"is asked: {d['name']} {', '.join(d['args'])}".rstrip(),
     "reply": describe_reply_event,
     "deliver": lambda d: f"delivers {d['value']}",

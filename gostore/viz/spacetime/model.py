@@ -3,29 +3,33 @@
     space_time(journal, event)                   the causal past of an event: everything that may have caused it
     space_time(journal, since_s=4, until_s=5)    a window of time
 
-The result displays itself in a notebook. ``svg()`` renders it as an image, and ``text()`` for a terminal. Every event
-has its own row, in an order consistent with happened-before, so nothing overlaps and arrows always point down. Times
-are shown at the left. Faults that the testbed injects have no cause and no node. They are shown if they fall within the
-diagram's time range, and as a band on the affected nodes for as long as they last.
+A notebook shows the result in the debugger, which has the whole run. ``svg()`` renders the selected events as an image,
+and ``text()`` for a terminal. Every event has its own row, in an order consistent with happened-before, so nothing
+overlaps and arrows always point down. Faults that the testbed injects have no cause and no node. They are shown if they
+fall within the diagram's time range, and as a band on the affected nodes for as long as they last.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
+from gostore import viz
 from gostore.core.errors import BadRequest
 from gostore.core.events import CATEGORIES, Event
+from gostore.testbed.state_history import StateHistory
 from gostore.trace import Causality, Journal
 from gostore.trace.export import TESTBED
 from gostore.trace.journal import select_indexes
+from gostore.viz import static_image
 from gostore.viz.cluster.view_model import plural
-from gostore.viz.spacetime.bands import BOTH, Band, bands_of, effective_faults
-from gostore.viz.spacetime.event_selection import PAUSE_S, select_explanation
-from gostore.viz.spacetime.labels import describe_diagram_event
+from gostore.viz.spacetime.bands import BOTH, Band, bands_of, injected_faults
+from gostore.viz.spacetime.event_selection import select_explanation
+from gostore.viz.spacetime.labels import PROTOCOL, describe_diagram_event
+from gostore.viz.spacetime.run import Run
 
 EVENTS_MAX: Final = 120
 """Default maximum number of events (rows) in a diagram; about four screens."""
@@ -35,6 +39,8 @@ NODES_MAX: Final = 16
 """Maximum number of node lines in a diagram. If there are more nodes, the most recently active ones are shown."""
 NAMES_EVERY: Final = 30
 """The node names are repeated after this many rows, so that they stay visible when a long diagram is scrolled."""
+LATE: Final = "From here on it is too late."
+"""The label of a turning point whose step has no number."""
 WIDTH_PX: Final = 720
 WIDTH_PX_MIN: Final = 480
 WIDTH_PX_MAX: Final = 2_400
@@ -50,6 +56,8 @@ class DiagramRow:
     event: Event
     words: str
     source: int | None = None
+    arrived: str | None = None
+    """The text of the message as it arrived, if a fault has altered it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +83,37 @@ class SpaceTime:
     names_every: int = NAMES_EVERY
     too_late: int | None = None
     """The row of the turning point, after which every interleaving violates the property; None if it is unknown."""
+    landmarks: tuple[tuple[int, str], ...] = ()
+    """The rows below which a labelled line is drawn, with their labels."""
+    run: Run | None = field(default=None, compare=False)
+    """The run from which the rows were selected."""
+
+    @property
+    def origin_s(self) -> float:
+        """The ``time_s`` of an event that the diagram shows at time 0: the start of the cluster."""
+        return 0.0 if self.run is None else self.run.origin_s
+
+    def whole_run(self) -> Run:
+        """Return the run that the debugger shows. A diagram that was built by hand has only its own rows."""
+        return self.run or Run(Causality(row.event for row in self.rows))
+
+    def steps(self) -> list[int | None]:
+        """Return the step number, as in the debugger and in hints, for the first row of each step; else None.
+
+        Only the runs of a user's protocol have step numbers in a static diagram.
+        """
+        if self.run is None or not any(_is_of_protocol(row.event) for row in self.rows):
+            return [None] * len(self.rows)
+        steps = [self.run.step_of(row.event) for row in self.rows]
+        return [None if step in steps[:index] else step for index, step in enumerate(steps)]
+
+    def dividers(self) -> dict[int, str]:
+        """Return the label of the line below each row that has one: the turning point and the landmarks."""
+        labels = dict(self.landmarks)
+        if self.too_late is not None:
+            step = None if self.run is None else self.run.turning_step()
+            labels[self.too_late] = f"Too late after step {step}" if step else LATE
+        return labels
 
     def svg(self) -> str:
         """Return the diagram as a self-contained SVG document that follows the reader's light or dark theme."""
@@ -83,7 +122,9 @@ class SpaceTime:
         return svg_of(self)
 
     def save(self, path: str | Path) -> Path:
-        """Write the diagram to a ``.pdf``, ``.svg`` or ``.png`` file, in the light colour scheme."""
+        """Write the diagram to a ``.pdf``, ``.svg`` or ``.png`` file, or the whole run's debugger to ``.html``."""
+        if Path(path).suffix.lower() == ".html":
+            return Path(self.debugger().save(path))
         from gostore.viz.saving import save
         from gostore.viz.spacetime.svg import svg_of
 
@@ -95,16 +136,20 @@ class SpaceTime:
 
         return text_diagram(self)
 
-    def _ipython_display_(self) -> None:
-        from gostore.viz.spacetime.widget import SpaceTimeWidget
+    def image(self) -> str:
+        """Return the static diagram as an ``img`` element: JupyterLab hides inline SVG in an untrusted notebook."""
+        return static_image.image(self.svg(), f"{self.title}. {self.note}")
 
-        SpaceTimeWidget(self)._ipython_display_()
+    def debugger(self) -> Any:
+        """Return a new :class:`~gostore.viz.debugger.widget.Debugger` widget for this diagram's run."""
+        return viz.Debugger(self)
+
+    def _ipython_display_(self) -> None:
+        self.debugger()._ipython_display_()
 
     def _repr_html_(self) -> str:
-        # Use an <img> element: JupyterLab hides inline SVG in an untrusted notebook.
-        from gostore.viz.static_image import image
-
-        return image(self.svg(), f"{self.title}. {self.note}")
+        """Return the static image, which the debugger replaces on screen if a kernel can serve it."""
+        return str(self.debugger().still()) if static_image.can_be_replaced() else self.image()
 
     def __repr__(self) -> str:
         return f"<{self.title}: {plural(len(self.rows), 'event')} of {plural(len(self.nodes), 'node')}>"
@@ -121,88 +166,114 @@ def space_time(
     title: str = "",
     events_max: int = EVENTS_MAX,
     width_px: int = WIDTH_PX,
-    too_late: Event | None = None,
+    too_late: Event | int | None = None,
+    violation: Sequence[Event] = (),
+    landmarks: Sequence[tuple[Event, str]] = (),
+    branch: Callable[[int], Any] | None = None,
+    analyse: Callable[[], Any] | None = None,
+    states: Callable[[], StateHistory] | None = None,
 ) -> SpaceTime:
     """Build a space-time diagram of the causal past of ``event``, or of a time window if no event is given.
 
     For a sequence of events, the diagram shows what led to all of them, preferring the nearest causes
     (:mod:`gostore.viz.spacetime.event_selection`).
 
-    ``since_s`` and ``until_s`` (event loop time), ``nodes`` and ``categories`` filter the events. If a journal holds
-    every message, a time window is mostly gossip, so ``categories=("db", "cls", "fault")`` may be more informative. If
-    more than ``events_max`` events match, the latest are shown, which are those nearest to ``event``; the diagram
-    states how many it omits.
+    ``since_s`` and ``until_s`` (seconds since the cluster's start, as in its view), ``nodes`` and ``categories`` filter
+    the events. If a journal holds every message, a time window is mostly gossip, so ``categories=("db", "cls",
+    "fault")`` may be more informative. If more than ``events_max`` events match, the static diagram shows the latest,
+    which are those nearest to ``event``, and states how many it omits.
 
-    ``too_late`` is the event whose step made the failure unavoidable (``found.turning_point()``).
+    ``violation`` lists the events that show a violation. ``too_late`` is the number, or an event, of the step that made
+    it unavoidable (``found.turning_point()``). ``landmarks`` are further events to point out, each with a label. In the
+    debugger, "Take over from here" calls ``branch(step)`` for a game, and ``analyse()`` finds the turning point.
+    ``states()`` returns the node states of events that do not come from a journal.
 
     Raises :class:`BadRequest` for an event that is not in the journal and for values out of range.
     """
     _within("events_max", events_max, 1, EVENTS_LIMIT)
     _within("width_px", width_px, WIDTH_PX_MIN, WIDTH_PX_MAX)
-    wanted = tuple(CATEGORIES if categories is None else categories)
-    causality = _causality(source)
-    fitting = frozenset(select_indexes(causality, (), nodes, wanted, since_s, until_s))
-    targets = [] if event is None else [event] if isinstance(event, Event) else list(event)
-    turning_point = [] if too_late is None else [too_late]
-    low = float("-inf") if since_s is None else since_s
-    high = float("inf") if until_s is None else until_s
+    causality, categories = _causality(source), None if categories is None else tuple(categories)
+    targets = _known(causality, [] if event is None else [event] if isinstance(event, Event) else event)
+    run = Run(
+        causality, states, facts=_known(causality, violation) or targets, is_violation=bool(violation), branch=branch,
+        too_late=_known(causality, [too_late])[0] if isinstance(too_late, Event) else too_late, analyse=analyse,
+        landmarks=[(_known(causality, [marked])[0], label) for marked, label in landmarks],
+    )  # fmt: skip
+    if isinstance(source, Journal):
+        run.attach(source)
+    if not title:
+        last = targets[-1] if targets else None
+        title = f"What led to {last.kind.replace('_', ' ')} on {last.node}" if last else "Space-time diagram"
+    window = run.event_time(since_s), run.event_time(until_s)
+    shown, visible, total = _select(run, event, targets, window, nodes, categories, events_max)
+    shown_nodes = _nodes(sorted(shown, key=causality.position), visible)
+    shown = [e for e in shown if e.node in shown_nodes]
+    note = _note(shown, total, run.origin_s, nearest=isinstance(event, Sequence))
+    shown = _sort_by_time(causality, sorted([*shown, *visible], key=causality.position))
+    rows, row_of = _rows(causality, shown), {id(e): index for index, e in enumerate(shown)}
+    marked = tuple(sorted({row_of[id(e)] for e in run.facts if id(e) in row_of}))
+    faults = injected_faults(causality) if categories is None or "fault" in categories else []
+    bands = bands_of(causality, faults, shown, shown_nodes)
+    if marked:  # if mutual exclusion was violated several times, highlight only the violation being explained
+        bands = tuple(band for band in bands if band.look != BOTH or band.first <= marked[-1] <= band.last)
+    return SpaceTime(
+        title, note, shown_nodes, rows, bands, marked[-1] if marked else None, width_px, marked,
+        _pasts(causality, rows), run=run,
+        too_late=max((row_of[id(e)] for e in _turning_events(run) if id(e) in row_of), default=None),
+        landmarks=tuple((row_of[id(e)], label) for e, label in run.landmarks if id(e) in row_of),
+    )  # fmt: skip
 
-    def fits(e: Event) -> bool:
-        return e.kind != "fault" and causality.position(e) in fitting
+
+# selecting the events to show
+
+
+def _select(
+    run: Run, event: Event | Sequence[Event] | None, targets: Sequence[Event],
+    window: tuple[float | None, float | None], nodes: Iterable[str] | None, categories: Sequence[str] | None,
+    events_max: int,
+) -> tuple[list[Event], list[Event], int]:  # fmt: skip
+    """Return the nodes' events and the faults for the static diagram, and the number of events that were eligible.
+
+    This also sets the selection with which the debugger opens the run.
+    """
+    causality, (since_s, until_s) = run.causality, window
+    wanted = CATEGORIES if categories is None else categories
+    is_filtered = any(limit is not None for limit in (nodes, categories, since_s, until_s))
+    fitting = causality.events
+    if is_filtered:
+        fitting = [fitting[index] for index in select_indexes(causality, (), nodes, wanted, since_s, until_s)]
+    turning = _turning_events(run)
+    required = {id(e): e for e in (*run.facts, *turning, *(marked for marked, _ in run.landmarks), *targets)}
 
     # Faults are external and have no causal past. They are added below, with all other faults in the time range.
-    node_targets = [e for e in targets if e.kind != "fault"]
-    required = [*targets, *turning_point]
-    past = (
-        causality.events if event is None else [*causality.past(*node_targets), *node_targets] if node_targets else []
-    )
-    chosen = [e for e in past if e in required or fits(e)]
-    if event is None or isinstance(event, Event):
+    chosen = [e for e in fitting if e.kind != "fault"]
+    shown = chosen[-events_max:]
+    if event is not None:
+        node_targets = [e for e in targets if e.kind != "fault"]
+        allowed = {*map(id, chosen), *required}
+        chosen = (
+            [e for e in (*causality.past(*node_targets), *node_targets) if id(e) in allowed] if node_targets else []
+        )
         shown = chosen[-events_max:]
-    else:
-        explained = select_explanation(causality, node_targets, events_max) if node_targets else []
-        shown = [e for e in explained if e in targets or fits(e)]
-    shown += [e for e in turning_point if e.kind != "fault" and e not in shown]
-    faults = _injected_faults(causality) if "fault" in wanted else []
+        if node_targets and not isinstance(event, Event):
+            shown = [e for e in select_explanation(causality, node_targets, events_max) if id(e) in allowed]
+    is_whole = event is None and len(shown) == len(chosen)
+    shown = list(({id(e): e for e in shown} | {key: e for key, e in required.items() if e.kind != "fault"}).values())
+    faults = injected_faults(causality) if "fault" in wanted else []
     visible: list[Event] = []
     if shown or targets:
         # For a causal past or a truncated window, show the faults in the time range of the events shown. Otherwise show
         # those of the whole window.
-        whole = event is None and len(shown) == len(chosen)
         times = [e.time_s for e in (*shown, *targets)]
-        begin_s = low if whole or since_s is not None else min(times)
-        end_s = high if event is None or until_s is not None else max(times)
+        begin_s = since_s if since_s is not None else float("-inf") if is_whole else min(times)
+        end_s = until_s if until_s is not None else float("inf") if event is None else max(times)
         visible = [e for e in faults if begin_s <= e.time_s <= end_s][-events_max:]
-        visible += [e for e in required if e.kind == "fault" and e not in visible]
-    shown_nodes = _nodes(shown, visible)
-    shown = [e for e in shown if e.node in shown_nodes]
-    note = _note(shown, len(chosen), nearest=isinstance(event, Sequence))
-    shown = _sort_by_time(causality, sorted([*shown, *visible], key=causality.position))
-    rows = _rows(causality, shown)
-    marked = tuple(index for index, row in enumerate(rows) if row.event in targets)
-    bands = bands_of(causality, faults, [row.event for row in rows], shown_nodes)
-    if marked:  # if mutual exclusion was violated several times, highlight only the violation being explained
-        bands = tuple(band for band in bands if band.look != BOTH or band.first <= marked[-1] <= band.last)
-    return SpaceTime(
-        title
-        or (
-            f"What led to {targets[-1].kind.replace('_', ' ')} on {targets[-1].node}"
-            if targets
-            else "Space-time diagram"
-        ),
-        note,
-        shown_nodes,
-        rows,
-        bands,
-        marked[-1] if marked else None,
-        width_px,
-        marked,
-        _pasts(causality, rows),
-        too_late=_last_of_step(rows, too_late) if too_late is not None else None,
-    )
-
-
-# selecting the events to show
+        visible += [e for e in required.values() if e.kind == "fault" and e not in visible]
+    if isinstance(event, Sequence):
+        run.selection = [*shown, *visible]
+    elif event is not None or is_filtered:
+        run.selection = [*chosen, *visible]
+    return shown, visible, len(chosen)
 
 
 def _within(name: str, value: int, low: int, high: int) -> None:
@@ -216,10 +287,21 @@ def _causality(source: Journal | Causality | Iterable[Event]) -> Causality:
     return source.causality() if isinstance(source, Journal) else Causality(source)
 
 
-def _injected_faults(causality: Causality) -> list[Event]:
-    """Return the faults that the testbed injected, without the duplicates that the affected nodes reported."""
-    faults = effective_faults(event for event in causality.events if event.kind == "fault")
-    return [fault for fault in faults if fault.node == TESTBED] or faults
+def _known(causality: Causality, events: Iterable[Event]) -> list[Event]:
+    """Return the journal's own objects for these events. Raises :class:`BadRequest` if it lacks one of them."""
+    return [causality.events[causality.position(event)] for event in events]
+
+
+def _is_of_protocol(event: Event) -> bool:
+    return event.category == PROTOCOL or event.data.get("service") == PROTOCOL
+
+
+def _turning_events(run: Run) -> list[Event]:
+    """Return the events of the turning point's step or, if it has none, those of the latest row before it."""
+    if (last := run.turning_row()) is None:
+        return []
+    rows = [row for row in run.rows[: last + 1] if row.events]
+    return [event for row in rows if row is rows[-1] or 0 < row.step == rows[-1].step for event in row.events]
 
 
 def _nodes(events: Sequence[Event], faults: Sequence[Event]) -> tuple[str, ...]:
@@ -258,22 +340,25 @@ def _sort_by_time(causality: Causality, events: list[Event]) -> list[Event]:
 
 def _rows(causality: Causality, events: Sequence[Event]) -> tuple[DiagramRow, ...]:
     row_of = {causality.position(event): row for row, event in enumerate(events)}
+    altered = {(e.node, e.data["message"]) for e in causality.events if e.kind == "altered"}
     rows = []
     for event in events:
-        send = causality.cause(event) if event.kind == "recv" else None
-        source = None if send is None else row_of.get(causality.position(send))
-        rows.append(DiagramRow(event, describe_diagram_event(event, send), source))
+        send = causality.cause(event) if event.kind in ("recv", "drop") else None
+        source = row_of.get(causality.position(send)) if send is not None and event.kind == "recv" else None
+        is_altered = send is not None and (send.node, send.data.get("message")) in altered
+        arrived = _altered_text(causality, send) if send is not None and is_altered else None
+        rows.append(DiagramRow(event, describe_diagram_event(event, send, arrived), source, arrived))
     return tuple(rows)
 
 
-def _last_of_step(rows: Sequence[DiagramRow], first: Event) -> int | None:
-    """Return the index of the last diagram row of the node's callback that begins with the event ``first``, or None."""
-    last = None
-    for index, row in enumerate(rows):
-        event = row.event
-        if event is first or (event.node == first.node and 0 <= event.time_s - first.time_s <= PAUSE_S):
-            last = index
-    return last
+def _altered_text(causality: Causality, send: Event) -> str | None:
+    """Return the text to which a fault has altered a message, or None. Message numbers restart in every life."""
+    for event in causality.events[causality.position(send) + 1 :]:
+        if event.node == send.node and event.kind == "node_started":
+            break
+        if (event.node, event.kind, event.data.get("message")) == (send.node, "altered", send.data["message"]):
+            return str(event.data["text"])
+    return None
 
 
 def _pasts(causality: Causality, rows: Sequence[DiagramRow]) -> tuple[tuple[int, ...], ...]:
@@ -299,10 +384,10 @@ def _pasts(causality: Causality, rows: Sequence[DiagramRow]) -> tuple[tuple[int,
     )
 
 
-def _note(shown: Sequence[Event], total: int, *, nearest: bool) -> str:
+def _note(shown: Sequence[Event], total: int, origin_s: float, *, nearest: bool) -> str:
     if not shown:
         return "no events"
-    times = [event.time_s for event in shown]
+    times = [event.time_s - origin_s for event in shown]
     span = f"{min(times):.3f} to {max(times):.3f} s"
     if len(shown) >= total:
         return f"{plural(len(shown), 'event')}, {span}"

@@ -18,7 +18,9 @@ from gostore.viz.svg_colors import FONT, dark_style_sheet, ink, printable
 ROW_PX: Final = 20
 MARGIN_PX: Final = 16
 TIME_PX: Final = 76
-LABELS_PX_MIN: Final = 300
+STEP_PX: Final = 30
+"""Width, in pixels, of the column of step numbers."""
+LABELS_PX_MIN: Final = 340
 """Width, in pixels, that is reserved for the event labels at the right, unless all labels are shorter."""
 PITCH_PX: Final = (34, 96)
 """Minimum and maximum distance, in pixels, between the lines of two neighbouring nodes."""
@@ -55,7 +57,6 @@ HELD_PX: Final = 9
 """Width, in pixels, of the bar that marks a client's critical section."""
 LATE_PX: Final = 22
 """Extra vertical space, in pixels, for the line that marks the turning point of a failure."""
-LATE: Final = "From here on it is too late."
 TAIL_PX: Final = 26
 """Extra space, in pixels, below the last event if a client is still in its critical section."""
 
@@ -67,9 +68,11 @@ class Layout:
         count = max(len(diagram.nodes), 1)
         longest = max((len(f"{row.event.node} {row.words}") for row in diagram.rows), default=0)
         words = min((longest + 2) * CHARACTER_PX / 0.92, LABELS_PX_MIN)
-        room = diagram.width_px - 2 * MARGIN_PX - TIME_PX - words
+        self.steps = diagram.steps() if diagram.clock == "seconds" else []
+        self.dividers = diagram.dividers()
+        self.left = MARGIN_PX + TIME_PX + STEP_PX * any(step is not None for step in self.steps)
+        room = diagram.width_px - MARGIN_PX - self.left - words
         self.pitch = min(max(room / count, PITCH_PX[0]), PITCH_PX[1])
-        self.left = MARGIN_PX + TIME_PX
         self.labels = self.left + self.pitch * count + 8
         # With many nodes and a small width, widen the diagram rather than lose the labels.
         self.width = max(diagram.width_px, round(self.labels + min(words, 200) + MARGIN_PX))
@@ -94,7 +97,7 @@ class Layout:
                 y += above + 8
             height = FOCUS_PX if _is_marked(diagram, index) else ROW_PX
             self.ys.append(y + height / 2)
-            y += height + (LATE_PX if index == diagram.too_late else 0)
+            y += height + (LATE_PX if index in self.dividers else 0)
         if any(band.look == INSIDE and band.last == len(diagram.rows) - 1 for band in diagram.bands):
             y += TAIL_PX
         self.bottom = y
@@ -122,7 +125,7 @@ def svg_of(diagram: SpaceTime, *, follows_reader: bool = True) -> str:
     parts += _lifelines(diagram, layout)
     parts += _times(diagram, layout)
     parts += _gaps(layout)
-    parts += _too_late(diagram, layout)
+    parts += _dividers(diagram, layout)
     parts += _arrows(diagram, layout)
     parts += _node_names(layout)
     parts += _marks(diagram, layout)
@@ -251,16 +254,14 @@ def _node_names(layout: Layout) -> list[str]:
     return out
 
 
-def _too_late(diagram: SpaceTime, layout: Layout) -> list[str]:
-    """Draw a line across a space-time diagram, below the step that made the property violation unavoidable."""
-    if diagram.too_late is None:
-        return []
-    row = FOCUS_PX if _is_marked(diagram, diagram.too_late) else ROW_PX
-    y = layout.ys[diagram.too_late] + (row + LATE_PX) / 2
-    return [
-        f'<path {ink("s-fault dash")} d="M{MARGIN_PX} {y:.1f}H{layout.labels - 6:.1f}" stroke-width="1.6"/>',
-        _text(layout.labels, y + 4, _cut(LATE, layout.characters), "fault"),
-    ]
+def _dividers(diagram: SpaceTime, layout: Layout) -> list[str]:
+    """Draw a labelled line across a space-time diagram below the turning point and below each landmark."""
+    out = []
+    for index, label in layout.dividers.items():
+        y = layout.ys[index] + ((FOCUS_PX if _is_marked(diagram, index) else ROW_PX) + LATE_PX) / 2
+        out.append(f'<path {ink("s-fault dash")} d="M{MARGIN_PX} {y:.1f}H{layout.labels - 6:.1f}" stroke-width="1.6"/>')
+        out.append(_text(layout.labels, y + 4, _cut(label, layout.characters), "fault"))
+    return out
 
 
 def _band(x: float, y: float, width: float, height: float, look: str, title: str) -> str:
@@ -282,12 +283,17 @@ def _band(x: float, y: float, width: float, height: float, look: str, title: str
 def _times(diagram: SpaceTime, layout: Layout) -> list[str]:
     out, before = [], ""
     for row, y in zip(diagram.rows, layout.ys, strict=True):
-        now = f"{row.event.time_s:.{4 if diagram.clock == 'seconds' else 0}f}"
+        now = f"{row.event.time_s - diagram.origin_s:.{4 if diagram.clock == 'seconds' else 0}f}"
         if now != before:
             out.append(_text(layout.left - 10, y + 4, now, "time", anchor="end"))
         before = now
     if diagram.rows:
         out.append(_text(layout.left - 10, layout.names_y, diagram.clock, "time", anchor="end"))
+    for index, step in enumerate(layout.steps):
+        if step is not None:
+            out.append(_text(MARGIN_PX + STEP_PX, layout.ys[index] + 4, str(step), "name", anchor="end"))
+    if any(step is not None for step in layout.steps):
+        out.append(_text(MARGIN_PX + STEP_PX, layout.names_y, "step", "time", anchor="end"))
     return out
 
 
@@ -304,14 +310,14 @@ def _arrows(diagram: SpaceTime, layout: Layout) -> list[str]:
             if send.node in layout.columns:
                 begin = (layout.columns[send.node], layout.ys[row.source])
                 out.append(_of_row(index, _arrow(*begin, x, y, "message", gap=4, about=row.words)))
-                names.put(index, *begin, x, y, label_of(send))
+                names.put(index, *begin, x, y, row.arrived or label_of(send))
         elif index in stubs:
             out.append(_of_row(index, _stub(row.event, x, y, layout)))
     return out + names.out  # labels come last, so that they are drawn over all arrows
 
 
 def _of_row(index: int, shapes: str) -> str:
-    """Wrap an event's shapes in a group tagged with its diagram row, for the script that highlights causal pasts."""
+    """Wrap an event's shapes in a group tagged with its diagram row, so that editors can select it."""
     return f'<g data-row="{index}">{shapes}</g>'
 
 
@@ -356,7 +362,8 @@ def _marks(diagram: SpaceTime, layout: Layout) -> list[str]:
     out = []
     for index, (row, y) in enumerate(zip(diagram.rows, layout.ys, strict=True)):
         event, x = row.event, layout.columns.get(row.event.node)
-        tooltip = f"<title>{escape(f'{event.node}, {event.time_s:.6f} s: {row.words} (event {event.seq})')}</title>"
+        about = f"{event.node}, {event.time_s - diagram.origin_s:.6f} s: {row.words} (event {event.seq})"
+        tooltip = f"<title>{escape(about)}</title>"
         out.append(f'<g data-row="{index}">{tooltip}')
         if event.kind == "fault":
             out += _fault(event, y, diagram.nodes, layout)
@@ -410,7 +417,7 @@ def _label(row: DiagramRow, y: float, layout: Layout, *, focus: bool) -> str:
     name = f"<tspan {ink('muted' if quiet else 'name')}>{escape(who)}</tspan> " if who else ""
     return (
         f'<text x="{layout.labels:.1f}" y="{y + 4:.1f}">{name}'
-        f"<tspan {ink(look)}>{escape(_cut(row.words, room if not focus else int(room * 0.92)))}</tspan></text>"
+        f"<tspan {ink(look)}>{escape(_cut_quoted(row.words, room if not focus else int(room * 0.92)))}</tspan></text>"
     )
 
 
@@ -447,6 +454,15 @@ def _cross(x: float, y: float, arm: float = 5) -> str:
 
 def _text(x: float, y: float, text: str, look: str, *, anchor: str = "start") -> str:
     return f'<text {ink(look)} x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}">{escape(text)}</text>'
+
+
+def _cut_quoted(text: str, characters: int) -> str:
+    """Shorten a sentence. If it quotes a message, shorten that, so that the sender or receiver stays visible."""
+    before, _, rest = text.partition('"')
+    quoted, mark, after = rest.rpartition('"')
+    if mark:
+        text = f'{before}"{_cut(quoted, max(characters - len(before) - len(after) - 2, 8))}"{after}'
+    return _cut(text, characters)
 
 
 def _cut(text: str, characters: int) -> str:

@@ -29,16 +29,26 @@ def text_diagram(diagram: SpaceTime) -> str:
     columns = {node: CELL // 2 + CELL * index for index, node in enumerate(diagram.nodes)}
     width = CELL * len(columns)
     header = "".join(short(node, CELL - 1).center(CELL) for node in diagram.nodes)
-    lines = [diagram.title, diagram.note, "", f"  {'time s':>10}  {header}".rstrip()]
+    steps, dividers = diagram.steps(), diagram.dividers()
+    has_steps = diagram.clock == "seconds" and any(step is not None for step in steps)
+    lines = [
+        diagram.title,
+        diagram.note,
+        "",
+        f"  {'step' if has_steps else '':>{6 * has_steps}}{'time s':>10}  {header}".rstrip(),
+    ]
     before = ""
     for index, row in enumerate(diagram.rows):
-        now = f"{row.event.time_s:.6f}"
+        now = f"{row.event.time_s - diagram.origin_s:.6f}"
         track = _track(diagram, index, columns, width)
         focus = ">>" if index in (diagram.focus, *diagram.marked) else "  "
         label = row.words if row.event.kind == "fault" else f"{row.event.node} {row.words}"
-        lines.append(f"{focus}{now if now != before else '':>10}  {track}  {label}".rstrip())
-        if index == diagram.too_late:
-            lines.append(f"  {'too late':>10}  {'~' * width}")
+        is_new = has_steps and steps[index] is not None
+        step = f"{steps[index] if is_new else '':>{6 * has_steps}}"
+        lines.append(f"{focus}{step}{now if now != before else '':>10}  {track}  {label}".rstrip())
+        if index in dividers:
+            name = "too late" if index == diagram.too_late else ""
+            lines.append(f"  {name:>{10 + 6 * has_steps}}  {'~' * width}  {dividers[index]}")
         before = now
     inside = any(band.look == INSIDE for band in diagram.bands)
     return "\n".join([*lines, "", KEY, *([KEY_INSIDE] if inside else [])])

@@ -37,11 +37,9 @@ def violation(
     if "since_s" in options or "until_s" in options:
         return space_time(cluster.events, **options)
     events = events_of(cluster, about) or _last_observable(cluster.events, time_s)
-    causality = cluster.events.causality()
     if not events:
-        return space_time(causality, until_s=time_s, **options)
-    options.setdefault("events_max", ROWS_MAX)
-    return space_time(causality, events, **options)
+        return space_time(cluster.events, until_s=time_s, **options)
+    return space_time(cluster.events, events, **{"events_max": ROWS_MAX, "violation": events, **options})
 
 
 def events_of(cluster: Any, about: Iterable[Any]) -> list[Event]:

@@ -69,7 +69,7 @@ def test_it_contains_the_permissions_that_led_to_it(diagram: SpaceTime) -> None:
     for index in diagram.marked:
         node = diagram.rows[index].event.node
         allowed = [row for row in diagram.rows[:index] if row.event.kind == "recv" and row.event.node == node]
-        assert allowed[-1].words.startswith("ok")
+        assert allowed[-1].words.startswith('receives "ok"')
         source = allowed[-1].source
         assert source is not None
         assert diagram.rows[source].event.node == allowed[-1].event.data["from"]

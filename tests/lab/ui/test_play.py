@@ -8,7 +8,7 @@ import gostore as gs
 from gostore.lab.labs import find_labs, labs_folder
 from gostore.lab.proof import mistakes_of
 from gostore.play.player import Player
-from gostore.viz.spacetime.step_player import Steps
+from gostore.viz.debugger.step_player import Steps
 
 LAB = next(lab for lab in find_labs(labs_folder()) if lab.name.startswith("12"))
 

@@ -132,7 +132,7 @@ def test_what_a_node_says_of_its_part_in_a_fault_is_not_told_twice() -> None:
     story.commit("n1", "a")
     assert [row.words for row in space_time(story.events).rows] == [
         "n1 is cut off",
-        "commit accounts a, shard 3, index 7",
+        "commits a in accounts (shard 3, index 7)",
     ]
 
 
@@ -150,7 +150,7 @@ def test_a_fault_that_changes_nothing_is_not_told() -> None:
         "the disk of n1 takes 0.2 s to sync",
         "messages to n1 take 0.5 s longer",
         "the disk of n1 syncs as usual",
-        "commit accounts a, shard 3, index 7",
+        "commits a in accounts (shard 3, index 7)",
     ]
 
 

@@ -10,8 +10,8 @@ import gostore as gs
 from gostore.core.errors import BadRequest
 from gostore.testbed.attribute_history import CALLBACKS_MAX, preview_value
 from gostore.trace.event_buffer import EventBuffer
+from gostore.viz.debugger.step_player import Steps
 from gostore.viz.live.journal_player import Recording
-from gostore.viz.spacetime.step_player import Steps
 
 
 class Count:
@@ -47,8 +47,8 @@ def steps() -> Steps:
 def test_each_step_has_its_message_and_what_it_changed(steps: Steps) -> None:
     told = [(frame["words"], frame["nodes"]) for frame in steps.frames if frame["kind"] != "node_started"]
     assert told == [
-        ('n1 is asked: add 1, answers add: done, sends "add 5" to n2', {"n1": {"attributes": [["heard", "[0]"]]}}),
-        ('n2 gets "add 5" from n1', {"n2": {"attributes": [["heard", "[5]"]]}}),
+        ('n1 is asked: add 1, sends "add 5" to n2, answers add: done', {"n1": {"attributes": [["heard", "[0]"]]}}),
+        ('n2 receives "add 5" from n1', {"n2": {"attributes": [["heard", "[5]"]]}}),
         ("n2: a timer expires", {"n2": {"attributes": [["heard", "[]"]]}}),
         ("n1 is killed", {"n1": {"state": "down"}}),
     ]

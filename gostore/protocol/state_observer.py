@@ -1,0 +1,279 @@
+"""Observes a protocol node for the debugger: what each callback changed, and which source lines it ran.
+
+A node's state is reported as one text for each attribute, in the syntax of ``repr``. The text is complete: it includes
+the fields of the user's own objects, and sets are sorted. Texts are plain data, so they can leave a sandbox process.
+
+To find changes quickly, the observer keeps a deep copy of the state (:class:`_Shadow`) and compares it with ``==``.
+Only the parts that differ are formatted again, so appending to a long log does not format the whole log.
+"""
+
+from __future__ import annotations
+
+import enum
+import re
+import sys
+from collections import deque
+from collections.abc import Callable, Hashable, Mapping
+from functools import partial
+from types import FrameType, ModuleType
+from typing import Any, Final, NamedTuple, TypeVar
+
+from gostore.protocol.node import Action, CancelTimer, Core, Me, SetTimer
+from gostore.protocol.stand_ins import StandIn
+from gostore.protocol.value_classes import fields_of
+from gostore.protocol.values import unpack
+
+T = TypeVar("T")
+
+CALLBACKS: Final = ("start", "message", "timer", "request", "written")
+"""The methods of a core that run the user's code or release its actions."""
+
+SAVED: Final = "me.saved"
+TIMERS: Final = "me.timers"
+"""The names under which the saved value and the pending timers are listed among a node's attributes."""
+
+DEPTH_MAX: Final = 40
+"""Values that are nested more deeply are shown as an ellipsis."""
+CHARACTERS_MAX: Final = 2_000_000
+"""The text of one attribute is cut after this many characters."""
+LINES_MAX: Final = 50_000
+"""Tracing stops after a callback has executed this many lines, so that an endless loop stays cheap."""
+
+_ATOMS: Final = frozenset({str, int, float, bool, bytes, type(None)})
+_BRACKETS: Final[dict[type, tuple[str, str]]] = {list: ("[", "]"), tuple: ("(", ")"), deque: ("deque[", "]")}
+_OPAQUE: Final = ("gostore.", "random", "asyncio", "_asyncio", "logging")
+"""Objects of these modules are shown by their ``repr``, because their fields are not the protocol's state."""
+_ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+")
+
+
+class Observation(NamedTuple):
+    """What one callback did to its node.
+
+    ``changed`` maps an attribute to its new text, or to None if it was deleted. ``removed`` maps the path of each list
+    that became shorter to the number of entries that it lost. ``lines`` are the executed lines of the source that was
+    sent to the node, and ``timer`` is the name of the timer that expired, or "".
+    """
+
+    changed: dict[str, str | None]
+    removed: dict[str, int]
+    lines: list[int]
+    timer: str = ""
+
+
+class StateTracker:
+    """Compares successive states of one node, and reports the attributes that differ."""
+
+    def __init__(self) -> None:
+        self._attributes: dict[str, _Shadow] = {}
+        self._saved: tuple[bytes | None, Any] = None, None
+
+    def observe(self, app: Any, saved: bytes | None, timers: list[str]) -> Observation:
+        """Return the changes since the previous call. The first call reports every attribute."""
+        values = {str(name): value for name, value in (_fields_of(app) or {}).items() if type(value) is not Me}
+        if saved is not None:
+            if saved != self._saved[0]:
+                self._saved = saved, unpack(saved)
+            values[SAVED] = self._saved[1]
+        if timers or TIMERS in self._attributes:
+            values[TIMERS] = _Names(timers)
+        changed: dict[str, str | None] = {name: None for name in self._attributes if name not in values}
+        for name in changed:
+            del self._attributes[name]
+        removed: dict[str, int] = {}
+        for name, value in values.items():
+            shadow = self._attributes.get(name) or self._attributes.setdefault(name, _Shadow())
+            if shadow.update(value, name, (id(app),), {} if name == SAVED else removed):
+                text = shadow.text
+                changed[name] = text if len(text) <= CHARACTERS_MAX else f"{text[:CHARACTERS_MAX]}…"
+        return Observation(changed, removed, [])
+
+
+class CallbackObserver:
+    """Wraps the callbacks of a core that has not started yet, and keeps the :class:`Observation` of the latest one.
+
+    ``filename`` identifies the user's source in stack frames.
+    """
+
+    def __init__(self, core: Core, filename: str) -> None:
+        self._latest = Observation({}, {}, [])
+        self._core, self._filename = core, filename
+        self._tracker = StateTracker()
+        self._timers: dict[Hashable, str] = {}
+        for name in CALLBACKS:
+            setattr(core, name, partial(self._call, name, getattr(core, name)))
+
+    def latest(self) -> Observation:
+        """Return what the latest callback did."""
+        return self._latest
+
+    def _call(self, name: str, callback: Callable[..., list[Action]], *args: Any) -> list[Action]:
+        expired = self._timers.pop(args[0], "") if name == "timer" else ""
+        actions, lines = trace_lines(partial(callback, *args), self._filename)
+        for action in actions:
+            if type(action) is SetTimer:
+                self._timers[action.name] = _repr(action.name)
+            elif type(action) is CancelTimer:
+                self._timers.pop(action.name, None)
+        changed, removed, *_ = self._tracker.observe(self._core.app, self._core.saved, sorted(self._timers.values()))
+        self._latest = Observation(changed, removed, lines, expired)
+        return actions
+
+
+def trace_lines(function: Callable[[], T], filename: str) -> tuple[T, list[int]]:
+    """Call ``function``, and return its result and the sorted numbers of the lines of ``filename`` that it executed."""
+    lines: list[int] = []
+
+    def on_line(frame: FrameType, event: str, _: Any) -> Any:
+        if len(lines) >= LINES_MAX:
+            sys.settrace(None)
+        elif event == "line":
+            lines.append(frame.f_lineno)
+        return on_line
+
+    previous = sys.gettrace()
+    sys.settrace(lambda frame, *_: on_line if frame.f_code.co_filename == filename else None)
+    try:
+        result = function()
+    finally:
+        sys.settrace(previous)
+    return result, sorted(set(lines))
+
+
+class _Names(list[str]):
+    """Texts that are shown as the members of a set."""
+
+
+class _Equal:
+    """The copy of a value that ``==`` cannot compare. It equals every value for which ``test`` is true."""
+
+    __slots__ = ("test",)
+    __hash__ = None  # type: ignore[assignment]
+
+    def __init__(self, test: Callable[[Any], bool]) -> None:
+        self.test = test
+
+    def __eq__(self, other: object) -> bool:
+        return self.test(other)
+
+
+class _Shadow:
+    """A deep copy of one value, with its text and the shadows of its parts."""
+
+    __slots__ = ("copy", "items", "kind", "members", "text")
+
+    def __init__(self) -> None:
+        self.kind: type | None = None
+        self.copy: Any = None
+        self.text = ""
+        self.items: list[_Shadow] = []
+        self.members: dict[Any, tuple[str, _Shadow]] = {}
+
+    def update(self, value: Any, path: str, above: tuple[int, ...], removed: dict[str, int]) -> bool:
+        """Make this a copy of ``value``, and return whether its text has changed.
+
+        ``above`` holds the ids of the enclosing values. Lists that have become shorter are entered in ``removed``.
+        """
+        kind, before = type(value), self.text
+        if kind is not self.kind:
+            self.kind, self.items, self.members = kind, [], {}
+        elif _equal(self.copy, value):
+            return False
+        if kind in _ATOMS:
+            self.copy, self.text = value, _repr(value)
+        elif kind is _Names:
+            self.copy, self.text = value, f"{{{', '.join(value)}}}"
+        elif id(value) in above or len(above) > DEPTH_MAX:
+            self.copy, self.text = _Equal(lambda other: other is value), "…"
+        else:
+            self._update_parts(value, path, (*above, id(value)), removed)
+        return self.text != before
+
+    def _update_parts(self, value: Any, path: str, above: tuple[int, ...], removed: dict[str, int]) -> None:
+        kind = type(value)
+        base = next((base for base in _BRACKETS if isinstance(value, base)), None)
+        if base is not None and not hasattr(kind, "_fields"):
+            self._update_items(list(value), base, path, above, removed)
+        elif isinstance(value, Mapping):
+            self.copy, text = self._update_members(value, False, path, above, removed)
+            self.text = f"{{{text}}}"
+        elif isinstance(value, set | frozenset):
+            texts = sorted((text_of_value(member, above) for member in value), key=lambda text: (len(text), text))
+            self.copy, self.text = frozenset(value), f"{{{', '.join(texts)}}}" if texts else "set()"
+        elif (fields := _fields_of(value)) is not None:
+            copies, text = self._update_members(fields, True, path, above, removed)
+            self.copy = _Equal(lambda other: type(other) is kind and copies == _fields_of(other))
+            self.text = f"{kind.__name__}({text})"
+        else:
+            text = self.text = _repr(value)
+            self.copy = _Equal(lambda other: _repr(other) == text)
+
+    def _update_items(
+        self, values: list[Any], base: type, path: str, above: tuple[int, ...], removed: dict[str, int]
+    ) -> None:
+        items = self.items
+        if len(values) < len(items) and base is not tuple:
+            removed[path] = len(items) - len(values)
+        unchanged = len(items) if items and _equal(list(self.copy), values[: len(items)]) else 0
+        del items[len(values) :]
+        items += [_Shadow() for _ in range(len(values) - len(items))]
+        for index in range(unchanged, len(values)):
+            items[index].update(values[index], f"{path}[{index}]", above, removed)
+        opening, closing = _BRACKETS[base]
+        comma = "," if base is tuple and len(items) == 1 else ""
+        self.copy = base([item.copy for item in items])
+        self.text = f"{opening}{', '.join([item.text for item in items])}{comma}{closing}"
+
+    def _update_members(
+        self, values: Mapping[Any, Any], are_fields: bool, path: str, above: tuple[int, ...], removed: dict[str, int]
+    ) -> tuple[dict[Any, Any], str]:
+        """Update the shadows of a mapping's values or an object's fields; return their copies and their joined text."""
+        known, members = self.members, {}
+        for key, value in values.items():
+            label, shadow = members[key] = known.get(key) or (
+                f"{key}=" if are_fields else f"{text_of_value(key, above)}: ", _Shadow(),
+            )  # fmt: skip
+            if shadow.kind is not type(value) or shadow.copy is not value:
+                shadow.update(value, f"{path}.{key}" if are_fields else f"{path}[{label[:-2]}]", above, removed)
+        self.members = members
+        copies = {key: shadow.copy for key, (_, shadow) in members.items()}
+        return copies, ", ".join([label + shadow.text for label, shadow in members.values()])
+
+
+def text_of_value(value: Any, above: tuple[int, ...] = ()) -> str:
+    """Return the complete text of a value. ``above`` holds the ids of the values that enclose it."""
+    shadow = _Shadow()
+    shadow.update(value, "", above, {})
+    return shadow.text
+
+
+def _equal(copy: Any, value: Any) -> bool:
+    try:
+        return copy is value or bool(copy == value)
+    except Exception:  # a user-defined __eq__ may raise anything
+        return False
+
+
+def _repr(value: Any) -> str:
+    try:
+        if isinstance(value, enum.Enum):
+            return f"{type(value).__name__}.{value.name}"
+        return repr(value) if type(value) in _ATOMS else _ADDRESS.sub("", repr(value))
+    except Exception as error:  # a user-defined __repr__ may raise anything, and so does a huge integer
+        return f"<{type(value).__name__}: repr raised {type(error).__name__}>"
+
+
+def _fields_of(value: Any) -> dict[str, Any] | None:
+    """Return the fields of an instance of the user's own class, or None for any other value."""
+    kind = type(value)
+    if isinstance(value, tuple | StandIn):
+        return fields_of(value)
+    if isinstance(value, enum.Enum | type | ModuleType | int | str | float | bytes):
+        return None
+    if kind.__module__.startswith(_OPAQUE) or hasattr(kind, "__get__") or hasattr(value, "__self__"):
+        return None
+    fields = getattr(value, "__dict__", None)
+    if not hasattr(kind, "__slots__"):
+        return fields
+    slots = [name for owner in reversed(kind.__mro__) for name in vars(owner).get("__slots__", ())]
+    own = {name: getattr(value, name) for name in slots if not name.startswith("__") and hasattr(value, name)}
+    return (own | (fields or {})) or None

@@ -1,0 +1,305 @@
+"""Reconstructs the state of a protocol's nodes after each step of a run, for the debugger.
+
+A run records only its nodes' inputs, which it does anyway for replay. A node is a deterministic function of these
+inputs, so feeding them to a fresh copy of the class repeats every callback, this time under an observer
+(:mod:`gostore.protocol.state_observer`). A run that nobody debugs therefore pays nothing for its state. The actions of
+each repeated callback are compared with the recorded checksum, so a state that the run did not have is never shown.
+
+The history stores each change as a splice of the attribute's previous text, and can be computed in portions.
+"""
+
+from __future__ import annotations
+
+import math
+import random
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from functools import partial
+from operator import attrgetter
+from typing import Any, Final, NamedTuple
+
+from gostore.protocol.class_loading import Program, Runnable
+from gostore.protocol.message_labels import LARGE_BYTES
+from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write
+from gostore.protocol.state_observer import CallbackObserver, Observation
+from gostore.protocol.values import unpack_foreign
+from gostore.recordings import recorder
+from gostore.recordings.checkpoints import ModuleVariables, restore_app
+from gostore.recordings.clock_constants import with_recorded_constants
+from gostore.recordings.memory_input_log import MemoryInputLog
+from gostore.recordings.recorded_reads import RecordedReads
+from gostore.recordings.recording import RecordedStep, Recording
+from gostore.recordings.rng_state import restored_state
+from gostore.usercode.runtime.resource_limits import ResourceLimits
+
+CHARACTERS_MAX: Final = 50_000_000
+"""The history ends when its changes and large messages have this many characters in total."""
+
+_HELD_BACK: Final[dict[str, Any]] = {kind.__name__: kind for kind in (Send, Reply, Deliver, Write)}
+
+Splice = tuple[str, int, int, str | None]
+"""A change of an attribute's text: (name, characters kept at the start, characters kept at the end, text between).
+
+The text is None if the attribute was deleted.
+"""
+
+InputLog = tuple[str, MemoryInputLog, Runnable]
+"""The name of a simulated node, the input log of one of its incarnations, and its protocol code."""
+
+
+class StateChange(NamedTuple):
+    """What one step did to its node; see :class:`~gostore.protocol.state_observer.Observation`.
+
+    ``input`` is the step's index in :attr:`StateHistory.inputs`, or -1 if only its time identifies it. ``large`` holds
+    the messages that it sent and that are too large for the journal, in order.
+    """
+
+    node: str
+    time_s: float
+    input: int
+    splices: list[Splice]
+    removed: dict[str, int]
+    lines: list[int]
+    timer: str
+    large: list[bytes]
+
+
+class StateHistory:
+    """The inputs of a run's nodes in the order of their step numbers, and the ``changes`` that they caused.
+
+    ``programs`` holds the protocol code of each node. :meth:`advance` computes the changes. ``is_faithful`` says that
+    the code must act exactly as recorded, and ``sources`` are the recorded sources of real processes.
+    """
+
+    def __init__(
+        self, inputs: Sequence[RecordedStep] = (), programs: Mapping[str, Runnable] | None = None, *,
+        is_faithful: bool = True, sources: Mapping[str, tuple[str, str]] | None = None,
+    ) -> None:  # fmt: skip
+        self.inputs = inputs
+        self.programs = dict(programs or {})
+        self.changes: list[StateChange] = []
+        self.step_starts: Sequence[float] | None = None
+        """The time at which each step begins, if the model checker has numbered the steps; otherwise None."""
+        self.has_prologue = False
+        """Whether a simulation precedes the steps that ``step_starts`` numbers."""
+        self.logged_until_s = math.inf
+        """The time at which the nodes stopped logging their inputs, because the run had become too long."""
+        self.gaps: dict[str, tuple[float, str]] = {}
+        """Maps a node to the time from which its state is unknown, and the reason."""
+        self.replayed = 0
+        """The number of inputs whose changes have been computed."""
+        self._is_faithful, self._sources = is_faithful, sources or {}
+        self._texts: dict[str, dict[str, str]] = {}
+        self._nodes: dict[str, _NodeReplay] = {}
+        self._loaded: dict[int, Runnable] = {}
+        self._characters = 0
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether :meth:`advance` has nothing left to do."""
+        return self.replayed >= len(self.inputs)
+
+    def advance(self, count: int) -> None:
+        """Compute the changes of the next ``count`` inputs."""
+        if self.is_complete:
+            return
+        with ResourceLimits(len(self.programs)).applied():
+            for index in range(self.replayed, min(self.replayed + count, len(self.inputs))):
+                if self._characters > CHARACTERS_MAX:
+                    self.end(f"the states of this run exceed {CHARACTERS_MAX:,} characters")
+                    return
+                self.replayed = index + 1
+                step = self.inputs[index]
+                if self._is_known(step) and (reason := self._replay(index, step)):
+                    self.gaps[step.node] = step.time_s, reason
+
+    def end(self, reason: str) -> None:
+        """Give up the inputs that have not been replayed yet. ``reason`` tells the user why."""
+        for step in self.inputs[self.replayed :]:
+            if self._is_known(step):
+                self.gaps[step.node] = step.time_s, reason
+        self.replayed = len(self.inputs)
+
+    def _is_known(self, step: RecordedStep) -> bool:
+        return step.node not in self.gaps or step.time_s < self.gaps[step.node][0]
+
+    def add(
+        self, node: str, time_s: float, observation: Observation, *, is_start: bool = False, index: int = -1,
+        actions: Iterable[Action] = (),
+    ) -> None:  # fmt: skip
+        """Append the change that ``observation`` describes. ``actions`` are those of the same callback.
+
+        After a start, a node has only the observed attributes.
+        """
+        texts, changed = self._texts.setdefault(node, {}), observation.changed
+        splices: list[Splice] = []
+        for name, text in (dict.fromkeys(texts) | changed if is_start else changed).items():
+            if text is None:
+                texts.pop(name, None)
+                splices.append((name, 0, 0, text))
+            elif text != texts.get(name):
+                splices.append(splice := _splice(name, texts.get(name, ""), text))
+                self._characters += len(splice[3] or "")
+                texts[name] = text
+        large = [action.data for action in actions if type(action) is Send and len(action.data) > LARGE_BYTES]
+        self._characters += sum(map(len, large))
+        self.changes.append(StateChange(node, time_s, index, splices, *observation[1:], large))
+
+    def with_inputs(self, logged: Callable[[], StateHistory]) -> StateHistory:
+        """Return this history, whose changes were added as they happened, with the inputs of ``logged()``."""
+        self.inputs = logged().inputs
+        self.replayed = len(self.inputs)
+        return self
+
+    def _replay(self, index: int, step: RecordedStep) -> str:
+        """Repeat one input. Return the reason why the node's state is unknown from here on, or ""."""
+        is_start = step.kind in (recorder.BEGUN, recorder.COPY)
+        if step.kind == recorder.ENDED:
+            return f"its input log ends here: {step.what[0]}"
+        try:
+            if is_start:
+                if (program := self._program_of(step)) is None:
+                    return "it runs an external program, which keeps its state to itself"
+                self._nodes[step.node] = _NodeReplay(program, step)
+            node = self._nodes[step.node]
+            if node.core.failed or (actions := node.take(step)) is None:
+                return ""
+            observation = node.latest()
+        except Exception as error:  # loading the user's source may raise anything, and a sandbox may have ended
+            return f"its class could not be run again: {error}"
+        # A checksum of 0 also stands for a callback during which the process was killed.
+        if self._is_faithful and step.did[0] not in (0, recorder.checksum_actions(actions, node.core)):
+            return "its class acts differently when it is run again with the same inputs"
+        self.add(step.node, step.time_s, observation, is_start=is_start, index=index, actions=actions)
+        return ""
+
+    def _program_of(self, start: RecordedStep) -> Runnable | None:
+        """Return the code that repeats a node's callbacks, or None if the node cannot be observed."""
+        program = self.programs[start.node]
+        if not isinstance(program, Program):
+            return program if getattr(program, "is_observable", False) else None
+        if id(program) not in self._loaded:
+            fresh: Runnable = Program(program.source)  # it shares no imported module with a cluster that still runs
+            if not start.what[4]["virtual"] and start.node in self._sources:
+                fresh = with_recorded_constants(fresh, self._sources[start.node][1])
+            self._loaded[id(program)] = fresh
+        return self._loaded[id(program)]
+
+
+class _NodeReplay:
+    """One incarnation of a node that takes its recorded inputs again, under an observer."""
+
+    def __init__(self, program: Runnable, start: RecordedStep) -> None:
+        life, peers, saved, state, facts, *copied = start.what
+        self._time_s = start.time_s
+        self._reads = RecordedReads(lambda: self._time_s)
+        self._reads.left.extend(start.did[1])
+        self.core = program.core(
+            start.node, tuple(peers), life=life, rng=random.Random(0) if state is None else restored_state(state),
+            clock=self._reads.clock(facts), saved=saved, note=lambda text: None,
+        )  # fmt: skip
+        self._timers: dict[str | bytes, Hashable] = {}
+        if copied:
+            vars(self.core)["start"] = partial(self._resume, *copied)
+        self.latest = observe(self.core, program)
+
+    def _resume(self, app: Any, is_writing: bool, waiting: Any, timers: Any, *_: Any) -> list[Action]:
+        core = self.core
+        held = [_HELD_BACK[kind](*parts) for kind, *parts in waiting]
+        core.resume(lambda cls: restore_app(app, core, ModuleVariables(cls), int), is_writing, held)
+        return [SetTimer(recorder.timer_of(key), left_s) for key, left_s in timers]
+
+    def take(self, step: RecordedStep) -> list[Action] | None:
+        """Pass a recorded input to the node, and return its actions; None if the input runs no callback."""
+        core, what = self.core, step.what
+        if step.kind not in (recorder.BEGUN, recorder.COPY):
+            self._time_s = step.time_s
+            self._reads.left.clear()
+            self._reads.left.extend(step.did[1])
+        match step.kind:
+            case recorder.BEGUN | recorder.COPY:
+                actions = core.start()
+            case recorder.MESSAGE:
+                actions = core.message(what[0], what[2])
+            case recorder.TIMER:
+                actions = core.timer(self._timers[what[0]])
+            case recorder.REQUEST:
+                actions = core.request(what[0], what[2], tuple(unpack_foreign(what[3])))
+            case recorder.SAVED:
+                actions = core.written()
+            case recorder.MET:
+                core.meet(tuple(what[0]))
+                return None
+            case _:
+                core.refuse(what[0])
+                return None
+        for action in actions:
+            if type(action) is SetTimer:
+                self._timers[recorder.key_of_timer(action.name)] = action.name
+        return actions
+
+
+def observe(core: Core, program: Runnable) -> Callable[[], Observation]:
+    """Observe a core that has not started yet, and return a function that reports what its latest callback did.
+
+    The proxy of a core in a sandbox process has its own method for this.
+    """
+    remote: Callable[[], Callable[[], Observation]] | None = getattr(core, "observe", None)
+    return CallbackObserver(core, program.source.filename).latest if remote is None else remote()
+
+
+def history_of_logs(logs: Sequence[InputLog], until_s: float = math.inf, reason: str = "") -> StateHistory:
+    """Return the history of a simulation, with the inputs in the same order as in its recording.
+
+    ``until_s`` is the time at which the nodes have stopped logging, for the given ``reason``.
+    """
+    steps: dict[str, list[RecordedStep]] = {}
+    for node, log, _ in logs:
+        own = steps.setdefault(node, [])
+        for kind, *fields in log.entries():
+            if kind == recorder.DID:
+                own[-1] = RecordedStep(*own[-1][:4], (fields[0], fields[1]))
+            else:
+                own.append(RecordedStep(fields[0], node, kind, tuple(fields[1:]), (0, [])))
+    inputs = sorted((step for own in steps.values() for step in own), key=attrgetter("time_s"))
+    history = StateHistory(inputs, {node: program for node, _, program in logs})
+    if reason:
+        history.logged_until_s, history.gaps = until_s, dict.fromkeys(steps, (until_s, reason))
+    return history
+
+
+def history_of_recording(recording: Recording, programs: Mapping[str, Runnable]) -> StateHistory:
+    """Return the history of a recorded run whose nodes ran ``programs``."""
+    history = StateHistory(recording.steps(), programs, sources=recording.sources)
+    history.gaps |= {node: (0.0, reason) for node, reason in recording.missing.items()}
+    return history
+
+
+def apply_splices(texts: dict[str, str], splices: Iterable[Splice]) -> None:
+    """Change the attribute texts of a node, in place, as one step has changed them."""
+    for name, start, end, middle in splices:
+        old = texts.get(name, "")
+        if middle is None:
+            texts.pop(name, None)
+        else:
+            texts[name] = f"{old[:start]}{middle}{old[len(old) - end :]}"
+
+
+def _splice(name: str, old: str, new: str) -> Splice:
+    shorter = min(len(old), len(new))
+    if shorter < 32:
+        return name, 0, 0, new
+    start = _longest(shorter, lambda low, high: old[low:high] == new[low:high])
+    end = _longest(
+        shorter - start,
+        lambda low, high: old[len(old) - high : len(old) - low] == new[len(new) - high : len(new) - low],
+    )
+    return name, start, end, new[start : len(new) - end]
+
+
+def _longest(most: int, agree: Callable[[int, int], bool]) -> int:
+    """Return the greatest length up to ``most`` over which two texts agree, by bisection."""
+    low, high = 0, most
+    while low < high:
+        middle = (low + high + 1) // 2
+        low, high = (middle, high) if agree(low, middle) else (low, middle - 1)
+    return low

@@ -1,0 +1,331 @@
+"""Encodes a run as the JSON document that the debugger's front end reads (``static/model.js``).
+
+A document has one column for each property of a row, an item or a message, because 100,000 small objects would be slow
+to build and to parse. Texts and names are stored once and referred to by index.
+
+- ``rows``: the ``node``, ``step``, ``time`` and ``kind`` of each row, and the index of its ``first`` item.
+- ``items``: what happened in the rows. ``ref`` is a message for :data:`SEND` and :data:`RECEIVE`, otherwise a text.
+- ``messages``: the ``sender``, receiver (``to``), ``type`` and ``text`` of each message.
+- ``lost`` and ``altered`` map a message to the reason for its loss, and to the text that arrived instead.
+- ``bands``: (node, look, first row, last row, label) for faults and critical sections.
+- ``states``: the first portion of the nodes' state changes; see :meth:`Document.states`.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import zlib
+from bisect import bisect_right
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from gostore.core.events import Event
+from gostore.protocol.message_labels import LARGE_BYTES
+from gostore.protocol.state_observer import CHARACTERS_MAX, text_of_value
+from gostore.protocol.value_text import stable_repr
+from gostore.protocol.values import unpack_foreign
+from gostore.testbed.state_history import StateChange
+from gostore.trace.export import TESTBED
+from gostore.viz.spacetime.bands import DOWN, INSIDE, fault_bands, injected_faults
+from gostore.viz.spacetime.labels import (
+    PROTOCOL,
+    describe_diagram_event,
+    describe_loss,
+    frame_of,
+    label_of,
+    state_after,
+)
+from gostore.viz.spacetime.model import natural_sort_key
+from gostore.viz.spacetime.run import Run
+from gostore.viz.spacetime.timeline import Row
+
+SEND, RECEIVE, TEXT, VALUE = range(4)
+"""The kinds of item. A ``VALUE`` is a text that ends with a complete value, which the reader can expand."""
+
+_STATUS_KINDS: Final = frozenset({"request", "reply", "node_started", "node_failed"})
+
+_STORE_STATE: Final[dict[str, Callable[[Mapping[str, Any]], dict[str, Any]]]] = {
+    "view": lambda data: {"epoch": data["epoch"], "online": set(data["online"])},
+    "master": lambda data: {"master": data["member"]},
+    "raft_leader": lambda data: {f"elected in {data['group']}, term": data["term"]},
+}
+"""The store's nodes have no attributes to show, but these kinds of event say what a node knows."""
+
+
+class _Table(dict[str, int]):
+    """Numbers texts in the order of their first use."""
+
+    def __missing__(self, text: str) -> int:
+        number = self[text] = len(self)
+        return number
+
+
+class Document:
+    """Builds the document of one run, or of a recorded run and the game that continues it."""
+
+    def __init__(self, title: str, nodes: Iterable[str] = ()) -> None:
+        self.title = title
+        self.marks: list[tuple[str, int, str]] = []
+        """The kind (``violation``, ``fact``, ``event``, ``turning`` or ``landmark``), row and label of each mark."""
+        self._selection: list[int] | None = None
+        self._nodes, self._texts, self._types = _Table(), _Table(), _Table()
+        self._nodes.update((name, index) for index, name in enumerate(nodes))
+        self._rows: dict[str, list[Any]] = {name: [] for name in ("node", "step", "time", "kind", "first")}
+        self._what: list[int] = []
+        self._ref: list[int] = []
+        self._messages: list[tuple[int, int, int, int]] = []
+        self._lost: dict[int, int] = {}
+        self._altered: dict[int, int] = {}
+        self._alterations: dict[int, str] = {}
+        self._bands: list[tuple[int, str, int, int, str]] = []
+        self._sources: dict[int, dict[str, Any]] = {}
+        self._text_of_content: dict[bytes | str, int] = {}
+        self._in_flight: dict[tuple[str, str, Any], int] = {}
+        self._latest: dict[tuple[str, int], int] = {}
+        self._altered_in_flight: dict[tuple[str, str, str], int] = {}
+        self._large: dict[tuple[str, int], deque[int]] = {}
+        self._changes: list[list[Any]] = []
+        # The part that was added last, whose changes may still be incomplete:
+        self._run: Run
+        self._row_of_input: dict[int, int] = {}
+        self._rows_of_node: dict[str, tuple[list[float], list[int]]] = {}
+        self._start = self._encoded = 0
+
+    def __len__(self) -> int:
+        return len(self._rows["node"])
+
+    @property
+    def steps(self) -> Sequence[int]:
+        """The step number of each row."""
+        return self._rows["step"]
+
+    def add(self, run: Run, first: int = 0) -> None:
+        """Append the rows of ``run``. Those before the index ``first`` only restate the messages that are in flight."""
+        if len(self):
+            self._encode_changes()
+        self._run, self._start, self._row_of_input, self._rows_of_node, self._encoded = run, len(self), {}, {}, 0
+        sent: dict[int, int] = {}
+        for event in (event for row in run.rows[:first] for event in row.events if event.kind == "send"):
+            link = event.node, event.data["to"]
+            number = self._in_flight.get((*link, event.data["content"]))
+            if (number := self._altered_in_flight.get((*link, label_of(event)), number)) is not None:
+                sent[id(event)] = number
+        shown = self._add_rows(run, first, sent)
+        self._add_bands(run, shown)
+        self._add_marks(run, shown)
+        for node, program in run.history.programs.items():
+            lines = program.source.source.rstrip().split("\n")
+            numbers = [program.source.place_of(number)[1] for number in range(1, len(lines) + 1)]
+            self._sources[self._nodes[node]] = {"lines": lines, "numbers": numbers}
+
+    def _add_rows(self, run: Run, first: int, sent: dict[int, int]) -> list[int]:
+        """Append rows and their items. Return each row's index here; a hidden row gets that of the row before."""
+        nodes, steps, times, kinds, firsts = self._rows.values()
+        inputs, origin_s = run.history.inputs, run.origin_s
+        is_counterexample = run.history.step_starts is not None
+        faults = {id(event) for event in injected_faults(run.causality)}
+        indexes = [len(nodes) - 1] * first
+        for row in run.rows[first:]:
+            if row.kind == "drop":
+                self._lose(run, row.events[0], sent)
+            is_shown = id(row.events[0]) in faults if row.node == TESTBED else row.kind != "drop" or is_counterexample
+            if is_shown:
+                index = len(nodes)
+                nodes.append(-1 if row.node == TESTBED else self._nodes[row.node])
+                steps.append(row.step)
+                times.append(round(row.time_s - origin_s, 6))
+                firsts.append(len(self._what))
+                is_custom = bool(row.events) and id(row.events[0]) in run.words
+                kinds.append(self._texts["other" if is_custom else row.kind])
+                if row.input >= 0:
+                    self._row_of_input[row.input] = index
+                own = self._rows_of_node.get(row.node) or self._rows_of_node.setdefault(row.node, ([], []))
+                own[0].append(row.time_s)
+                own[1].append(index)
+                if row.kind == "other" and not row.events:
+                    self._item(TEXT, self._texts[str(inputs[row.input]).removeprefix(row.node).lstrip(": ")])
+                for event in row.events:
+                    if event.kind == "send":
+                        self._item(SEND, self._send(run, event, sent))
+                    elif event.kind == "recv":
+                        self._receive(run, row, event, sent)
+                    elif event.kind == "altered":
+                        self._alter(event)
+                    else:
+                        self._describe(run, row, event, index)
+            indexes.append(len(nodes) - 1)
+        return indexes
+
+    def _item(self, what: int, ref: int) -> None:
+        self._what.append(what)
+        self._ref.append(ref)
+
+    def _describe(self, run: Run, row: Row, event: Event, index: int) -> None:
+        words = run.words.get(id(event))
+        if words is None and event.kind == "deliver":
+            self._item(VALUE, self._texts[f"delivers\n{text_of_value(event.data['value'])}"])
+        elif words is None and event.kind == "request" and row.input >= 0:
+            arguments = text_of_value(tuple(unpack_foreign(run.history.inputs[row.input].what[3])))
+            self._item(VALUE, self._texts[f"is asked: {event.data['name']}\n{arguments}"])
+        else:
+            send = run.causality.cause(event) if event.kind == "drop" else None
+            self._item(TEXT, self._texts[words or describe_diagram_event(event, send)])
+        if event.kind in _STORE_STATE:
+            splices = [
+                (name, 0, 0, text_of_value(value)) for name, value in _STORE_STATE[event.kind](event.data).items()
+            ]
+            self._changes.append([index, self._nodes[event.node], splices, {}, [], "", 0])
+
+    def _send(self, run: Run, event: Event, sent: dict[int, int]) -> int:
+        """Return the number of the message that ``event`` sends, and enter the message if it is new."""
+        if (number := sent.get(id(event))) is not None:
+            return number
+        data = event.data
+        number = sent[id(event)] = len(self._messages)
+        to, content = data.get("to") or "an address", data.get("content", b"")
+        if data.get("service") != PROTOCOL:
+            label, text = frame_of(data), self._texts[f"{{'request': {data.get('request')}, 'bytes': {data['bytes']}}}"]
+        else:
+            label, text = data["function"], self._text_of(run.contents.get(id(event), content))
+            self._in_flight[event.node, to, content] = self._latest[event.node, data["message"]] = number
+            if data["bytes"] > LARGE_BYTES:
+                self._large.setdefault((event.node, len(self) - 1), deque()).append(number)
+        self._messages.append((self._nodes[event.node], self._texts[to], self._types[label], text))
+        return number
+
+    def _receive(self, run: Run, row: Row, event: Event, sent: dict[int, int]) -> None:
+        data, send = event.data, run.causality.cause(event)
+        arrived = run.history.inputs[row.input].what[2] if row.input >= 0 else None
+        if send is not None:
+            number = self._send(run, send, sent)
+        else:  # the journal lacks the send
+            number, is_own = len(self._messages), data.get("service") == PROTOCOL
+            text = self._texts[""] if arrived is None else self._text_of(arrived)
+            label = data["function"] if is_own else frame_of(data)
+            self._messages.append((self._nodes[str(data["from"])], self._texts[event.node], self._types[label], text))
+        if (short := self._alterations.get(number)) is not None:
+            self._altered[number] = self._texts[short] if arrived is None else self._text_of(arrived)
+        self._item(RECEIVE, number)
+
+    def _alter(self, event: Event) -> None:
+        data = event.data
+        if (number := self._latest.get((event.node, data["message"]))) is not None:
+            self._alterations[number] = data["text"]
+            self._altered_in_flight[event.node, data["to"], data["text"]] = number
+
+    def _lose(self, run: Run, drop: Event, sent: dict[int, int]) -> None:
+        if (send := run.causality.cause(drop)) is not None:
+            self._lost[self._send(run, send, sent)] = self._texts[describe_loss(drop.data)]
+
+    def _text_of(self, content: bytes | str) -> int:
+        """Return the number of the complete text of a serialized message."""
+        number = self._text_of_content.get(content)
+        if number is None:
+            number = self._text_of_content[content] = self._texts[_message_text(content)]
+        return number
+
+    def _add_bands(self, run: Run, indexes: Sequence[int]) -> None:
+        last = len(self) - 1
+        events = [(index, event) for index, row in enumerate(run.rows) for event in row.events
+                  if event.kind in _STATUS_KINDS or event.kind == "fault"]  # fmt: skip
+        faults = {id(event) for event in injected_faults(run.causality)}
+        changes = [
+            (indexes[row], event) for row, event in events if id(event) in faults or event.kind == "node_started"
+        ]
+        for band in fault_bands(changes, last, list(self._nodes)):
+            self._bands.append((self._nodes[band.node], band.look, max(band.first, self._start), band.last, band.label))
+        begun: dict[str, tuple[str, int]] = {}
+        for row, event in events:
+            if event.kind != "fault" and (status := state_after([event])) is not None:
+                if (before := begun.pop(event.node, None)) is not None:
+                    self._bands.append((self._nodes[event.node], before[0], before[1], indexes[row], before[0]))
+                if status in (INSIDE, DOWN):
+                    begun[event.node] = status, max(indexes[row], 0)
+        self._bands += [(self._nodes[node], look, first, last + 1, look) for node, (look, first) in begun.items()]
+
+    def _add_marks(self, run: Run, indexes: Sequence[int]) -> None:
+        facts = sorted({max(indexes[run.row_of(event)], 0) for event in run.facts})
+        self.marks += [("fact", row, "Evidence") for row in facts[:-1]]
+        self.marks += [
+            ("violation", row, "Violation") if run.is_violation else ("event", row, "Event") for row in facts[-1:]
+        ]
+        if (turning := run.turning_row()) is not None:
+            self.marks.append(("turning", max(indexes[turning], 0), "Turning point"))
+        self.marks += [("landmark", max(indexes[run.row_of(event)], 0), label) for event, label in run.landmarks]
+        self._selection = None if run.selection is None else sorted({indexes[run.row_of(e)] for e in run.selection})
+
+    # node states
+
+    def _encode_changes(self) -> None:
+        changes = self._run.history.changes
+        self._changes += self._encoded_changes(changes[self._encoded :])
+        self._encoded = len(changes)
+
+    def _encoded_changes(self, changes: Sequence[StateChange]) -> Iterator[list[Any]]:
+        for change in changes:
+            if change.time_s > self._run.until_s:
+                return
+            row = self._row_of_input.get(change.input)
+            if row is None:
+                times, rows = self._rows_of_node.get(change.node, ([], []))
+                row = rows[found - 1] if (found := bisect_right(times, change.time_s)) else None
+            waiting = self._large.get((change.node, -1 if row is None else row), deque())
+            large = [(waiting.popleft(), _message_text(data)) for data in change.large if waiting]
+            # A change without a row is part of the state with which the rows begin.
+            yield [
+                max(self._start - 1, 0) if row is None else row, self._nodes[change.node], change.splices,
+                change.removed, change.lines, change.timer, int(row is None), *([large] if large else []),
+            ]  # fmt: skip
+
+    def states(self, start: int = 0) -> dict[str, Any]:
+        """Return the state changes that the history has computed, from the one with the index ``start`` on.
+
+        Each is [row, node, splices, removed, lines, timer, whether it precedes the rows], and may be followed by the
+        texts of large messages. ``known`` is the number of rows whose state is known, and ``gaps`` maps a node to the
+        first row in which its state is unknown, and the reason.
+        """
+        self._encode_changes()
+        history, times = self._run.history, self._rows["time"]
+        is_complete = history.is_complete or history.inputs[history.replayed].time_s > self._run.until_s
+
+        def row_at(time_s: float) -> int:
+            return bisect_right(times, round(time_s - self._run.origin_s, 6) - 5e-7, self._start)
+
+        return {
+            "start": start, "changes": self._changes[start:], "complete": is_complete,
+            "known": len(self) if is_complete else row_at(history.inputs[history.replayed].time_s),
+            "gaps": {self._nodes[node]: (row_at(time_s), reason) for node, (time_s, reason) in history.gaps.items()},
+        }  # fmt: skip
+
+    def finished(self, **more: Any) -> dict[str, Any]:
+        """Return the document, with the entries ``more`` added."""
+        states = self.states()
+        names = list(self._nodes)
+        sources: list[dict[str, Any]] = []
+        for source in self._sources.values():
+            sources += [] if source in sources else [source]
+        columns = zip(*self._messages, strict=True) if self._messages else [()] * 4
+        return {
+            "title": self.title, "nodes": names, "lanes": [self._nodes[n] for n in sorted(names, key=natural_sort_key)],
+            "texts": list(self._texts), "types": list(self._types), "rows": self._rows,
+            "items": {"what": self._what, "ref": self._ref},
+            "messages": dict(zip(("sender", "to", "type", "text"), columns, strict=True)),
+            "lost": self._lost, "altered": self._altered, "bands": self._bands, "marks": self.marks,
+            "selection": self._selection, "states": states, "sources": sources,
+            "sourceOf": {node: sources.index(source) for node, source in self._sources.items()}, **more,
+        }  # fmt: skip
+
+
+def _message_text(content: bytes | str) -> str:
+    try:
+        message = unpack_foreign(bytes.fromhex(content) if isinstance(content, str) else content)
+        return stable_repr(message, CHARACTERS_MAX)
+    except Exception:  # a journal file may contain arbitrary data
+        return ""
+
+
+def packed(document: Mapping[str, Any]) -> str:
+    """Return a document as compressed JSON in base64, which is safe to embed in a page."""
+    return base64.b64encode(zlib.compress(json.dumps(document, separators=(",", ":")).encode(), 1)).decode()

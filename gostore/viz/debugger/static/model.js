@@ -1,0 +1,212 @@
+// The run that the debugger shows: its rows, messages, causes and node states. document.py describes the data.
+// The files of this folder are concatenated with places.js and small.js of gostore/viz, and share one scope.
+
+const [SEND, RECEIVE, TEXT, VALUE] = [0, 1, 2, 3];
+const CHECKPOINT_EVERY = 64; // changes of a node between two complete copies of its state
+
+async function unpack(text) {
+  const binary = atob(text);
+  const bytes = new Uint8Array(binary.length);
+  for (let index = 0; index < bytes.length; index++) bytes[index] = binary.charCodeAt(index);
+  return new Response(new Blob([bytes]).stream().pipeThrough(new DecompressionStream("deflate"))).json();
+}
+
+// Return the number of leading indexes below `length` for which `isBefore` holds.
+function bisect(length, isBefore) {
+  let [low, high] = [0, length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (isBefore(middle)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+const searchable = (text) => text.replace(/['"]/g, "").toLowerCase();
+
+// Apply a step's changes to a node's attributes. Offsets count code points, as Python does.
+function applySplices(attributes, splices) {
+  for (const [name, start, end, middle] of splices) {
+    const old = attributes.get(name) ?? "";
+    if (middle === null) attributes.delete(name);
+    else if (!/[\ud800-\udbff]/.test(old)) attributes.set(name, old.slice(0, start) + middle + old.slice(old.length - end));
+    else {
+      const points = [...old];
+      attributes.set(name, points.slice(0, start).join("") + middle + points.slice(points.length - end).join(""));
+    }
+  }
+}
+
+class Trace {
+  constructor(data) {
+    Object.assign(this, data);
+    const { node, first } = this.rows;
+    this.length = node.length;
+    first.push(this.items.what.length);
+    const count = this.messages.type.length;
+    this.sentIn = new Int32Array(count).fill(-1);
+    this.arrivedIn = new Int32Array(count).fill(-1); // the first arrival
+    this.received = new Int32Array(this.length).fill(-1);
+    this.previous = new Int32Array(this.length).fill(-1); // the previous row of the same node
+    this.remarks = new Map(); // row -> "late", "duplicate" or "altered"
+    this.typeCounts = this.types.map(() => 0);
+    for (const type of this.messages.type) this.typeCounts[type]++;
+    this.link();
+    this.nodeOf = new Map(this.nodes.map((name, index) => [name, index]));
+    this.changes = this.nodes.map(() => []);
+    this.checkpoints = this.nodes.map(() => [new Map()]);
+    this.changeIn = new Map();
+    this.haystacks = new Array(this.length);
+    this.changeCount = this.removals = 0;
+    this.addStates(data.states);
+  }
+
+  link() {
+    const { what, ref } = this.items;
+    const [latest, newest] = [new Map(), new Map()];
+    for (let row = 0; row < this.length; row++) {
+      const node = this.rows.node[row];
+      if (node >= 0) this.previous[row] = latest.get(node) ?? -1;
+      latest.set(node, row);
+      for (let item = this.rows.first[row]; item < this.rows.first[row + 1]; item++) {
+        const message = ref[item];
+        if (what[item] === SEND) this.sentIn[message] = row;
+        if (what[item] !== RECEIVE) continue;
+        const link = this.messages.sender[message] * this.nodes.length + node;
+        this.received[row] = message;
+        if (message in this.altered) this.remarks.set(row, "altered");
+        else if (this.arrivedIn[message] >= 0) this.remarks.set(row, "duplicate");
+        else if (this.sentIn[message] >= 0 && message < newest.get(link)) this.remarks.set(row, "late");
+        if (this.arrivedIn[message] < 0) this.arrivedIn[message] = row;
+        if (this.sentIn[message] >= 0) newest.set(link, Math.max(message, newest.get(link) ?? 0));
+      }
+    }
+  }
+
+  // Take a portion of state changes. It may overlap what is known, if another view has asked for it.
+  addStates({ start, changes, complete, known, gaps }) {
+    if (start > this.changeCount || known < this.states.known) return;
+    for (const [row, node, splices, removed, lines, timer, isInitial, large = []] of changes.slice(this.changeCount - start)) {
+      const change = { row, splices, removed, lines, timer };
+      this.changes[node].push(change);
+      this.changeCount++;
+      for (const [message, text] of large) {
+        this.messages.text[message] = this.texts.push(text) - 1;
+        this.haystacks[this.arrivedIn[message]] = undefined;
+      }
+      if (isInitial) continue;
+      this.changeIn.set(row, change);
+      this.haystacks[row] = undefined;
+      if (Object.keys(removed).length) this.removals++;
+    }
+    this.states = { complete, known, gaps };
+  }
+
+  // Return a node's attributes, as a map from name to text, after the row `row`.
+  stateAfter(node, row) {
+    const [changes, checkpoints] = [this.changes[node], this.checkpoints[node]];
+    const count = bisect(changes.length, (index) => changes[index].row <= row);
+    const nearest = Math.min(Math.floor(count / CHECKPOINT_EVERY), checkpoints.length - 1);
+    const attributes = new Map(checkpoints[nearest]);
+    for (let index = nearest * CHECKPOINT_EVERY; index < count; index++) {
+      applySplices(attributes, changes[index].splices);
+      if (index + 1 === checkpoints.length * CHECKPOINT_EVERY) checkpoints.push(new Map(attributes));
+    }
+    return attributes;
+  }
+
+  // Return the first and the last row of the step that `row` belongs to. A counterexample's step may have several.
+  stepAround(row) {
+    const key = this.game ? (at) => (this.game.positions[at] < 0 ? -1 : this.game.positions[at]) : (at) => this.rows.step[at];
+    let [first, last] = [row, row];
+    while (key(row) >= 0 && first > 0 && key(first - 1) === key(row)) first--;
+    while (key(row) >= 0 && last + 1 < this.length && key(last + 1) === key(row)) last++;
+    return [first, last];
+  }
+
+  // Return the number of the step of `row`, or of the latest step before it.
+  stepAt(row) {
+    while (row >= 0 && this.rows.step[row] < 0) row--;
+    return row < 0 ? 0 : this.rows.step[row];
+  }
+
+  *itemsOf(row) {
+    for (let item = this.rows.first[row]; item < this.rows.first[row + 1]; item++) yield [this.items.what[item], this.items.ref[item]];
+  }
+
+  // Return flags for the rows that happened before `row`, for itself, and for the faults until then.
+  causesOf(row) {
+    const flags = new Uint8Array(this.length);
+    const waiting = [row];
+    while (waiting.length) {
+      const next = waiting.pop();
+      if (next < 0 || flags[next]) continue;
+      flags[next] = 1;
+      waiting.push(this.previous[next], this.received[next] < 0 ? -1 : this.sentIn[this.received[next]]);
+    }
+    for (let fault = 0; fault < row; fault++) if (this.rows.node[fault] < 0) flags[fault] = 1;
+    return flags;
+  }
+
+  // Return the label of a node's most severe condition after `row`, such as "down", or "".
+  statusOf(node, row) {
+    const looks = this.bands.filter(([of, , first, last]) => of === node && first <= row && row < last).map((band) => band[1]);
+    return ["down", "paused", "inside"].find((look) => looks.includes(look)) ?? "";
+  }
+
+  // Return a row's sentence as parts: [text], [text, style] or [text, "type", index of the message type].
+  sentence(row) {
+    const { texts, types, messages } = this;
+    const node = this.rows.node[row];
+    const change = this.changeIn.get(row);
+    const clauses = [];
+    if (texts[this.rows.kind[row]] === "timer") clauses.push([[`timer ${change?.timer ? `${change.timer} ` : ""}expires`]]);
+    const sent = new Map();
+    for (const [what, ref] of this.itemsOf(row)) {
+      const type = messages.type[ref];
+      if (what === SEND) (sent.get(type) ?? sent.set(type, new Set()).get(type)).add(texts[messages.to[ref]]);
+      else if (what === TEXT) clauses.push([[texts[ref], /^(failed|loses|stops)/.test(texts[ref]) || node < 0 ? "bad" : ""]]);
+      else if (what === VALUE) clauses.push([[texts[ref].replace(/\n\((.*?),?\)$/s, " $1").replace("\n", " ").trimEnd()]]);
+      else {
+        const remark = this.remarks.has(row) ? [[this.remarks.get(row), "badge"], [" "]] : [];
+        clauses.push([["receives "], ...remark, [types[type], "type", type], [` from ${this.nodes[messages.sender[ref]]}`]]);
+      }
+    }
+    const removals = Object.entries(change?.removed ?? {}).map(([path, count]) => [[`removes ${count} from ${path}`, "bad"]]);
+    clauses.splice(1, 0, ...removals);
+    for (const [type, receivers] of sent) clauses.push([["sends "], [types[type], "type", type], [` to ${[...receivers].join(" ")}`]]);
+    const parts = clauses.flatMap((clause, index) => (index ? [[", "], ...clause] : clause));
+    return node < 0 ? parts : [[this.nodes[node], "node"], [texts[this.rows.kind[row]] === "timer" ? ": " : " "], ...parts];
+  }
+
+  // Return the text of a message as it was sent or, with `asArrived`, as a fault has altered it.
+  textOf(message, asArrived) {
+    return this.texts[(asArrived ? this.altered[message] : undefined) ?? this.messages.text[message]];
+  }
+
+  haystack(row) {
+    let text = "";
+    for (const [part] of this.sentence(row)) text += part;
+    for (const [what, ref] of this.itemsOf(row)) if (what <= RECEIVE) text += `\n${this.textOf(ref, what === RECEIVE)}${what === SEND && ref in this.lost ? "\nlost" : ""}`;
+    for (const [name, , , middle] of this.changeIn.get(row)?.splices ?? []) text += `\n${name} = ${middle}`;
+    return (this.haystacks[row] = searchable(text));
+  }
+
+  // Return the rows whose sentence, messages or changed values contain `query`, ignoring case and quotes.
+  search(query, isWanted) {
+    const needle = searchable(query.trim());
+    const found = [];
+    for (let row = 0; needle && row < this.length; row++) if (isWanted(row) && (this.haystacks[row] ?? this.haystack(row)).includes(needle)) found.push(row);
+    return found;
+  }
+
+  // Do the work of the first search and of the first jump to the end beforehand, in slices that do not block input.
+  prepare(from = 0) {
+    clearTimeout(this.preparing);
+    const deadline = performance.now() + 8;
+    let row = from;
+    for (; row < this.length && (row % 128 || performance.now() < deadline); row++) this.haystacks[row] ?? this.haystack(row);
+    this.nodes.forEach((_, node) => this.stateAfter(node, row));
+    this.preparing = row < this.length ? setTimeout(() => this.prepare(row)) : null;
+  }
+}

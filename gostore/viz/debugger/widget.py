@@ -1,0 +1,174 @@
+"""The debugger as a notebook widget and as a self-contained HTML page."""
+
+from __future__ import annotations
+
+import hashlib
+from abc import abstractmethod
+from html import escape
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import traitlets
+
+from gostore.core.errors import GoStoreError
+from gostore.viz.assets import build_widget_module
+from gostore.viz.debugger.document import Document, packed
+from gostore.viz.static_image import live_image
+from gostore.viz.svg_colors import printable
+from gostore.viz.widget_base import FallbackWidget
+
+if TYPE_CHECKING:
+    from gostore.viz.spacetime.model import SpaceTime
+
+STATIC: Final = Path(__file__).with_name("static")
+SCRIPTS: Final = tuple(STATIC / f"{name}.js" for name in ("model", "values", "state", "diagram", "game", "debugger"))
+
+PORTION: Final = 2_000
+"""The number of inputs whose states are computed at a time. The front end asks for one portion after the other, so a
+long run opens at once and the kernel stays available.
+"""
+
+PAGE: Final = """<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta http-equiv="Content-Security-Policy"
+      content="default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; img-src data:">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>{title}</title>
+<style>body {{ margin: 0; }}
+{style}</style>
+<body>
+<div id="debugger"><noscript>{still}</noscript></div>
+<script type="module">
+{script}
+showPage("{data}", document.getElementById("debugger"));
+</script>
+</html>
+"""
+
+
+class DebuggerWidget(FallbackWidget):
+    """The front end that runs and games share. A subclass provides the document and the static diagram."""
+
+    _esm = build_widget_module(*SCRIPTS)
+    _css = (STATIC / "debugger.css").read_text(encoding="utf-8")
+    title = traitlets.Unicode().tag(sync=True)
+    data = traitlets.Unicode().tag(sync=True)
+    """The document that the front end shows (:func:`gostore.viz.debugger.document.packed`)."""
+
+    def __init__(self, **traits: Any) -> None:
+        super().__init__(**traits)
+        self.on_msg(self._on_message)
+
+    @abstractmethod
+    def space_time(self) -> SpaceTime:
+        """Return the static space-time diagram."""
+
+    @abstractmethod
+    def document(self, *, is_complete: bool = False) -> dict[str, Any]:
+        """Return what the front end shows. With ``is_complete``, it holds all that a page without a kernel needs."""
+
+    @abstractmethod
+    def handle(self, request: Any) -> None:
+        """Carry out a request of the front end, and ignore an unknown one."""
+
+    def _on_message(self, _: Any, request: Any, __: Any) -> None:
+        if request == {"type": "save"}:
+            self.send({"type": "page", "html": self.html()})
+        else:
+            self.handle(request)
+
+    def html(self) -> str:
+        """Return the debugger as one HTML page that needs neither a kernel nor a network."""
+        script, style = str(self._esm), str(self._css)
+        return PAGE.format(
+            title=escape(printable(self.title)), style=style, script=script, still=self.space_time().image(),
+            data=packed(self.document(is_complete=True) | {"offline": True}),
+        )  # fmt: skip
+
+    def save(self, path: str | Path) -> Path:
+        """Write the debugger to an ``.html`` file, or its static diagram to a ``.pdf``, ``.svg`` or ``.png`` file."""
+        path = Path(path)
+        if path.suffix.lower() != ".html":
+            return self.space_time().save(path)
+        path.write_text(self.html(), encoding="utf-8")
+        return path
+
+
+class Debugger(DebuggerWidget):
+    """The debugger for the run behind a space-time diagram. A notebook shows it in the place of the diagram.
+
+    It opens at the row with the index ``start``; by default at the diagram's marked event, or else at the end. After
+    "Take over from here", ``game`` is the :class:`~gostore.play.player.Player` that the widget shows.
+    """
+
+    def __init__(self, diagram: SpaceTime, *, start: int | None = None) -> None:
+        self.game: Any = None
+        self._diagram, self._run, self._start = diagram, diagram.whole_run(), start
+        self._note = ""
+        self._run.history.advance(PORTION)
+        self._build()
+        # Derive the id from the content, so that the same run gives the same cell output.
+        place = hashlib.sha256((data := packed(self.document())).encode()).hexdigest()[:16]
+        super().__init__(place=place, title=diagram.title, data=data)
+
+    def _build(self) -> None:
+        self._document = Document(self._diagram.title)
+        self._document.add(self._run)
+
+    @property
+    def svg(self) -> str:
+        """The static diagram as an SVG document."""
+        return self._diagram.svg()
+
+    @property
+    def pasts(self) -> list[list[int]]:
+        """For each row of the static diagram, the rows in its causal past."""
+        return [list(past) for past in self._diagram.pasts]
+
+    def space_time(self) -> SpaceTime:
+        return self._diagram
+
+    def document(self, *, is_complete: bool = False) -> dict[str, Any]:
+        if self.game is not None:
+            return dict(self.game.document(is_complete=is_complete)) | {"canReturn": True}
+        run = self._run
+        if is_complete:
+            run.history.advance(len(run.history.inputs))
+        return self._document.finished(
+            key="run", start=self._start, note=self._note, clock=self._diagram.clock,
+            scope="Explanation" if run.is_violation else "Selection", canBranch=run.branch is not None,
+            canAnalyse=run.analyse is not None and run.too_late is None,
+        )  # fmt: skip
+
+    def handle(self, request: Any) -> None:
+        run, self._note = self._run, ""
+        try:
+            match request:
+                case {"type": "states", "start": int(start)} if start >= 0:
+                    run.history.advance(PORTION)
+                    self.send({"type": "states", "data": packed(self._document.states(start))})
+                    return
+                case {"type": "return"}:
+                    self.game = None
+                case _ if self.game is not None:
+                    self.game.handle(request)
+                case {"type": "branch", "step": int(step)} if run.branch is not None:
+                    self.game = run.branch(step)
+                case {"type": "analyse"} if (analyse := run.analyse) is not None:
+                    run.analyse = None
+                    point = analyse()
+                    run.too_late, self._note = point.step, point.sentence
+                    self._build()
+                case _:
+                    return
+        except GoStoreError as error:
+            self._note = error.message
+        self.data = packed(self.document())
+        self.send({"type": "done"})  # an identical document is not sent again
+
+    def still(self) -> str:
+        return live_image(self.place, self.svg, f"{self._diagram.title}. {self._diagram.note}")
+
+    def __repr__(self) -> str:
+        return repr(self._diagram)

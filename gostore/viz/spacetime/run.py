@@ -1,0 +1,106 @@
+"""The whole run behind a space-time diagram, which the debugger shows although the static diagram has only a part."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any
+
+from gostore.core.events import Event
+from gostore.testbed.state_history import StateHistory
+from gostore.trace import Causality, Journal
+from gostore.viz.spacetime.timeline import NO_STEP, Row, build_timeline
+
+
+@dataclass(eq=False)
+class Run:
+    """The events of a run, the source of its node states, and the places that matter in it.
+
+    ``states`` returns the history of the nodes' states, or is None if there is none. Inputs after ``until_s`` do not
+    belong to the run. Times are shown as seconds since ``origin_s``.
+    """
+
+    causality: Causality
+    states: Callable[[], StateHistory | None] | None = None
+    until_s: float = float("inf")
+    origin_s: float = 0.0
+    facts: Sequence[Event] = ()
+    """The events that the diagram is about."""
+    is_violation: bool = False
+    """Whether the facts show the violation of a property."""
+    selection: Sequence[Event] | None = None
+    """The events that the caller has asked for, or that explain the facts; None stands for all."""
+    too_late: Event | int | None = None
+    """The turning point: an event of its step, or the step's number."""
+    landmarks: Sequence[tuple[Event, str]] = ()
+    branch: Callable[[int], Any] | None = None
+    """Returns a game that continues the run after the step with the given number."""
+    analyse: Callable[[], Any] | None = None
+    """Returns the run's :class:`~gostore.explore.diagnosis.turning_point.TurningPoint`."""
+    words: Mapping[int, str] = field(default_factory=dict)
+    """Maps the ``id`` of an event to the words that replace its usual description."""
+    contents: Mapping[int, bytes] = field(default_factory=dict)
+    """Maps the ``id`` of a ``send`` event to its message, if that is too large for the event."""
+
+    def attach(self, journal: Journal) -> None:
+        """Take the node states, the origin of time and the debugger's actions from the events' journal."""
+        position, last_s = journal.position, max((event.time_s for event in self.causality.events), default=0.0)
+        cluster = journal.cluster()
+
+        def states() -> StateHistory | None:
+            if journal.position != position:  # the run has continued since the events were read
+                self.until_s = last_s
+            history: StateHistory | None = None if journal.states is None else journal.states()
+            return history
+
+        self.states, self.origin_s = states, journal.origin_s
+        self._cluster = cluster  # a real cluster has the input logs, so it must live as long as this run
+        if self.branch is None and cluster is not None:
+            self.branch = cluster.take_over
+
+    def event_time(self, seconds: float | None) -> float | None:
+        """Convert seconds since the cluster's start to the ``time_s`` of events.
+
+        The events of a real store count the machine's uptime. A value in their range, beyond the age of the run, is
+        such a time already.
+        """
+        if seconds is None or not self.origin_s:
+            return seconds
+        age_s = max((event.time_s for event in self.causality.events), default=self.origin_s) - self.origin_s
+        return seconds if max(age_s, self.origin_s) < seconds else seconds + self.origin_s
+
+    @cached_property
+    def history(self) -> StateHistory:
+        """The nodes' inputs and states. It is empty for a run that has not recorded any."""
+        return (self.states() if self.states is not None else None) or StateHistory()
+
+    @cached_property
+    def rows(self) -> list[Row]:
+        """The callbacks and faults of the run, with their step numbers."""
+        history = self.history  # reading it may limit ``until_s``
+        return build_timeline(self.causality.events, history, self.until_s)
+
+    @cached_property
+    def _row_indexes(self) -> dict[int, int]:
+        return {id(event): index for index, row in enumerate(self.rows) for event in row.events}
+
+    def row_of(self, event: Event) -> int:
+        """Return the index of the row that holds ``event``, which must be one of ``causality.events``."""
+        return self._row_indexes[id(event)]
+
+    def step_of(self, event: Event) -> int | None:
+        """Return the number of the step in which ``event`` happened, or None if it belongs to no step."""
+        step = self.rows[self.row_of(event)].step
+        return None if step == NO_STEP else step
+
+    def turning_step(self) -> int | None:
+        """Return the number of the turning point's step, or None if it is unknown."""
+        return self.step_of(self.too_late) if isinstance(self.too_late, Event) else self.too_late
+
+    def turning_row(self) -> int | None:
+        """Return the index of the last row of the turning point's step, or None if that step is unknown."""
+        if not (step := self.turning_step()):
+            return self.row_of(self.too_late) if isinstance(self.too_late, Event) else None
+        # A step without a row, such as the loss of a message in a counterexample, is marked after the row before it.
+        return max((index for index, row in enumerate(self.rows) if 0 <= row.step <= step), default=None)
