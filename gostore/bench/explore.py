@@ -124,7 +124,7 @@ def two_phase_states(managers: int) -> int:
 
 def measure(instance: Instance) -> Measurement:
     """Check ``instance`` in a new process. Raises :class:`Unavailable` unless its properties hold."""
-    code = "from gostore.bench.explore import print_measurement; print_measurement(sys.argv[1])"
+    code = f"import {__name__} as bench; bench.{print_measurement.__name__}(sys.argv[1])"
     measured = Measurement(*json.loads(_run(interpreter.command(code, json.dumps(instance)), instance.name)))
     if instance.protocol == TWO_PHASE and not instance.symmetric:
         _require_states("GoStore", measured, instance.size)

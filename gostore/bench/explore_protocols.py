@@ -78,10 +78,12 @@ class Participant:
     def on_message(self, sender: str, message: str) -> None:
         if sender != self.me.name:
             self.phase = message
-        elif self.phase == "working" and message == "vote":
+        elif self.has_voted or self.phase == "abort":
+            return
+        elif message == "vote":
             self.phase, self.has_voted = "prepared", True
             self.me.send("n1", "yes")
-        elif self.phase == "working":
+        else:
             self.phase = "abort"
 
 

@@ -29,7 +29,7 @@ class _SumOverBits:
         size = mask.bit_length() + 7 >> 3
         while len(self._tables) < size:
             self._tables.append(self._table(8 * len(self._tables)))
-        return sum(map(getitem, self._tables, mask.to_bytes(size, "little")))  # type: ignore[arg-type]
+        return sum(map(getitem, self._tables, mask.to_bytes(size, "little")))
 
     def _table(self, offset: int) -> Table[int]:
         return Table(lambda byte: sum(self._terms[offset + position] for position in bits(byte)))

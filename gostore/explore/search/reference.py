@@ -33,7 +33,8 @@ class ReferenceSearch:
         self.failure: Failure | None = None
         self.complete = False
         self.checker = checker or StateChecker(rules, always)
-        self._representatives = self.checker.symmetry and Representatives(self.checker.symmetry)
+        symmetry = self.checker.symmetry
+        self._representatives = None if symmetry is None else Representatives(symmetry)
         self._below = below
         self._from: dict[GlobalState, tuple[GlobalState, Step] | None] = {}
         self._found: list[GlobalState] = []

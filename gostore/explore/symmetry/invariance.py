@@ -110,9 +110,9 @@ class InvarianceCheck:
             self._verified.update(minima)
             self._left -= len(queue)
             return
-        for swap, arrangement, image in self._shuffles(first):
+        for image in self._shuffles(first):
             if bool(self._evaluate(image)) != bool(expected):
-                self._refuse(swap, arrangement, image)
+                self._refuse(None, first, image)
         self._left, self.sampled = 0, self.sampled + 1
 
     def _descend(self, arrangement: Arrangement) -> Arrangement:
@@ -124,14 +124,13 @@ class InvarianceCheck:
                 arrangement = min(arrangement, tuple(map(image_of, reorder(arrangement))))
         return arrangement
 
-    def _shuffles(self, arrangement: Arrangement) -> Iterator[tuple[Swap | None, Arrangement, Arrangement]]:
-        """Yield random renamings of ``arrangement``, each with the one before it. Each node moves a random distance."""
+    def _shuffles(self, arrangement: Arrangement) -> Iterator[Arrangement]:
+        """Yield random renamings of ``arrangement``. Each node moves a random distance."""
         for _ in range(SHUFFLES):
-            before = arrangement
             for last in range(len(self._moves)):
                 for image_of, reorder, _ in self._moves[self._rng.randint(0, last + 1) : last + 1][::-1]:
                     arrangement = tuple(map(image_of, reorder(arrangement)))
-            yield None, before, arrangement
+            yield arrangement
 
     def _argument(self, arrangement: Arrangement) -> Mapping[str, Any]:
         try:
@@ -218,7 +217,7 @@ class InvarianceCheck:
 
 def _can_be_probed(view: Any) -> bool:
     """Return whether all state of an object is in its ``__dict__``, and deriving from its class runs no user code."""
-    kind = type(view)
+    kind: Any = type(view)
     hooks = {"__new__", "__init_subclass__", "__getattribute__"}
     is_plain = not any(hooks & vars(base).keys() for base in kind.__mro__[:-1])
     return is_plain and type(kind) in (type, ABCMeta) and not defines_slots(kind) and hasattr(view, "__dict__")

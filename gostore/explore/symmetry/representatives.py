@@ -18,7 +18,7 @@ from typing import Any, Final, Generic, TypeVar
 
 from gostore.explore.model.global_state import GlobalState, bits
 from gostore.explore.symmetry.renaming import Symmetry
-from gostore.explore.symmetry.swap import Part, Renaming, Swap
+from gostore.explore.symmetry.swap import Part, Renaming
 
 TIES_MAX: Final = 120
 """The number of renamings among nodes with equal colours that are compared: all those of five nodes."""
@@ -121,7 +121,7 @@ class NodeSorter(Generic[S]):
 
     def _colour(self, first: Part) -> int:
         """Colour all renamings of a part: (part, node) gets the same colour as each renaming of this pair."""
-        swaps: list[Swap] = self._symmetry.swaps
+        swaps = self._symmetry.swaps
         shift = _STATE_SHIFT if first[0] in ("state", "clients") else 0
         offsets = {node: slot * _SUM_BITS + shift for slot, node in enumerate(self._nodes)}
         moves = [{node: swap.node(node) for node in self._nodes} for swap in swaps]
@@ -165,9 +165,9 @@ class Representatives:
         count = self._rules.count
         sources = [renamed_part(("node", node), renaming[::-1]) for node in range(count)]
         channels = [sender * count + to for sender in sources for to in sources]
-        states = Table(lambda number: renamed_part(("state", number), renaming))
-        messages = Table(lambda number: renamed_part(("message", number), renaming))
-        fronts = Table(lambda number: renamed_part(("clients", number), renaming))
+        states: Table[int] = Table(lambda number: renamed_part(("state", number), renaming))
+        messages: Table[int] = Table(lambda number: renamed_part(("message", number), renaming))
+        fronts: Table[int] = Table(lambda number: renamed_part(("clients", number), renaming))
 
         def rename(world: GlobalState) -> GlobalState:
             nodes, clients, under_way, left, node_timers = world
