@@ -9,7 +9,7 @@ from gostore.core.errors import BadRequest
 
 
 @click.command()
-@click.argument("what", type=click.Choice(["launch", "sim", "db", "rpc", "fs", "explore"]))
+@click.argument("what", type=click.Choice(["launch", "sim", "db", "rpc", "fs", "explore", "debugger"]))
 @click.option(
     "--vs",
     default="",
@@ -40,6 +40,12 @@ def bench(what: str, vs: str, rounds: int, full: bool) -> None:
         from gostore.bench.explore import bench_explore
 
         cases = bench_explore(peers, rounds=rounds, full=full, progress=say)
+    elif what == "debugger":
+        from gostore.bench.debugger import bench_debugger
+
+        if peers:
+            raise BadRequest(f"--vs {vs}: `bench debugger` compares with its targets; leave it out")
+        cases = bench_debugger(rounds=rounds, progress=say)
     else:
         from gostore.bench.db import bench_db
         from gostore.bench.fs import bench_fs

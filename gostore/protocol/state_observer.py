@@ -15,6 +15,7 @@ import sys
 from collections import deque
 from collections.abc import Callable, Hashable, Mapping
 from functools import partial
+from operator import is_
 from types import FrameType, ModuleType
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -30,7 +31,8 @@ CALLBACKS: Final = ("start", "message", "timer", "request", "written")
 
 SAVED: Final = "me.saved"
 TIMERS: Final = "me.timers"
-"""The names under which the saved value and the pending timers are listed among a node's attributes."""
+AWAITING: Final = "me.awaiting"
+"""The names under which the saved value, the pending timers and the suspended callbacks are listed as attributes."""
 
 DEPTH_MAX: Final = 40
 """Values that are nested more deeply are shown as an ellipsis."""
@@ -67,8 +69,13 @@ class StateTracker:
         self._attributes: dict[str, _Shadow] = {}
         self._saved: tuple[bytes | None, Any] = None, None
 
-    def observe(self, app: Any, saved: bytes | None, timers: list[str]) -> Observation:
-        """Return the changes since the previous call. The first call reports every attribute."""
+    def observe(
+        self, app: Any, saved: bytes | None, timers: list[str], suspended: Mapping[str, Any] | None = None
+    ) -> Observation:
+        """Return the changes since the previous call. The first call reports every attribute.
+
+        ``suspended`` maps a description of each ``async`` callback that waits to its local variables.
+        """
         values = {str(name): value for name, value in (_fields_of(app) or {}).items() if type(value) is not Me}
         if saved is not None:
             if saved != self._saved[0]:
@@ -76,6 +83,8 @@ class StateTracker:
             values[SAVED] = self._saved[1]
         if timers or TIMERS in self._attributes:
             values[TIMERS] = _Names(timers)
+        if suspended or AWAITING in self._attributes:
+            values[AWAITING] = suspended or {}
         changed: dict[str, str | None] = {name: None for name in self._attributes if name not in values}
         for name in changed:
             del self._attributes[name]
@@ -114,9 +123,23 @@ class CallbackObserver:
                 self._timers[action.name] = _repr(action.name)
             elif type(action) is CancelTimer:
                 self._timers.pop(action.name, None)
-        changed, removed, *_ = self._tracker.observe(self._core.app, self._core.saved, sorted(self._timers.values()))
+        core = self._core
+        changed, removed, *_ = self._tracker.observe(
+            core.app, core.saved, sorted(self._timers.values()), _suspended(core)
+        )
         self._latest = Observation(changed, removed, lines, expired)
         return actions
+
+
+def _suspended(core: Core) -> dict[str, Any]:
+    """Return the local variables of each ``async`` callback that waits, by a description of what it waits for."""
+    waiting: dict[str, Any] = {}
+    for wait in () if core.tasks is None else core.tasks.waits():
+        if wait.task is not None and (frame := getattr(wait.task.coroutine, "cr_frame", None)) is not None:
+            name = f"{wait.task.callback} awaits {wait!r}{' from ' * bool(wait.numbers)}{' '.join(wait.numbers)}"
+            variables = {key: value for key, value in frame.f_locals.items() if value is not core.app}
+            waiting[name if name not in waiting else f"{name} ({len(waiting) + 1})"] = variables
+    return waiting
 
 
 def trace_lines(function: Callable[[], T], filename: str) -> tuple[T, list[int]]:
@@ -192,7 +215,7 @@ class _Shadow:
         kind = type(value)
         base = next((base for base in _BRACKETS if isinstance(value, base)), None)
         if base is not None and not hasattr(kind, "_fields"):
-            self._update_items(list(value), base, path, above, removed)
+            self._update_items(list(value) if base is deque else value, base, path, above, removed)
         elif isinstance(value, Mapping):
             self.copy, text = self._update_members(value, False, path, above, removed)
             self.text = f"{{{text}}}"
@@ -208,20 +231,25 @@ class _Shadow:
             self.copy = _Equal(lambda other: _repr(other) == text)
 
     def _update_items(
-        self, values: list[Any], base: type, path: str, above: tuple[int, ...], removed: dict[str, int]
+        self, values: Any, base: type, path: str, above: tuple[int, ...], removed: dict[str, int]
     ) -> None:
         items = self.items
         if len(values) < len(items) and base is not tuple:
             removed[path] = len(items) - len(values)
-        unchanged = len(items) if items and _equal(list(self.copy), values[: len(items)]) else 0
+        kept = len(items) if base is list and items and _equal(self.copy, values[: len(items)]) else 0
         del items[len(values) :]
         items += [_Shadow() for _ in range(len(values) - len(items))]
-        for index in range(unchanged, len(values)):
+        for index in range(kept, len(values)):
             items[index].update(values[index], f"{path}[{index}]", above, removed)
+        copies, texts = [item.copy for item in items[kept:]], [item.text for item in items[kept:]]
+        if kept:  # the common case of a log, which only grows
+            self.copy, self.text = self.copy + copies, f"{', '.join([self.text[:-1], *texts])}]"
+            return
         opening, closing = _BRACKETS[base]
         comma = "," if base is tuple and len(items) == 1 else ""
-        self.copy = base([item.copy for item in items])
-        self.text = f"{opening}{', '.join([item.text for item in items])}{comma}{closing}"
+        # An immutable value is its own copy, which later comparisons recognize at once.
+        self.copy = values if base is tuple and all(map(is_, copies, values)) else base(copies)
+        self.text = f"{opening}{', '.join(texts)}{comma}{closing}"
 
     def _update_members(
         self, values: Mapping[Any, Any], are_fields: bool, path: str, above: tuple[int, ...], removed: dict[str, int]

@@ -44,3 +44,15 @@ def freeze_existing_objects() -> Iterator[None]:
         yield
     finally:
         gc.unfreeze()
+
+
+@contextlib.contextmanager
+def collection_paused() -> Iterator[None]:
+    """Suspend garbage collection for a block that builds many lasting objects, which it would scan over and over."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()

@@ -11,7 +11,7 @@ from itertools import islice
 from typing import Any, Final, NamedTuple
 
 from gostore.core.events import Event
-from gostore.protocol.state_observer import SAVED, TIMERS
+from gostore.protocol.state_observer import AWAITING, SAVED, TIMERS
 from gostore.protocol.values import short
 from gostore.testbed.state_history import StateHistory, apply_splices
 
@@ -46,7 +46,9 @@ def attribute_changes(history: StateHistory, events: Iterable[Event]) -> list[At
     changes = []
     for change in history.changes[:CALLBACKS_MAX]:
         apply_splices(own := texts.setdefault(change.node, {}), change.splices)
-        values = {name: own[name] for name, *_ in change.splices if name in own and name not in (SAVED, TIMERS)}
+        values = {
+            name: own[name] for name, *_ in change.splices if name in own and name not in (SAVED, TIMERS, AWAITING)
+        }
         earlier = bisect_right(by_node.get(change.node, ()), change.time_s, key=lambda event: event.time_s)
         seq = by_node[change.node][earlier - 1].seq if earlier else 0
         changes.append(AttributeChange(change.node, change.time_s, seq, values))

@@ -22,7 +22,8 @@ from __future__ import annotations
 
 import heapq
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from operator import attrgetter
 from typing import Final
 
 from gostore.core.errors import BadRequest
@@ -55,41 +56,40 @@ class Causality:
 
         Each round takes, among the nodes' next events whose cause is already merged, the one with the lowest timestamp.
         """
-        at = dict.fromkeys(lines, 0)
+        remaining = {node: line[::-1] for node, line in lines.items()}
         before = dict.fromkeys(lines, NONE)
-        ready: list[tuple[int, str, int]] = []
-        blocked: dict[Key, list[str]] = {}
+        merged: dict[int, int] = {}  # the id of an event -> its index
+        ready: list[tuple[int, str, int]] = []  # the timestamp, node and cause of each node's next event
+        blocked: dict[int, list[str]] = {}
 
         def offer(node: str) -> None:
-            if at[node] == len(lines[node]):
-                return
-            event = lines[node][at[node]]
-            cause = causes.of(event)
-            if cause is None or key_of(cause) in self._index:
-                heapq.heappush(ready, (event.stamp, node, event.seq))
-            else:
-                blocked.setdefault(key_of(cause), []).append(node)
+            if line := remaining[node]:
+                event = line[-1]
+                cause = None if event.cause is None else causes.of(event)
+                if cause is None or id(cause) in merged:
+                    heapq.heappush(ready, (event.stamp, node, NONE if cause is None else merged[id(cause)]))
+                else:
+                    blocked.setdefault(id(cause), []).append(node)
 
         for node in lines:
             offer(node)
         while ready or blocked:
             if not ready:
                 # The causes form a cycle, which only a damaged file can contain. Drop the cause of the earliest event.
-                stuck = min((lines[node][at[node]].stamp, node) for nodes in blocked.values() for node in nodes)[1]
-                causes.forget(lines[stuck][at[stuck]])
+                stuck = min((remaining[node][-1].stamp, node) for nodes in blocked.values() for node in nodes)[1]
+                causes.forget(remaining[stuck][-1])
                 blocked = {key: kept for key, nodes in blocked.items() if (kept := [n for n in nodes if n != stuck])}
                 offer(stuck)
-            node = heapq.heappop(ready)[1]
-            event = lines[node][at[node]]
-            cause, index = causes.of(event), len(self.events)
-            self._index[key_of(event)] = index
-            self.events.append(event)
+            _, node, cause_index = heapq.heappop(ready)
+            event = remaining[node].pop()
             self._program.append(before[node])
-            self._cause.append(NONE if cause is None else self._index[key_of(cause)])
-            before[node] = index
-            at[node] += 1
-            for waiting in (node, *blocked.pop(key_of(event), ())):
+            before[node] = merged[id(event)] = len(self.events)
+            self.events.append(event)
+            self._cause.append(cause_index)
+            offer(node)
+            for waiting in blocked.pop(id(event), ()):
                 offer(waiting)
+        self._index = dict(zip(map(key_of, self.events), range(len(self.events)), strict=True))
 
     def __len__(self) -> int:
         return len(self.events)
@@ -168,13 +168,13 @@ class _CauseResolver:
 
     def __init__(self, lines: dict[str, list[Event]]) -> None:
         self._named: dict[tuple[str, int], list[Event]] = {}
-        self._forgotten: dict[Key, None] = {}
+        self._forgotten: dict[int, None] = {}
         for line in lines.values():
             for event in line:
                 self._named.setdefault(event.id, []).append(event)
 
     def of(self, event: Event) -> Event | None:
-        if event.cause is None or key_of(event) in self._forgotten:
+        if event.cause is None or id(event) in self._forgotten:
             return None
         candidates = self._named.get(event.cause)
         if candidates is None:
@@ -183,6 +183,8 @@ class _CauseResolver:
             # A cause on the same node must be an earlier event. No event causes itself, even if a file says so.
             earlier = [e for e in candidates if (e.time_s, e.seq) < (event.time_s, event.seq)]
             return earlier[-1] if earlier else None
+        if len(candidates) == 1 and (only := candidates[0]).stamp < event.stamp:
+            return only if event.kind != "recv" or _is_send_of(only, event) else None
         if event.kind == "recv":
             candidates = [e for e in candidates if _is_send_of(e, event)]
         by_stamp = [e for e in candidates if e.stamp < event.stamp]
@@ -192,20 +194,23 @@ class _CauseResolver:
 
     def forget(self, event: Event) -> None:
         """Treat this event as having no cause from now on, which breaks a cycle of causes in a damaged journal."""
-        self._forgotten[key_of(event)] = None
+        self._forgotten[id(event)] = None
 
 
 def _is_send_of(send: Event, recv: Event) -> bool:
     """Return whether ``send`` can be the send of ``recv``; another incarnation's send may have the same number."""
     ours, theirs = recv.data, send.data
     # A message that was sent to an address, rather than to a node name, has an empty receiver.
-    return theirs.get("to") in (recv.node, "") and all(
-        ours.get(name) == theirs.get(name) for name in ("frame", "function", "request", "bytes")
+    return (
+        theirs.get("to") in (recv.node, "")
+        and ours.get("bytes") == theirs.get("bytes")
+        and ours.get("function") == theirs.get("function")
+        and ours.get("frame") == theirs.get("frame")
+        and ours.get("request") == theirs.get("request")
     )
 
 
-def key_of(event: Event) -> Key:
-    return (event.node, event.seq, event.stamp, event.time_s)
+key_of: Final[Callable[[Event], Key]] = attrgetter("node", "seq", "stamp", "time_s")
 
 
 def _lines(events: Iterable[Event]) -> dict[str, list[Event]]:
@@ -216,5 +221,5 @@ def _lines(events: Iterable[Event]) -> dict[str, list[Event]]:
     for line in lines.values():
         # Break ties by sequence number: some event loops have millisecond resolution, and two subscriptions deliver
         # their events in separate batches.
-        line.sort(key=lambda event: (event.time_s, event.seq))
+        line.sort(key=attrgetter("time_s", "seq"))
     return {node: lines[node] for node in sorted(lines)}

@@ -22,6 +22,7 @@ from gostore.core.errors import BadRequest, NotSupported, Timeout
 from gostore.core.events import CATEGORIES, KINDS, Event
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 from gostore.lazy_views import load_view
+from gostore.system.gc_tuning import collection_paused
 from gostore.trace import journal_file, tables
 from gostore.trace.causality import Causality
 from gostore.trace.event_buffer import EventBuffer, Message, event_of
@@ -336,7 +337,8 @@ class Journal(SyncTwins):
         ``by_time`` selects the time slider for a protocol too. Raises :class:`BadRequest` if the journal is empty, and
         :class:`NotSupported` without the notebook packages.
         """
-        by_message = not by_time and any(event.data.get("service") == "protocol" for event in self)
+        with collection_paused():
+            by_message = not by_time and any(event.data.get("service") == "protocol" for event in self)
         return load_view("Steps" if by_message else "Recording", "play")(self, title=title)
 
     def counts(self) -> dict[str, int]:

@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from gostore.core.events import Event
+from gostore.protocol.call_messages import CALL, REPLY, is_call_message
 from gostore.protocol.message_labels import LARGE_BYTES
 from gostore.protocol.state_observer import CHARACTERS_MAX, text_of_value
 from gostore.protocol.value_text import stable_repr
@@ -321,6 +322,9 @@ class Document:
 def _message_text(content: bytes | str) -> str:
     try:
         message = unpack_foreign(bytes.fromhex(content) if isinstance(content, str) else content)
+        if is_call_message(message):
+            kind, field = {CALL: ("call", "message"), REPLY: ("reply", "value")}.get(message[0], ("refusal", "by"))
+            return f"{kind}({field}={stable_repr(message[-1], CHARACTERS_MAX)}, number={message[2]})"
         return stable_repr(message, CHARACTERS_MAX)
     except Exception:  # a journal file may contain arbitrary data
         return ""

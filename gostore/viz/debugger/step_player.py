@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
+from gostore.system.gc_tuning import collection_paused
 from gostore.testbed.attribute_history import AttributeChange
 from gostore.testbed.state_history import StateHistory
 from gostore.trace import Causality, Journal
@@ -35,6 +36,7 @@ class Steps(Debugger):
     passed to :func:`gostore.viz.space_time`.
     """
 
+    @collection_paused()
     def __init__(self, journal: Journal, *, title: str = "", about: Sequence[Event] = (), **options: Any) -> None:
         diagram = space_time(journal, list(about) or None, events_max=STILL_ROWS, violation=about, **options)
         run = diagram.whole_run()

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 import traitlets
 
 from gostore.core.errors import GoStoreError
+from gostore.system.gc_tuning import collection_paused
 from gostore.viz.assets import build_widget_module
 from gostore.viz.debugger.document import Document, packed
 from gostore.viz.static_image import live_image
@@ -102,6 +103,7 @@ class Debugger(DebuggerWidget):
     "Take over from here", ``game`` is the :class:`~gostore.play.player.Player` that the widget shows.
     """
 
+    @collection_paused()
     def __init__(self, diagram: SpaceTime, *, start: int | None = None) -> None:
         self.game: Any = None
         self._diagram, self._run, self._start = diagram, diagram.whole_run(), start

@@ -20,6 +20,7 @@ from typing import Any, Final
 from gostore import viz
 from gostore.core.errors import BadRequest
 from gostore.core.events import CATEGORIES, Event
+from gostore.system.gc_tuning import collection_paused
 from gostore.testbed.state_history import StateHistory
 from gostore.trace import Causality, Journal
 from gostore.trace.export import TESTBED
@@ -155,6 +156,7 @@ class SpaceTime:
         return f"<{self.title}: {plural(len(self.rows), 'event')} of {plural(len(self.nodes), 'node')}>"
 
 
+@collection_paused()
 def space_time(
     source: Journal | Causality | Iterable[Event],
     event: Event | Sequence[Event] | None = None,
