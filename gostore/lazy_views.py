@@ -16,6 +16,7 @@ from gostore.system.extras import how_to_install
 
 HOMES: Final = {
     "ClusterView": "gostore.viz.live.widget",
+    "HistoryDiagram": "gostore.viz.history_diagram",
     "Recording": "gostore.viz.live.journal_player",
     "Steps": "gostore.viz.debugger.step_player",
     "attribute_changes": "gostore.testbed.attribute_history",

@@ -1,4 +1,4 @@
-"""Checkers for recorded runs: linearizability, serializability, delivery order and invariants.
+"""Checkers for recorded runs: consistency models, isolation levels, delivery properties and invariants.
 
 :mod:`gostore.check.api` provides the entry point ``gs.check``. :mod:`gostore.check.history` records the operations
 of clients, :mod:`gostore.check.models` has the sequential specifications they are checked against, and
@@ -7,11 +7,13 @@ of clients, :mod:`gostore.check.models` has the sequential specifications they a
 
 from __future__ import annotations
 
-from gostore.check.api import Answer, check, judge
+from gostore.check.api import check
 from gostore.check.history import History, Operation, Outcome
+from gostore.check.history_answers import judge
 from gostore.check.io.formats import FORMATS, read_history
 from gostore.check.linearizability.checker import Linearizability, Verdict, check_linearizable
 from gostore.check.models import REFUSED
+from gostore.check.result import Answer
 from gostore.check.store_invariants import (
     Invariant,
     Judgement,
@@ -25,6 +27,7 @@ from gostore.check.store_invariants import (
 from gostore.check.txn.checker import Serializability, Serializable, check_serializable
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.txn.transactions import Access, Transaction
+from gostore.check.user_properties import delivered, replied
 from gostore.lazy import callable_package
 
 __all__ = [
@@ -48,10 +51,12 @@ __all__ = [
     "check",
     "check_linearizable",
     "check_serializable",
+    "delivered",
     "judge",
     "judge_journal",
     "lost_writes",
     "read_history",
+    "replied",
     "standard_invariants",
     "unequal_replicas",
 ]

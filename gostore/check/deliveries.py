@@ -170,10 +170,22 @@ def once(deliveries: Sequence[Delivery]) -> DeliveryViolation | None:
 
 CHECKS: Final[dict[str, Callable[[Sequence[Delivery]], DeliveryViolation | None]]] = {
     "order": order,
+    "total-order": order,
     "agreement": agreement,
     "consensus": consensus,
     "once": once,
 }
+"""The checks that need only the deliveries. That of consensus covers agreement, but not validity and integrity."""
+
+FIFO: Final = "fifo"
+CAUSAL_ORDER: Final = "causal"
+RELIABLE_BROADCAST: Final = "reliable-broadcast"
+
+BROADCAST_CHECKS: Final = (FIFO, CAUSAL_ORDER, RELIABLE_BROADCAST, "consensus")
+"""The checks that also need the requests; see :mod:`gostore.check.broadcasts`."""
+
+DELIVERY_CHECKS: Final = tuple(dict.fromkeys((*BROADCAST_CHECKS, *CHECKS)))
+"""The names of all checks of deliveries."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,3 +204,8 @@ class Delivered:
         """
         nodes = by_node(deliveries)
         return self.function({node: [delivery.value for delivery in own] for node, own in nodes.items()}) or ""
+
+
+def is_delivery_check(check: object) -> bool:
+    """Return whether ``check`` is a property of deliveries rather than of requests and replies."""
+    return isinstance(check, Delivered) or (isinstance(check, str) and check in DELIVERY_CHECKS)

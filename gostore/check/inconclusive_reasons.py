@@ -8,12 +8,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from gostore.check.consistency.result import Consistency
 from gostore.check.deliveries import Delivery
 from gostore.check.history import History, Outcome
 from gostore.check.linearizability.checker import Linearizability
 from gostore.check.models import MODELS, BuiltinModel
 from gostore.check.txn.checker import Serializability
 from gostore.core.verdict import CheckCoverage
+
+HistoryResult = Linearizability | Consistency | Serializability
+"""The full result of any checker of histories."""
 
 
 def why_nodes_failed(failures: Sequence[str]) -> str:
@@ -25,7 +29,7 @@ def why_nodes_failed(failures: Sequence[str]) -> str:
     return f"a node died of an exception{more}: {first_line}"
 
 
-def why_history_inconclusive(history: History, result: Linearizability | Serializability) -> str:
+def why_history_inconclusive(history: History, result: HistoryResult) -> str:
     """Return the reason why a history without a detected violation does not show that the property holds, or ""."""
     if reason := why_nodes_failed(history.node_failures()) or _why_nothing_judged(history, result):
         return reason
@@ -33,29 +37,38 @@ def why_history_inconclusive(history: History, result: Linearizability | Seriali
         return ""
     if isinstance(result, Serializability):
         return result.doubts[0]
+    if isinstance(result, Consistency):
+        return result.remark
     return "the check found no answer within its step budget; try a larger steps_max (--steps)"
 
 
-def _why_nothing_judged(history: History, result: Linearizability | Serializability) -> str:
-    completed = [operation for operation in history if operation.known]
+def why_nothing_completed(history: History) -> str:
+    """Return a clause that says so if no operation of a history has completed, or ""."""
     if not history.operations:
         return "the history has no operation"
-    if not completed:
+    if not any(operation.known for operation in history):
         failed = sum(operation.outcome is Outcome.FAIL for operation in history)
         return f"no operation completed: {failed:,} failed, and {len(history) - failed:,} have no known result"
-    model = MODELS.get(result.model) if isinstance(result, Linearizability) else None
-    if isinstance(model, BuiltinModel) and all(map(model.rejected, completed)):
+    return ""
+
+
+def _why_nothing_judged(history: History, result: HistoryResult) -> str:
+    if reason := why_nothing_completed(history):
+        return reason
+    model = None if isinstance(result, Serializability) else MODELS.get(result.model)
+    if isinstance(model, BuiltinModel) and all(model.rejected(operation) for operation in history if operation.known):
         return "every operation that completed was refused, so nothing took effect"
     return ""
 
 
-def history_coverage(
-    history: History, result: Linearizability | Serializability, strict: bool, steps_max: int
-) -> CheckCoverage:
+def history_coverage(history: History, result: HistoryResult, strict: bool, steps_max: int) -> CheckCoverage:
     """Return what the check of a history covered: the property, the step budget, and counts of operations and keys."""
     seen = {"operations": len(history), "completed": sum(operation.known for operation in history)}
     if isinstance(result, Serializability):
-        name = "strict serializability" if strict else "serializability"
+        name = result.level or ("strict serializability" if strict else "serializability")
+    elif isinstance(result, Consistency):
+        name = f"{result.name} {result.model}"
+        seen |= result.counts()
     else:
         name = result.model
         seen["keys"] = len(result.keys)

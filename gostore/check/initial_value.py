@@ -91,5 +91,23 @@ def initial_candidates(model: Model, keys: Iterable[Sequence[Operation]]) -> lis
     return [(MODELS_OWN, model), *(_beginning(model, value) for value in possible if value != model.initial)]
 
 
+def candidates_without_time(model: Model, operations: Iterable[Operation]) -> list[tuple[Any, Model]]:
+    """Return the candidates as :func:`initial_candidates` does, for consistency models that ignore real time.
+
+    There, a read may return the initial value long after it was overwritten.
+    """
+    if not isinstance(model, ValueReportingModel):
+        return [(MODELS_OWN, model)]
+    calls = [(freeze(o.key), model.call(o)) for o in operations if o.outcome is not Outcome.FAIL]
+    written = {(key, value) for key, call in calls for value in model.writes(call)}
+    seen = [(key, value) for key, call in calls for value in model.sees(call) if value in _EMPTY]
+    if (unwritten := next((read for read in seen if read not in written), None)) is not None:
+        return [_beginning(model, unwritten[1])]
+    compared = {value for _, call in calls for value in model.compares(call)} if isinstance(model, Register) else set()
+    possible = [value for _, value in seen] + [value for value in _EMPTY if value in compared]
+    possible += [value for value in _EMPTY if value not in compared][:1] if model.initial in compared else []
+    return [_beginning(model, value) for value in dict.fromkeys([model.initial, *possible])]
+
+
 def _beginning(model: Model, value: FrozenValue) -> tuple[Any, Model]:
     return (MODELS_OWN, model) if value == model.initial else (_EMPTY[value], with_initial_value(model, _EMPTY[value]))

@@ -1,4 +1,4 @@
-"""Evaluates a user's predicate over the nodes: the functions ``sometimes``, ``eventually`` and ``prune``.
+"""Evaluates a user's invariant (``always``) or predicate (``sometimes``, ``eventually``, ``prune``) over the nodes.
 
 A predicate returns true when its condition holds. An invariant (``always``) returns what is wrong instead, so a
 function of one kind means the opposite in the place of the other. A result that only an invariant would give is
@@ -48,3 +48,26 @@ def _misuse(argument: str, predicate: Predicate, what: str) -> ConfigError:
         f"{argument} = {name_of(predicate)} {what}: it must return True if its condition holds and False otherwise, "
         "whereas a function for always= returns what is wrong. Use a comparison, any(...), all(...) or bool(...)"
     )
+
+
+def invariant_violation(function: Callable[[Any], object], apps: Any) -> str:
+    """Evaluate an invariant on the nodes' instances of a protocol class. Describe the violation, or return "".
+
+    An invariant is written in one of two styles. It may return what is wrong, as a string or a collection: None, "" and
+    an empty collection then mean that it holds. Or it may be a predicate: True means that it holds, and False that it
+    is violated. Any other value is a violation. Exceptions of the invariant propagate.
+    """
+    result: Any = function(apps)
+    if result is None or result is True:  # the model checker gets here for each of millions of states
+        return ""
+    if str(getattr(result, "dtype", "")) == "bool":
+        result = bool(result.all())  # a NumPy boolean or boolean array
+    if result is True:
+        return ""
+    if isinstance(result, str):
+        return result
+    violated = f"{getattr(function, '__name__', 'the invariant')} does not hold"
+    if isinstance(result, list | tuple | set | frozenset | dict):
+        shown = sorted(result, key=repr) if isinstance(result, set | frozenset) else result
+        return f"{violated}: {shown!r:.200}" if result else ""
+    return violated

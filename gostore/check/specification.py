@@ -13,10 +13,12 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, fields, replace
 from typing import Any, Final, ParamSpec, Self, TypeVar
 
+from gostore.check.consistency.hierarchy import NAMES, validate_consistency
 from gostore.check.custom_model import CustomModel, is_custom_model
-from gostore.check.deliveries import CHECKS, Delivered
+from gostore.check.deliveries import BROADCAST_CHECKS, Delivered, is_delivery_check
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.predicates import Predicate, name_of
+from gostore.check.user_properties import Replied
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
 
@@ -62,7 +64,8 @@ class Specification:
 
     The properties:
 
-    * ``check`` is a model of the requests or a check of deliveries, with ``initial`` and ``kinds`` as for ``gs.check``.
+    * ``check`` is a model of the requests or a check of deliveries, with ``consistency``, ``initial`` and ``kinds``
+      as for ``gs.check``.
     * ``always`` is an invariant: a function that receives the nodes' objects by name, and describes a violation or
       returns None. With ``peek``, it receives each node's reply to that request instead. A function that is given as
       ``check`` becomes ``always``.
@@ -82,6 +85,7 @@ class Specification:
     timers: int | Mapping[str, int] = DEFAULT_TIMERS
     crashes: int = 0
     check: Any = None
+    consistency: str | None = None
     initial: Any = FROM_HISTORY
     kinds: Mapping[str, str | None] | None = None
     always: Callable[[Mapping[str, Any]], object] | None = None
@@ -160,9 +164,26 @@ class Specification:
             isinstance(self.kinds, Mapping) and all(isinstance(kind, str | None) for kind in self.kinds.values())
         ):
             raise ConfigError(f"kinds = {self.kinds!r:.100}: expected a mapping such as {{'grab': 'acquire'}}")
-        is_of_deliveries = isinstance(self.check, Delivered) or (isinstance(self.check, str) and self.check in CHECKS)
-        if is_of_deliveries and (self.kinds or self.initial is not FROM_HISTORY):
+        self._validate_check()
+
+    def _validate_check(self) -> None:
+        validate_consistency(self.consistency)
+        is_of_deliveries = is_delivery_check(self.check)
+        if isinstance(self.check, str) and self.check in NAMES and not is_of_deliveries:
+            raise ConfigError(
+                f"{self.check!r} is a consistency model: pass it as consistency={self.check!r}, beside a model of the "
+                "requests such as 'register' or 'transactions'"
+            )
+        is_own = is_of_deliveries or isinstance(self.check, Replied)
+        if self.consistency is not None and (is_own or (self.check is None and self.always is not None)):
+            raise ConfigError(
+                f"consistency = {self.consistency!r} needs a model of the requests, as in check='register'"
+            )
+        only_omits = self.check in BROADCAST_CHECKS and not any((self.kinds or {}).values())
+        if is_of_deliveries and ((self.kinds and not only_omits) or self.initial is not FROM_HISTORY):
             raise ConfigError(f"initial and kinds are for a model of requests, but {self.check_name} checks deliveries")
+        if isinstance(self.check, Replied) and self.initial is not FROM_HISTORY:
+            raise ConfigError(f"initial is for a model of requests, but {self.check_name} is a function")
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -251,7 +272,7 @@ class Specification:
     @property
     def check_name(self) -> str:
         """The name of the property to check (the field ``check``), such as "lock", or "" if there is none."""
-        if isinstance(self.check, Delivered):
+        if isinstance(self.check, Delivered | Replied):
             return name_of(self.check.function)
         return "" if self.check is None else str(getattr(self.check, "name", self.check))
 
@@ -299,7 +320,7 @@ def normalize_checks(check: Any, always: Any) -> tuple[Any, Any]:
     """
     if is_custom_model(check):
         return CustomModel(check), always
-    if callable(check) and not isinstance(check, Delivered):
+    if callable(check) and not isinstance(check, Delivered | Replied):
         if always is not None:
             raise ConfigError("check and always are both functions: pass only one of them")
         return None, check

@@ -1,13 +1,17 @@
-"""The one-sentence summary of a history that is not linearizable or not serializable."""
+"""The one-sentence summary of a history that violates a consistency model."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
-from typing import Any, Final
+from itertools import pairwise
+from typing import Any, Final, NamedTuple
 
 from gostore.check.builtin_models import ACQUIRE, RELEASE
+from gostore.check.consistency.result import Consistency
 from gostore.check.history import History, Operation, Outcome
-from gostore.check.linearizability.checker import KeyVerdict, Linearizability, Verdict
+from gostore.check.inconclusive_reasons import HistoryResult
+from gostore.check.linearizability.checker import KeyVerdict, Verdict
 from gostore.check.linearizability.counterexample import Counterexample
 from gostore.check.models import show_operation, show_value
 from gostore.check.request_mapping import client_of
@@ -16,14 +20,54 @@ from gostore.check.txn.checker import Serializability
 OTHERS_SHOWN_MAX: Final = 3
 """The most operations that a summary names besides the impossible one."""
 
+LINES_SHOWN_MAX: Final = 4
+"""The most dependencies of an anomaly that a summary lists."""
+
 ViolationSummary = tuple[str, float | None, tuple[Operation, ...]]
 """The summary of a violation: (description, time in seconds, the operations that contradict each other)."""
 
 
-def summarize_violation(history: History, result: Linearizability | Serializability) -> ViolationSummary:
+class Link(NamedTuple):
+    """A dependency between two operations of a counterexample, by their ids: ``source`` must precede ``target``."""
+
+    source: int
+    target: int
+    label: str = ""
+
+
+def links_of(result: HistoryResult, about: Sequence[Operation]) -> tuple[Link, ...]:
+    """Return the dependencies among the operations ``about`` that a checker has found for its violation."""
+    links = []
+    if isinstance(result, Consistency) and result.violation is not None:
+        links = [Link(update.id, read.id, "read by") for update, read in result.violation.reads_from]
+    elif isinstance(result, Serializability) and (anomaly := result.anomalies[0]).is_cycle:
+        ids = [int(name[1:]) if name[1:].isdecimal() else -1 for name in anomaly.transactions]
+        kinds = anomaly.kinds or ("before",) * len(ids)
+        links = [Link(*pair, kind) for pair, kind in zip(pairwise([*ids, *ids[:1]]), kinds, strict=True)]
+    shown = {operation.id for operation in about}
+    return tuple(link for link in dict.fromkeys(links) if {link.source, link.target} <= shown)
+
+
+def _summarize_anomaly(history: History, result: Serializability) -> ViolationSummary:
+    anomaly = result.anomalies[0]
+    names = set(anomaly.transactions or re.findall(r"\bT\d+\b", anomaly.text))
+    about = tuple(operation for operation in history if f"T{operation.id}" in names)
+    lines = anomaly.text.splitlines()
+    if not result.level:
+        return lines[0], None, about
+    shown = lines if len(lines) <= LINES_SHOWN_MAX else [*lines[:LINES_SHOWN_MAX], "..."]
+    times_s = [operation.returned_s for operation in about if operation.returned_s is not None]
+    return f"not {result.level}: {anomaly.title} ({'; '.join(shown)})", max(times_s, default=None), about
+
+
+def summarize_violation(history: History, result: HistoryResult) -> ViolationSummary:
     """Summarize the violation that a checker has found in ``history``."""
     if isinstance(result, Serializability):
-        return result.anomalies[0].text.splitlines()[0], None, ()
+        return _summarize_anomaly(history, result)
+    if isinstance(result, Consistency):
+        assert result.violation is not None, "only the model checker asks for a verdict without a counterexample"
+        violation = result.violation
+        return f"not {result.name}: {violation.sentence()}", violation.last.returned_s, violation.operations
     if result.model == "lock" and (found := _both_inside(history) or _foreign_release(history)) is not None:
         return found
     key = next(key for key in result.keys if key.verdict is Verdict.NOT)

@@ -1,4 +1,4 @@
-"""``gostore check``: checks a recorded history for linearizability or serializability."""
+"""``gostore check``: checks a recorded history against a consistency model."""
 
 from __future__ import annotations
 
@@ -44,7 +44,18 @@ def unreadable() -> Iterator[None]:
 )  # fmt: skip
 @click.option(
     "--model", metavar="NAME",
-    help="The data model: register, key_value, lock, queue, set, log, counter, or FILE.py:CLASS with a step method.",
+    help="The data model: register, key_value, lock, queue, set, log, counter, transactions, or FILE.py:CLASS "
+    "with a step method.",
+)  # fmt: skip
+@click.option(
+    "--consistency", metavar="NAME",
+    help="The consistency model: linearizable (the default), sequential, causal, read-your-writes or monotonic-reads. "
+    "For transactions: strict-serializable, serializable (the default), snapshot-isolation, repeatable-read, "
+    "read-committed or read-uncommitted. strongest finds the strongest that holds.",
+)  # fmt: skip
+@click.option(
+    "--diagram", metavar="FILE", type=click.Path(dir_okay=False, path_type=Path),
+    help="Draw a violation in this .svg, .png or .pdf file.",
 )  # fmt: skip
 @click.option("--steps", default=2_000_000, show_default=True, type=click.IntRange(min=1), help="Search limit per key.")
 @click.option("--strict", is_flag=True, help="Check strict serializability: transactions must respect real-time order.")
@@ -67,6 +78,8 @@ def check(
     file: Path,
     form: str,
     model: str | None,
+    consistency: str | None,
+    diagram: Path | None,
     steps: int,
     strict: bool,
     refused_cas: bool,
@@ -78,31 +91,40 @@ def check(
     The exit status is 0 if the history is valid, 1 for a violation, 2 if the file or an option cannot be read, and 3 if
     the check is inconclusive: the search reached its limit, no operation completed, or a node died of an exception.
     """
-    from gostore.check import judge, read_history
-    from gostore.check.api import answer_for
+    from gostore.check import read_history
+    from gostore.check.consistency.hierarchy import validate_consistency
     from gostore.check.custom_model import CustomModel
+    from gostore.check.history_answers import check_history, prepare_history
     from gostore.check.initial_value import FROM_HISTORY
-    from gostore.check.request_mapping import MODEL, as_model
+    from gostore.check.request_mapping import MODEL
 
+    validate_consistency(consistency)
+    if diagram is not None and diagram.suffix.lower() not in (".svg", ".png", ".pdf"):
+        raise BadRequest(f"--diagram {diagram}: use a name that ends in .svg, .png or .pdf")
     begin = time.perf_counter()
     custom_model = CustomModel(_class(model)) if model is not None and ".py:" in model else None
     with file.open("rb") as lines:
         history = read_history(
             lines, str(file), form, refused_cas=refused_cas, nil_unknown=nil_unknown, model=custom_model or model
         )
-    if history.model == MODEL:
-        if model is None:
-            raise BadRequest(f"{file} holds requests to a protocol: name their model, for example --model lock")
-        history = as_model(history, custom_model or model)
+    if history.model == MODEL and model is None:
+        raise BadRequest(f"{file} holds requests to a protocol: name their model, for example --model lock")
+    history = prepare_history(history, custom_model or model)
     first_value = FROM_HISTORY if initial is None else json_or_text(initial)
-    result = judge(history, custom_model or model, strict, steps, first_value)
+    answer = check_history(
+        history, custom_model or model, consistency, strict=strict, steps_max=steps, initial=first_value
+    )
     wall_s = round(time.perf_counter() - begin, 6)
-    answer = answer_for(history, result, strict, steps)
-    lines_shown = [result.text()] if answer.verdict == result.verdict.value else []
-    lines_shown += [answer.sentence] if answer.reason else []
+    lines_shown = [answer.details] if answer.details else []
+    lines_shown += [answer.sentence] if answer.outcome != VIOLATED or answer.models else []
     click.echo(escape_control_characters("\n".join(lines_shown), lines=True))
-    summary: dict[str, Any] = {"verdict": answer.verdict, "ops": len(history), "wall_s": wall_s}
-    print_json(summary | {"file": str(file), "model": history.model} | result.figures() | answer.verdict_fields())
+    if diagram is not None and any(one.about for one in (answer, *answer.models.values())):
+        answer.diagram().save(diagram)
+    elif diagram is not None:
+        click.echo(f"{diagram} was not written: there are no contradicting operations to draw", err=True)
+    summary: dict[str, Any] = {"verdict": answer.verdict, "ops": len(history), "wall_s": wall_s, "file": str(file)}
+    summary |= {"model": history.model, "consistency": answer.consistency}
+    print_json(summary | dict(answer.figures) | answer.verdict_fields())
     if not answer:
         sys.exit(NOT_FINE if answer.outcome == VIOLATED else UNKNOWN)
 

@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from gostore.check.history import History
+from gostore.check.broadcasts import Restart, Submission
+from gostore.check.history import History, Outcome
 from gostore.client.nodes import ProcessState
 from gostore.client.status.snapshot import SCHEMA_VERSION
 from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
@@ -121,6 +122,9 @@ class ProtocolCluster(Cluster):
         # Kept outside the journal, where other events would evict them: checks need every delivery.
         self._delivered: deque[Delivery] = deque(maxlen=DELIVERIES_KEPT_MAX)
         self._delivered_total = 0
+        self._handled: dict[int, int] = {}
+        """For each request that has reached its node, by its id in the history, the number of deliveries before it."""
+        self._restarts: list[Restart] = []
         self.printed = 0
         """Number of the nodes' ``print`` outputs shown so far. Set it to :data:`PRINTED_MAX` to show no more."""
         self._busy: dict[str, None] = {}
@@ -195,6 +199,21 @@ class ProtocolCluster(Cluster):
         """Return the values that the user's protocol on ``node`` has delivered to the application, in order."""
         return [delivery.value for delivery in self.deliveries if delivery.node == node]
 
+    def submissions(self, kinds: Mapping[str, str | None] | None = None) -> tuple[list[Submission], list[Restart]]:
+        """Return the requests that count as broadcasts or proposals, and the restarts, for checks of deliveries.
+
+        ``kinds`` names the requests that do not count.
+        """
+        operations = self.history.operations
+        handled = (
+            (operations[number], position) for number, position in self._handled.items() if number < len(operations)
+        )
+        return [
+            Submission(o.argument["node"], tuple(o.argument["args"]), position, o.known, o)
+            for o, position in handled
+            if o.argument["args"] and o.outcome is not Outcome.FAIL and o.kind not in (kinds or {})
+        ], list(self._restarts)
+
     async def totals(self) -> dict[str, Any]:
         """Return the nodes' statistics, such as message counts, summed over all nodes; see :meth:`statistics`."""
         return sum_statistics((await self.statistics()).values())
@@ -259,6 +278,10 @@ class ProtocolCluster(Cluster):
     def _on_event(self, event: Event) -> None:
         if event.kind == "node_started" and (event.data["incarnation"] > 1 or self.history or self._delivered):
             self.late_nodes.add(event.node)
+        if event.kind == "node_started" and event.data["incarnation"] > 1:
+            self._restarts.append(Restart(event.node, self._delivered_total))
+        if event.kind == "request":
+            self._handled.setdefault(event.data["operation"], self._delivered_total)
         if event.kind == "deliver":
             if len(self._delivered) == self._delivered_total == self._delivered.maxlen:
                 _log.warning("more than %s deliveries: the oldest are dropped", f"{self._delivered_total:,}")

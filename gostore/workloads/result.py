@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from gostore.check.api import MultilineText
 from gostore.check.history import History
+from gostore.check.result import MultilineText
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, CheckOutcome, Verdict
 from gostore.programs.messages import SERVICES
 from gostore.programs.process import SILENCE_MS

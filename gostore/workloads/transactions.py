@@ -14,6 +14,7 @@ from gostore.check.io.invocation_pairing import HistoryLine, HistoryReadOptions
 from gostore.check.io.list_append import transactions_history
 from gostore.check.models import freeze
 from gostore.check.txn.checker import Anomaly, check_serializable, cycles
+from gostore.check.txn.isolation import check_isolation, forbids
 from gostore.check.txn.reads_from import find_reads_from, known_order, txn_of
 from gostore.check.txn.register_checker import NO_ORDER, check_registers
 from gostore.core.errors import BadRequest
@@ -23,10 +24,6 @@ from gostore.workloads.workload import Judgement, Workload
 MODELS: Final = (
     "read-uncommitted", "read-committed", "snapshot-isolation", "repeatable-read", "serializable", "strict-serializable"
 )  # fmt: skip
-
-ALWAYS: Final = ("duplicate version", "duplicate elements", "incompatible order", "garbage read", "G0")
-"""The anomalies that every consistency model forbids."""
-COMMITTED: Final = (*ALWAYS, "G1a", "G1b", "G1c")
 
 SEARCHED_MAX: Final = 100_000
 """The most register transactions for which a serial order is searched. A longer run is at best inconclusive."""
@@ -43,25 +40,6 @@ _REQUIREMENTS: Final = {
     "real-time-order": Anomaly("G-single-realtime", (), ""),
 }
 """Maps the name of each requirement to an anomaly that violates it."""
-
-
-def forbids(model: str, anomaly: Anomaly) -> bool:
-    """Return whether the consistency model ``model`` forbids the anomaly."""
-    if model == "strict-serializable":
-        return True
-    name = anomaly.name
-    if name.endswith("-realtime"):
-        return False
-    match model:
-        case "read-uncommitted":
-            return name in ALWAYS
-        case "read-committed":
-            return name in COMMITTED
-        case "snapshot-isolation":
-            return name in (*COMMITTED, "internal", "G-single") or anomaly.apart
-        case "repeatable-read":
-            return name in (*COMMITTED, "internal", "G-single", "G2") and not anomaly.phantom
-    return True
 
 
 def _requirement_of(anomaly: Anomaly) -> str:
@@ -164,6 +142,8 @@ class RwRegisterWorkload(ListAppendWorkload):
                 judgement.unknown += result.doubts
                 return result.anomalies
             judgement.unknown.append(f"a serial order is searched for at most {SEARCHED_MAX:,} transactions")
+        if self._model == "read-committed":
+            return check_isolation(history, self._model).anomalies
         txns = [txn_of(operation) for operation in history]
         # Some programs return 0 for a register that was never written. Written values start at 1, so 0 is unambiguous.
         first = 0 if any(value == 0 for txn in txns for value in txn.reads.values()) else None

@@ -30,8 +30,7 @@ def test_two_inside_is_said_in_one_sentence() -> None:
     assert not answer
     assert str(answer) == "seed 17, 0.412 s: n2 and n4 are both inside"
     assert "held by n2" in answer.details
-    with pytest.raises(BadRequest, match="no diagram"):
-        answer.space_time()
+    assert "n2 and n4 are both inside" in answer.space_time().svg()  # without a cluster: the diagram of the history
     polite = requests((0.1, 0.2, "n2", "enter", [], None), (0.3, 0.4, "n2", "leave", [], None),
                       (0.3, 0.412, "n4", "enter", [], None))  # fmt: skip
     assert str(gostore.check(polite, "lock")) == "fine: never two inside"

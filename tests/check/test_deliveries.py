@@ -49,7 +49,8 @@ def totally_ordered(lists: Lists) -> bool:
 DEFINITIONS: dict[str, Any] = {
     "order": totally_ordered,
     "once": lambda lists: all(count == 1 for own in lists.values() for count in Counter(own).values()),
-    "consensus": lambda lists: len({value for own in lists.values() for value in own}) <= 1,
+    "total-order": totally_ordered,
+    "consensus": lambda lists: len({tuple(own) for own in lists.values() if own}) <= 1 >= max(map(len, lists.values())),
     "agreement": lambda lists: len({frozenset(own) for own in lists.values() if own}) <= 1,
 }
 
@@ -58,7 +59,7 @@ DEFINITIONS: dict[str, Any] = {
 @pytest.mark.parametrize("name", list(DEFINITIONS))
 def test_agrees_with_the_definition(name: str, cases: int) -> None:
     def outcomes(rng: Random) -> tuple[str, str]:
-        lists = random_lists(rng, repeats=name != "order")
+        lists = random_lists(rng, repeats=not name.endswith("order"))
         holds = DEFINITIONS[name]({node: list(map(repr, own)) for node, own in lists.items()})
         expected = "inconclusive" if not any(lists.values()) else "holds" if holds else "violated"
         return gs.check(interleaved(rng, lists), name).outcome, expected

@@ -24,7 +24,7 @@ counterexample is always valid. :attr:`Counterexample.minimal` reports whether i
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
@@ -246,7 +246,7 @@ def _optional(model: Model, item: Item) -> Item:
     return replace(item, call=call, optional=True)
 
 
-def time_line(operations: Sequence[Operation]) -> list[str]:
+def time_line(operations: Sequence[Operation], show: Callable[[Operation], str] = show_operation) -> list[str]:
     """Return one text line per operation, with its process, its description and a bar from invocation to return.
 
     The bar of an operation with an unknown outcome has no right end.
@@ -255,7 +255,7 @@ def time_line(operations: Sequence[Operation]) -> list[str]:
     scale = min(3.0, COLUMNS_MAX / max(len(moments), 1))
     column = {moment: int(rank * scale) for rank, moment in enumerate(moments)}
     end = int(len(moments) * scale)
-    labels = [show_operation(operation) for operation in operations]
+    labels = [show(operation) for operation in operations]
     process_width = max((len(str(o.process)) for o in operations), default=0)
     label_width = max((len(label) for label in labels), default=0)
     lines = []

@@ -58,8 +58,21 @@ BREAKS: Final[dict[str, str]] = {
     "G-single": "consistent view (PL-2+)",
     "G2": "repeatable read (PL-2.99)",
     "no serial order": "serializability (PL-3)",
+    "no snapshots": "snapshot isolation",
 }
 """Maps each anomaly to the weakest guarantee or isolation level that it violates."""
+
+_TITLES: Final = {
+    "G0": "dirty write, G0",
+    "G1a": "aborted read, G1a",
+    "G1b": "intermediate read, G1b",
+    "G1c": "circular information flow, G1c",
+    "G-single": "lost update or read skew, G-single",
+    "G2": "write skew or long fork, G2",
+    "internal": "a transaction contradicts its own steps",
+    "no serial order": "no serial order of these transactions explains their reads",
+    "no snapshots": "no snapshots explain the reads of these transactions",
+}
 
 ALL_KINDS: Final = ("ww", "wr", "rw")
 
@@ -111,6 +124,18 @@ class Anomaly:
     """Whether no two of its anti-dependencies are adjacent (Elle's G-nonadjacent). Snapshot isolation forbids that."""
     phantom: bool = False
     """Whether one of its anti-dependencies is a phantom: a version that appeared in a range that had been read."""
+    kinds: tuple[str, ...] = ()
+    """The kind of dependency from each transaction of its cycle to the next, if the kinds are known."""
+    is_cycle: bool = True
+    """False if ``transactions`` only lists those that contradict each other."""
+
+    @property
+    def title(self) -> str:
+        """The common name of the anomaly, with its name in Adya's classification."""
+        name = self.name.removesuffix("-realtime")
+        if name != self.name:
+            return f"the results contradict the order of real time, {self.name}"
+        return _TITLES.get(name, name)
 
     @property
     def breaks(self) -> str:
@@ -136,6 +161,8 @@ class Serializability:
     doubts: tuple[str, ...]
     initial: Any = MODELS_OWN
     """The initial value of every register, or :data:`MODELS_OWN` if registers start as None."""
+    level: str = ""
+    """The isolation level that was asked for by name, if any. The verdict then refers to that level."""
 
     @property
     def fine(self) -> bool:
@@ -149,7 +176,8 @@ class Serializability:
 
     def text(self) -> str:
         """Return the verdict as text, with the anomalies and their cycles, and the reasons for an unknown result."""
-        label = {Serializable.NOT: "not serializable"}.get(self.verdict, self.verdict.value)
+        level = self.level or Serializable.SERIALIZABLE.value
+        label = {Serializable.NOT: f"not {level}", Serializable.SERIALIZABLE: level}.get(self.verdict, "unknown")
         first = "" if self.initial is MODELS_OWN else f" (registers, at first {show_value(self.initial)})"
         lines = [f"{label}: {self.transactions} transactions, {self.edges} dependencies{first}"]
         for anomaly in self.anomalies[:SHOWN_MAX]:
@@ -245,6 +273,7 @@ def _anomaly(graph: Dependencies, cycle: list[Edge]) -> Anomaly:
         "\n".join(lines),
         apart,
         any(edge.phantom for edge in cycle),
+        tuple(kinds),
     )
 
 

@@ -111,7 +111,7 @@ def find_reads_from(txns: Sequence[Txn], initial: FrozenValue) -> ReadsFrom:
                 happened[writers[0]] = None
                 reads.append((txn, key, writers[0]))
             else:
-                result.anomalies.append(_read_anomaly(txn, key, value, written[key, value]))
+                result.anomalies.append(read_anomaly(txn, key, value, written[key, value]))
     _index_reads(result, [txn for txn in txns if txn in happened], reads)
     return result
 
@@ -129,7 +129,7 @@ def _index_reads(reads_from: ReadsFrom, txns: list[Txn], reads: Sequence[tuple[T
             reads_from.writers[key].append(number)
 
 
-def _read_anomaly(txn: Txn, key: FrozenValue, value: FrozenValue, writers: Sequence[Txn]) -> tuple[str, str]:
+def read_anomaly(txn: Txn, key: FrozenValue, value: FrozenValue, writers: Sequence[Txn]) -> tuple[str, str]:
     """Return (name, description) of the anomaly of a read whose value is not the final write of another transaction."""
     text = f"{txn.name} read {show(value)} from {show(key)}"
     if txn in writers:

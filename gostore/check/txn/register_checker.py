@@ -16,7 +16,7 @@ stages 2 to 4.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from dataclasses import replace
 from typing import Any, Final
 
@@ -29,7 +29,7 @@ from gostore.check.models import freeze
 from gostore.check.txn.checker import Anomaly, Serializability, Serializable, cycles
 from gostore.check.txn.greedy_order import GreedyOrderSearch, Order, reads_from_order, real_time_order
 from gostore.check.txn.order_constraints import OrderConstraints, search
-from gostore.check.txn.reads_from import Txn, find_reads_from, known_order, txn_of
+from gostore.check.txn.reads_from import RegisterValue, Txn, find_reads_from, known_order, txn_of
 
 FORCED_MAX: Final = 12_000
 """The most transactions for which ordering constraints are inferred. For n transactions that takes 2 * n * n bits."""
@@ -53,7 +53,10 @@ def check_registers(
     for operation in history:
         model.call(operation)
     txns = [txn_of(operation) for operation in history]
-    tried = _first_values(txns) if initial is FROM_HISTORY else [None if initial is MODELS_OWN else initial]
+    tried = [None if initial is MODELS_OWN else initial]
+    if initial is FROM_HISTORY:
+        written = {access for txn in txns for access in (*txn.writes.items(), *txn.passing)}
+        tried = first_values({access for txn in txns for access in txn.reads.items()}, written)
     results = []
     for first in tried:
         result = _RegisterChecker(history, txns, first, strict, steps_max // len(tried)).judge()
@@ -63,14 +66,12 @@ def check_registers(
     return next((candidate for candidate in results if candidate.verdict is Serializable.UNKNOWN), results[0])
 
 
-def _first_values(txns: Sequence[Txn]) -> list[Any]:
-    """Return the candidates for the registers' initial value.
+def first_values(read: Set[RegisterValue], written: Set[RegisterValue]) -> list[Any]:
+    """Return the candidates for the registers' initial value, given the values that were read and written.
 
     An empty value (such as None, 0 or "") that was read but never written is the only candidate. Otherwise the
     candidates are None and every empty value that was read.
     """
-    written = {access for txn in txns for access in (*txn.writes.items(), *txn.passing)}
-    read = {access for txn in txns for access in txn.reads.items()}
     empty_values = {
         freeze(value): value for value in EMPTY if any(read_value == freeze(value) for _, read_value in read)
     }

@@ -21,6 +21,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from gostore.check.history import Operation, Outcome
+from gostore.check.models import show_value
 from gostore.core.errors import BadRequest
 
 MODEL: Final = "transactions"
@@ -111,3 +112,20 @@ def _ranges(name: str, given: Any) -> tuple[tuple[str, str | None], ...]:
             case _:
                 raise BadRequest(f"transaction {name}: ranges are pairs [START, END or null], not {pair!r:.100}")
     return tuple(ranges)
+
+
+def show_transaction(operation: Operation) -> list[str]:
+    """Format each read and write of a transaction, such as ``read "x" -> 1``, and its outcome unless it committed."""
+    steps = operation.argument if operation.result is None else operation.result
+    if isinstance(steps, dict):
+        accesses = [(kind, *pair) for kind in ("read", "write") for pair in steps.get(f"{kind}s", ())]
+        texts = [f"{kind} {key} (version {'?' if version is None else version})" for kind, key, version in accesses]
+        texts += [f"write {key} (last version)" for key in steps.get("later", ())]
+    else:
+        texts = [
+            f"{kind} {show_value(key)}{' ->' * (kind == 'read')} {show_value(value)}"
+            for kind, key, value in steps or ()
+            if operation.known or kind != "read"
+        ]
+    ending = {Outcome.FAIL: ["aborted"], Outcome.INFO: ["outcome unknown"]}.get(operation.outcome, [])
+    return texts + ending

@@ -1,0 +1,124 @@
+"""The result of checking a history against a weak consistency model, and the text of its counterexample."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from gostore.check.consistency.hierarchy import CAUSAL, MONOTONIC_READS, READ_YOUR_WRITES, SEQUENTIAL
+from gostore.check.history import Operation
+from gostore.check.initial_value import MODELS_OWN
+from gostore.check.linearizability.counterexample import SHOWN_MAX, time_line
+from gostore.check.models import freeze, show_operation, show_value
+from gostore.core.verdict import HOLDS, VIOLATED, CheckOutcome
+
+LISTED_MAX: Final = 8
+"""The most operations that the one-sentence summary of a violation lists."""
+
+_BROKEN_RULES: Final[Mapping[str, str]] = {
+    SEQUENTIAL: "no order of these operations both keeps each client's own order and explains their results",
+    CAUSAL: "the results contradict the causal order of the updates",
+    READ_YOUR_WRITES: "a read lacks an earlier update of its own client",
+    MONOTONIC_READS: "a read lacks an update that its client had already seen",
+}
+
+
+def show_keyed(operation: Operation) -> str:
+    """Format an operation with its key, if it has one: ``read "x" -> 1``."""
+    kind, _, rest = show_operation(operation).partition(" ")
+    return " ".join(filter(None, (kind, operation.key is not None and show_value(operation.key), rest)))
+
+
+@dataclass(frozen=True, slots=True)
+class MinimalViolation:
+    """A few operations whose results violate the consistency model ``rule``, whatever the other operations did.
+
+    ``needed`` holds the ids of those operations, and ``operations`` adds the updates from which their results may stem.
+    ``reads_from`` holds the pairs (update, read) that are certain. ``minimal`` is false if shrinking ran out of steps.
+    """
+
+    operations: tuple[Operation, ...]
+    needed: frozenset[int]
+    reads_from: tuple[tuple[Operation, Operation], ...]
+    minimal: bool
+    rule: str
+
+    @property
+    def last(self) -> Operation:
+        """The needed operation that returned last, with which the violation became visible."""
+        return max((o for o in self.operations if o.id in self.needed), key=lambda o: o.returned or 0)
+
+    def sentence(self) -> str:
+        """Return the rule that was broken, and each client's operations in its own order."""
+        rule = _BROKEN_RULES[self.rule] if len(self.operations) > 1 else "the updates do not explain this result"
+        by_client: dict[int | str, list[str]] = {}
+        for operation in self.operations[-LISTED_MAX:]:
+            by_client.setdefault(operation.process, []).append(show_keyed(operation))
+        parts = [f"{client}: {', then '.join(texts)}" for client, texts in by_client.items()]
+        if (omitted := len(self.operations) - LISTED_MAX) > 0:
+            parts.append(f"and {omitted:,} earlier operations")
+        return f"{rule} ({'; '.join(parts)})"
+
+    def text(self) -> str:
+        """Return the sentence, followed by a timeline of the operations."""
+        lines = [self.sentence(), *(f"  {line}" for line in time_line(self.operations[-SHOWN_MAX:], show_keyed))]
+        if not self.minimal:
+            lines.append("  The search for a smaller set ran out of steps.")
+        return "\n".join(lines)
+
+
+@dataclass(frozen=True, slots=True)
+class Consistency:
+    """The result of checking ``operations`` of the data model ``model`` against the consistency model ``name``.
+
+    ``remark`` adds a detail if the model holds, and gives the reason if the outcome is inconclusive.
+    """
+
+    name: str
+    outcome: CheckOutcome
+    model: str
+    operations: Sequence[Operation]
+    initial: Any = MODELS_OWN
+    remark: str = ""
+    violation: MinimalViolation | None = None
+
+    @property
+    def fine(self) -> bool:
+        return self.outcome == HOLDS
+
+    def counts(self) -> dict[str, int]:
+        """Return the numbers of keys and of clients."""
+        keys, clients = {freeze(o.key) for o in self.operations}, {o.process for o in self.operations}
+        return {"keys": len(keys), "clients": len(clients)}
+
+    def figures(self) -> dict[str, Any]:
+        """Return statistics for reports: counts, the initial value, and the ids of a counterexample's operations."""
+        needed = [] if self.violation is None else sorted(self.violation.needed)
+        return self.counts() | {
+            "initial": None if self.initial is MODELS_OWN else self.initial,
+            "counterexample": needed,
+        }
+
+    def text(self) -> str:
+        """Return the verdict as text, with the counterexample if there is one."""
+        counts = self.counts()
+        label = {HOLDS: self.name, VIOLATED: f"not {self.name}"}.get(self.outcome, "unknown")
+        size = f"{_count(len(self.operations), 'operation')} of {_count(counts['clients'], 'client')}"
+        model = self.model if self.initial is MODELS_OWN else f"{self.model}, at first {show_value(self.initial)}"
+        remarks = "".join(f"; {remark}" for remark in (self.remark, self._untested()) if remark)
+        first = f"{label}: {size} on {_count(counts['keys'], 'key')} ({model}){remarks}"
+        return first if self.violation is None else f"{first}\n{self.violation.text()}"
+
+    __str__ = text
+
+    def _untested(self) -> str:
+        """Return a warning if the model holds only because no client has two operations, or ""."""
+        clients = [operation.process for operation in self.operations if operation.known]
+        if not self.fine or len(set(clients)) < len(clients):
+            return ""
+        return "but no client completed two operations, so no client's order was tested (see client= of ask)"
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}{'s' * (number != 1)}"

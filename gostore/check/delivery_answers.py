@@ -1,0 +1,92 @@
+"""Checks the deliveries of a run, and builds the result of ``gs.check`` for them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from gostore.check.broadcasts import BroadcastRun
+from gostore.check.consistency.hierarchy import CAUSAL
+from gostore.check.deliveries import (
+    BROADCAST_CHECKS,
+    CAUSAL_ORDER,
+    CHECKS,
+    DELIVERY_CHECKS,
+    FIFO,
+    RELIABLE_BROADCAST,
+    Delivered,
+    DeliveryViolation,
+    agreement,
+    is_delivery_check,
+)
+from gostore.check.inconclusive_reasons import correct_nodes, why_unfinished
+from gostore.check.result import Answer, inconclusive
+from gostore.check.specification import Specification
+from gostore.core.errors import BadRequest
+from gostore.core.verdict import CheckCoverage
+
+
+def check_deliveries(given: Iterable[Any], run: Any, spec: Specification, *, ended: bool = False) -> Answer:
+    """Check the deliveries ``given`` of the protocol cluster ``run``, if any, for the property ``spec.check``.
+
+    ``ended`` states that no further delivery will happen, even if messages are still in flight. Raises
+    :class:`BadRequest` if there is no such property of deliveries.
+    """
+    name = spec.check_name
+    if not is_delivery_check(spec.check):
+        raise BadRequest(f"there is no check {name!r} of deliveries; there are {', '.join(DELIVERY_CHECKS)}")
+    deliveries = list(given)
+    seen = {"deliveries": len(deliveries), "delivering_nodes": len({delivery.node for delivery in deliveries})}
+    if forgotten := getattr(given, "forgotten", 0):
+        return inconclusive(f"the oldest {forgotten:,} deliveries were dropped; check a shorter run", seen)
+    if spec.check in BROADCAST_CHECKS and (deliveries or (run is not None and name == RELIABLE_BROADCAST)):
+        return _check_broadcasts(deliveries, run, spec, seen, ended=ended)
+    if not deliveries:
+        hint = f"; for the consistency model, pass consistency={CAUSAL!r}" if name == CAUSAL_ORDER else ""
+        return inconclusive(f"nothing was delivered{hint}", seen)
+    if isinstance(spec.check, Delivered):
+        violation = DeliveryViolation(text) if (text := spec.check(deliveries)) else None
+    elif name == "agreement" and run is not None:
+        correct = correct_nodes(run, deliveries)
+        violation = agreement(deliveries, correct)
+        if violation is None and not any(delivery.node in correct for delivery in deliveries):
+            return inconclusive("only nodes that have crashed or left delivered anything", seen)
+        if violation is not None and violation.repairable and (unfinished := why_unfinished(run)):
+            return inconclusive(f"{violation.text} yet, but {unfinished}; let the run continue", seen)
+    else:
+        violation = CHECKS[name](deliveries)
+    return _answer(name, violation, seen)
+
+
+def _check_broadcasts(
+    deliveries: Sequence[Any], run: Any, spec: Specification, seen: dict[str, int], *, ended: bool
+) -> Answer:
+    """Check a property that also depends on the requests that the nodes have received."""
+    name = spec.check_name
+    broadcasts = BroadcastRun(deliveries, *(() if run is None else run.submissions(spec.kinds)))
+    seen["requests"] = len(broadcasts.submissions)
+    if (violation := broadcasts.violation(name)) is not None:
+        return _answer(name, violation, seen)
+    if doubt := broadcasts.doubt(name):
+        return inconclusive(doubt if run is not None else f"{name!r} needs cluster.deliveries, not a plain list", seen)
+    if name == RELIABLE_BROADCAST:
+        correct = [node for node in correct_nodes(run, ()) if node not in run.late_nodes]
+        violation = broadcasts.missing(correct)
+        if violation is not None and not ended and (unfinished := why_unfinished(run)):
+            return inconclusive(f"{violation.text} yet, but {unfinished}; let the run continue", seen)
+        if violation is None and not any(delivery.node in correct for delivery in deliveries):
+            return inconclusive("no node that has never crashed delivered anything", seen)
+        return _answer(name, violation, seen)
+    if name in (FIFO, CAUSAL_ORDER):
+        seen["ordered_pairs"] = broadcasts.ordered_pairs(name)
+        return _answer(name, None, seen, "" if seen["ordered_pairs"] else "no delivered value had to follow another")
+    return _answer(
+        name, None, seen, "" if broadcasts.submissions else "validity was not checked, as no request proposed a value"
+    )
+
+
+def _answer(name: str, violation: DeliveryViolation | None, seen: dict[str, int], warning: str = "") -> Answer:
+    checked = CheckCoverage((name,), seen=seen)
+    if violation is not None:
+        return Answer("not", violation.text, time_s=violation.time_s, about=violation.about, checked=checked)
+    return Answer("fine", f"the deliveries pass the check {name!r}{warning and ', but '}{warning}", checked=checked)

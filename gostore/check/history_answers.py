@@ -1,0 +1,196 @@
+"""Checks a history against a consistency model, and builds the result of ``gs.check`` for it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+from gostore.check.consistency.checker import check_consistency, is_defined_for, resolve_model
+from gostore.check.consistency.hierarchy import (
+    ISOLATION_LEVELS,
+    LINEARIZABLE,
+    OBJECT_MODELS,
+    SERIALIZABLE,
+    STRICT_SERIALIZABLE,
+    STRONGEST,
+    implies,
+)
+from gostore.check.consistency.result import Consistency
+from gostore.check.history import History
+from gostore.check.inconclusive_reasons import HistoryResult, history_coverage, why_history_inconclusive
+from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
+from gostore.check.io.list_append import REGISTERS
+from gostore.check.linearizability.checker import Linearizability, check_linearizable
+from gostore.check.linearizability.search import STEPS_MAX
+from gostore.check.request_mapping import MODEL as REQUESTS
+from gostore.check.request_mapping import as_model
+from gostore.check.result import Answer, MultilineText, inconclusive
+from gostore.check.txn.checker import Serializability, check_serializable
+from gostore.check.txn.from_requests import as_transactions, has_steps
+from gostore.check.txn.isolation import check_isolation
+from gostore.check.txn.register_checker import check_registers
+from gostore.check.txn.transactions import MODEL as TRANSACTIONS
+from gostore.check.violation_summary import links_of, summarize_violation
+from gostore.core.errors import BadRequest
+from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage
+
+_OF_TRANSACTIONS: Final = (TRANSACTIONS, REGISTERS)
+
+
+def prepare_history(history: History, model: Any, kinds: Mapping[str, str | None] | None = None) -> History:
+    """Convert requests, and transactions that are lists of steps, to the operations that the checkers take.
+
+    Raises :class:`BadRequest` for requests without a ``model``, and for a request that ``model`` does not have.
+    """
+    if history.model == REQUESTS and model is None:
+        raise BadRequest(
+            'name the model of the requests: gs.check(history, "lock"), or queue, set, log, counter, register, '
+            "key_value, transactions"
+        )
+    if (model if history.model == REQUESTS else history.model) == TRANSACTIONS and has_steps(history):
+        return as_transactions(history, kinds)
+    return as_model(history, model, kinds)
+
+
+def judge(
+    history: History,
+    model: Any = None,
+    strict: bool = False,
+    steps_max: int = STEPS_MAX,
+    initial: Any = FROM_HISTORY,
+) -> Linearizability | Serializability:
+    """Check a history for linearizability, or for serializability if it has transactions. Return the full result."""
+    _refuse_initial(history, initial)
+    if history.model == TRANSACTIONS:
+        return check_serializable(history, strict=strict, steps_max=steps_max)
+    if history.model == REGISTERS:
+        return check_registers(history, strict=strict, steps_max=steps_max, initial=initial)
+    return check_linearizable(history, model, initial=initial, steps_max=steps_max)
+
+
+def _refuse_initial(history: History, initial: Any) -> None:
+    if history.model == TRANSACTIONS and initial not in (FROM_HISTORY, MODELS_OWN, None, []):
+        raise BadRequest(
+            "a history of transactions takes its initial state from the versions that were read; omit initial"
+        )
+
+
+def judge_consistency(
+    history: History,
+    model: Any,
+    consistency: str,
+    *,
+    initial: Any = FROM_HISTORY,
+    steps_max: int = STEPS_MAX,
+    explained: bool = True,
+) -> HistoryResult:
+    """Check a prepared history against one consistency model, and return the checker's full result.
+
+    For transactions, ``linearizable`` means strict serializability. Without ``explained``, a violation is not shrunk.
+    Raises :class:`BadRequest` if the consistency model is not defined for this kind of history.
+    """
+    if history.model in _OF_TRANSACTIONS:
+        level = STRICT_SERIALIZABLE if consistency == LINEARIZABLE else consistency
+        if level not in ISOLATION_LEVELS:
+            raise BadRequest(f"consistency = {consistency!r}: for transactions, choose {', '.join(ISOLATION_LEVELS)}")
+        _refuse_initial(history, initial)
+        return check_isolation(history, level, initial=initial, steps_max=steps_max, explained=explained)
+    if consistency not in OBJECT_MODELS:
+        raise BadRequest(
+            f"consistency = {consistency!r} is for the model 'transactions'; for a {history.model}, choose "
+            f"{', '.join(OBJECT_MODELS)}"
+        )
+    if consistency == LINEARIZABLE:
+        return check_linearizable(history, model, initial=initial, steps_max=steps_max)
+    return check_consistency(history, model, consistency, initial=initial, steps_max=steps_max, explained=explained)
+
+
+def check_history(
+    history: History, model: Any, consistency: str | None, *, strict: bool, steps_max: int, initial: Any
+) -> Answer:
+    """Check a prepared history. ``consistency`` is a model, ``strongest``, or None for the default of its kind.
+
+    Raises :class:`BadRequest` if ``strict`` contradicts ``consistency``.
+    """
+    if consistency is None:
+        return answer_for(history, judge(history, model, strict, steps_max, initial), strict, steps_max)
+    if strict and consistency not in (SERIALIZABLE, STRICT_SERIALIZABLE, LINEARIZABLE):
+        raise BadRequest(f"strict means {STRICT_SERIALIZABLE!r}, but consistency is {consistency!r}; give only one")
+    if consistency == STRONGEST:
+        return _strongest(history, model, steps_max, initial)
+    consistency = STRICT_SERIALIZABLE if strict and consistency == SERIALIZABLE else consistency
+    result = judge_consistency(history, model, consistency, initial=initial, steps_max=steps_max)
+    return answer_for(history, result, strict, steps_max)
+
+
+def answer_for(history: History, result: HistoryResult, strict: bool, steps_max: int) -> Answer:
+    """Convert the result of a checker of histories into the :class:`Answer` of ``gs.check``.
+
+    A checker accepts a history in which nothing happened; the answer for such a history is inconclusive.
+    """
+    if isinstance(result, Consistency):
+        name, verdict, is_violated = result.name, result.name, result.outcome == VIOLATED
+    elif isinstance(result, Serializability):
+        name = result.level or (STRICT_SERIALIZABLE if strict else SERIALIZABLE)
+        verdict, is_violated = result.level or SERIALIZABLE, result.verdict.value == "not"
+    else:
+        name, verdict, is_violated = LINEARIZABLE, LINEARIZABLE, result.verdict.value == "not"
+    common: dict[str, Any] = {
+        "initial": None if result.initial is MODELS_OWN else result.initial,
+        "checked": history_coverage(history, result, strict, steps_max),
+        "consistency": name,
+        "figures": result.figures(),
+    }
+    if is_violated:
+        sentence, time_s, about = summarize_violation(history, result)
+        links = links_of(result, about)
+        return Answer("not", sentence, MultilineText(result.text()), time_s, about=about, links=links, **common)
+    if reason := why_history_inconclusive(history, result):
+        return replace(inconclusive(reason), details="" if result.fine else MultilineText(result.text()), **common)
+    is_lock = isinstance(result, Linearizability) and result.model == "lock"
+    return Answer(verdict, "fine: never two inside" if is_lock else result.text(), **common)
+
+
+def _strongest(history: History, model: Any, steps_max: int, initial: Any) -> Answer:
+    """Check the models from the strongest down, and return a result that holds if any of them does."""
+    names: tuple[str, ...] = ISOLATION_LEVELS
+    if history.model not in _OF_TRANSACTIONS:
+        names = tuple(name for name in OBJECT_MODELS if is_defined_for(name, resolve_model(history, model)))
+    models: dict[str, Answer] = {}
+    best: list[str] = []
+    for name in names:
+        if (stronger := next((one for one in best if implies(one, name)), None)) is not None:
+            sentence = f"{name}: implied by {stronger}"
+            models[name] = replace(models[stronger], verdict=name, consistency=name, sentence=sentence)
+            continue
+        models[name] = check_history(history, model, name, strict=False, steps_max=steps_max, initial=initial)
+        best += [name] * (models[name].outcome == HOLDS)
+    for name, answer in models.items():  # a model is violated if a weaker one is
+        weaker = (other for other in models.values() if other.outcome == VIOLATED and implies(name, other.consistency))
+        if answer.outcome == INCONCLUSIVE and (violated := next(weaker, None)) is not None:
+            models[name] = replace(violated, consistency=name)
+    return _summary(models, best)
+
+
+def _summary(models: Mapping[str, Answer], best: list[str]) -> Answer:
+    """Combine the results for all models. ``best`` names those that hold and are not implied by another that does."""
+    violated = [name for name, answer in models.items() if answer.outcome == VIOLATED]
+    undecided = [name for name, answer in models.items() if answer.outcome == INCONCLUSIVE]
+    width = max(map(len, models))
+    table = "\n".join(f"{name:<{width}}  {answer.outcome:<12}  {answer.sentence}" for name, answer in models.items())
+    basis = models[(best or undecided or violated)[-1]]
+    checked = CheckCoverage(
+        tuple(name for name in models if name not in undecided), basis.checked.bounds, basis.checked.seen
+    )
+    figures = {**basis.figures, "models": {name: answer.outcome for name, answer in models.items()}}
+    name = " and ".join(best)
+    summary = replace(
+        basis, details=MultilineText(table), models=models, checked=checked, figures=figures, consistency=name
+    )
+    if not best:
+        return summary if undecided else replace(summary, sentence=f"no consistency model holds; {basis.sentence}")
+    weakest = [one for one in violated if not any(implies(one, other) for other in violated)]
+    parts = [f"strongest model: {name}", *([f"not {' and not '.join(weakest)}"] if weakest else [])]
+    parts += [f"undecided: {', '.join(undecided)}"] if undecided else []
+    return replace(summary, verdict=name, sentence="; ".join(parts))

@@ -1,0 +1,140 @@
+"""The result of ``gs.check``.
+
+It is true if the property holds. Otherwise its text is a one-sentence summary with the seed and the time, ``details``
+holds the full explanation, ``diagram()`` draws the operations that contradict each other, and ``space_time()`` draws
+the run at the time of the violation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any, Final
+
+from gostore.check.history import Operation
+from gostore.check.specification import Specification
+from gostore.check.violation_summary import Link
+from gostore.core.errors import BadRequest
+from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, CheckOutcome, Verdict
+from gostore.lazy_views import load_view
+
+_OUTCOMES: Final[Mapping[str, CheckOutcome]] = {"not": VIOLATED, "unknown": INCONCLUSIVE}
+"""The outcome for each value of :attr:`Answer.verdict` that does not mean that the property holds."""
+
+
+class MultilineText(str):
+    """A multi-line string whose ``repr`` is the text itself, so that a notebook shows it without quotes or escapes."""
+
+    __slots__ = ()
+
+    def __repr__(self) -> str:
+        return str(self)
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Answer(Verdict):
+    """The result of ``gs.check``. It is true if the property holds, and false if it is violated or was not decided.
+
+    ``outcome`` is "holds", "violated" or "inconclusive". ``verdict`` gives the same in the checker's terms:
+    the name of the consistency model, or ``fine``; ``not``; or ``unknown``. ``sentence`` is a one-line summary, and
+    ``details`` the full explanation.
+    """
+
+    verdict: str
+    sentence: str
+    details: str = ""
+    time_s: float | None = None
+    seed: int | str | None = None
+    run: Any = None
+    initial: Any = None
+    """The initial value of a register or store, if the check used one other than the model's default."""
+    about: tuple[Any, ...] = ()
+    """The operations or deliveries that contradict each other, if the check can identify them."""
+    model: Any = None
+    """The model or invariant against which the run was checked."""
+    spec: Specification = field(default_factory=Specification)
+    """The specification against which the run was checked, including ``initial`` and ``kinds``."""
+    checked: CheckCoverage = field(default_factory=CheckCoverage)
+    """The properties that were evaluated, the bounds of the check, and how much it examined."""
+    reason: str = ""
+    """Why the outcome is inconclusive, or "" if it is not."""
+    consistency: str = ""
+    """The consistency model that was checked. For ``consistency="strongest"``, the strongest that holds, if any."""
+    models: Mapping[str, Answer] = field(default_factory=dict)
+    """For ``consistency="strongest"``, the result for each consistency model, from the strongest to the weakest."""
+    links: tuple[Link, ...] = ()
+    """The dependencies among the operations in ``about``, such as a write and a read that returned its value."""
+    figures: Mapping[str, Any] = field(default_factory=dict)
+    """The statistics of the check of a history, which ``gostore check --json`` prints."""
+
+    @property
+    def outcome(self) -> CheckOutcome:
+        """The outcome of the check: "holds", "violated" or "inconclusive"."""
+        return _OUTCOMES.get(self.verdict, HOLDS)
+
+    @property
+    def fine(self) -> bool:
+        """Whether the property holds. This is false if the check is inconclusive."""
+        return self.outcome == HOLDS
+
+    def __str__(self) -> str:
+        where = [f"seed {self.seed}"] if self.seed is not None else []
+        where += [f"{self.time_s:.3f} s"] if self.time_s is not None else []
+        return f"{', '.join(where)}: {self.sentence}" if where and not self.fine else self.sentence
+
+    __repr__ = __str__
+
+    def turning_point(self) -> Any:
+        """Find the step after which the violation became unavoidable, whatever the order of the remaining messages.
+
+        This works for runs of a protocol class, which it replays. Raises :class:`BadRequest` if there is no violation,
+        or if the result does not come from such a run.
+        """
+        if not hasattr(self.run, "turning_point"):
+            raise BadRequest("turning_point() needs the run of a protocol class; use gs.check(cluster, model)")
+        return self.run.turning_point(self.spec)
+
+    def situations(self) -> Any:
+        """Report which conditions that trigger common bugs occurred in this run, and which never did.
+
+        For example, a protocol class that forgets its vote passes every run without a power cut. In a notebook, each
+        condition has a button that makes it happen. Raises :class:`BadRequest` if no protocol cluster recorded the
+        history.
+        """
+        if not hasattr(self.run, "situations"):
+            raise BadRequest("situations() needs the run of a protocol class; use gs.check(cluster, model)")
+        return self.run.situations(self.spec)
+
+    def diagram(self) -> Any:
+        """Draw the operations that contradict each other: one row for each client, with time running to the right.
+
+        For ``consistency="strongest"``, it shows why the next stronger model fails. Raises :class:`BadRequest` unless
+        the result is a violation by operations of a history.
+        """
+        violated = [answer for answer in self.models.values() if answer.outcome == VIOLATED]
+        answer = violated[-1] if violated else self
+        if not answer.about or not all(isinstance(fact, Operation) for fact in answer.about):
+            raise BadRequest("diagram() shows the operations of a history that violate a model; try space_time()")
+        return load_view("HistoryDiagram", "diagram")(answer.sentence, answer.about, answer.links)
+
+    def space_time(self, **options: Any) -> Any:
+        """Return the space-time diagram of the events that led to the violation, or of the run if there is none.
+
+        If no cluster recorded the history, return :meth:`diagram` for a violation, or raise :class:`BadRequest`.
+        """
+        if self.run is None and self.outcome == VIOLATED and any(isinstance(fact, Operation) for fact in self.about):
+            return self.diagram()
+        if self.run is None:
+            raise BadRequest("this history was not recorded by a cluster of this notebook, so there is no diagram")
+        if hasattr(self.run, "take_over"):
+            options.setdefault("branch", partial(self.run.take_over, check=self.spec))
+            options.setdefault("analyse", self.turning_point if self.outcome == VIOLATED else None)
+        if self.outcome != VIOLATED:
+            return self.run.space_time(**options)
+        return self.run.explain(self.sentence, self.time_s, about=self.about, **options)
+
+
+def inconclusive(reason: str, seen: Mapping[str, int] | None = None) -> Answer:
+    """Return the result of a check that cannot tell, with its reason and the counts of what it has seen."""
+    return Answer("unknown", f"inconclusive: {reason}", reason=reason, checked=CheckCoverage(seen=seen or {}))
