@@ -16,6 +16,7 @@ from typing import Any, Final
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.lab.labs import SCHEDULES, Lab, load_module
 from gostore.lab.submissions import Submission, extract_class_source, read_submission
+from gostore.usercode.syntax_trees import parse, structure_of
 
 SOLUTIONS: Final = ("reference", "second", "third")
 """The names of a lab's solution files, each with a different design. The third is optional."""
@@ -72,16 +73,16 @@ def equal_solution(lab: Lab, submission: Submission) -> str:
     return ""
 
 
-def _code(submission: Submission, class_name: str) -> str:
-    """Return an AST dump of a submitted class and its dependencies without docstrings, or "" if that fails."""
+def _code(submission: Submission, class_name: str) -> tuple[object, ...]:
+    """Return the structure of a submitted class and its dependencies without docstrings, or ``()`` if that fails."""
     try:
-        tree = ast.parse(extract_class_source(submission, class_name).source)
+        tree = parse(extract_class_source(submission, class_name).source)
     except (GoStoreError, SyntaxError):
-        return ""
+        return ()
     for node in ast.walk(tree):
         if isinstance(node, ast.Module | ast.ClassDef | ast.FunctionDef) and ast.get_docstring(node) is not None:
             del node.body[0]
-    return ast.dump(tree)
+    return structure_of(tree)
 
 
 def mistakes_of(lab: Lab) -> list[Mistake]:

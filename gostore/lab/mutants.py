@@ -23,6 +23,7 @@ from gostore.lab.known_bugs import solutions_of
 from gostore.lab.labs import Lab
 from gostore.lab.results import quiet
 from gostore.lab.submissions import extract_class_source
+from gostore.usercode.syntax_trees import parse, structure_of
 
 FILE: Final = "mutants.json"
 
@@ -80,7 +81,7 @@ class _Source:
 
     def __init__(self, text: str) -> None:
         self.text = text
-        self.tree = ast.parse(text)
+        self.tree = parse(text)
         self._lines = [0]
         for line in text.splitlines(keepends=True):
             self._lines.append(self._lines[-1] + len(line))
@@ -108,10 +109,10 @@ class _Source:
                 return (isinstance(statement, ast.ClassDef) and self.part(statement.body, start, end)) or (first, last)
         return None
 
-    def meaning(self, start: int, text: str) -> str:
-        """Return an AST dump of ``text``, a statement at offset ``start``, to compare code regardless of layout."""
+    def meaning(self, start: int, text: str) -> object:
+        """Return the structure of ``text``, a statement at offset ``start``, to compare code regardless of layout."""
         column = start - self.text.rfind("\n", 0, start) - 1
-        return ast.dump(ast.parse("if 1:\n" * (column > 0) + " " * column + text))
+        return structure_of(parse("if 1:\n" * (column > 0) + " " * column + text))
 
 
 def mutants_of(name: str, text: str, *, more: bool = False) -> list[Mutant]:
@@ -120,7 +121,7 @@ def mutants_of(name: str, text: str, *, more: bool = False) -> list[Mutant]:
     ``more`` adds unlikely mutations, for solutions that are too short to yield enough mutants.
     """
     source = _Source(text)
-    seen: dict[int, set[str]] = {}
+    seen: dict[int, set[object]] = {}
     names: dict[str, int] = {}
     mutants = []
     for edit in (*_edits(source), *(_rare(source) if more else ())):

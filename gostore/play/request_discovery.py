@@ -6,6 +6,7 @@ import ast
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from gostore.usercode.syntax_trees import parse
 from gostore.viz.spacetime.labels import ENTER, LEAVE
 
 PAIRS: Final = {"enter": "leave", "acquire": "release", "lock": "unlock"}
@@ -18,7 +19,7 @@ def find_request_kinds(source: str) -> list[str]:
     If one half of a pair such as "enter" and "leave" occurs, both halves are returned first.
     """
     kinds: dict[str, None] = {}
-    for node in ast.walk(ast.parse(source)):
+    for node in ast.walk(parse(source)):
         match node:
             case ast.Compare(left=ast.Attribute(attr="kind"), comparators=compared):
                 kinds |= dict.fromkeys(_texts_in(compared))

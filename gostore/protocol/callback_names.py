@@ -8,6 +8,8 @@ import re
 from difflib import get_close_matches
 from typing import Final
 
+from gostore.usercode.syntax_trees import parse
+
 CALLBACKS: Final = {"on_start": 0, "on_message": 2, "on_timer": 1, "on_request": 1, "on_call": 2}
 """Maps the name of each callback to its number of arguments, not counting ``self``."""
 
@@ -47,7 +49,7 @@ def misspelled(cls: type, source: str) -> tuple[str, str] | None:
 
 @functools.lru_cache(maxsize=64)
 def _parsed(source: str) -> ast.Module:
-    return ast.parse(source)
+    return parse(source)
 
 
 def _methods(tree: ast.Module, cls: type) -> list[str]:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import ast
 import functools
+import itertools
 import re
-import symtable
 import types
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
+
+from gostore.usercode.syntax_trees import copy_tree, preorder, symbol_table, unparse
 
 OF_EVERY_MODULE: Final = ("__name__", "__doc__", "__loader__", "__spec__", "__builtins__", "__annotations__")
 """The names that Python defines separately in every module."""
@@ -26,12 +28,12 @@ def global_names(node: ast.stmt, *, annotations: bool = True) -> frozenset[str]:
     """
     future = ""
     if not annotations:  # annotations are strings on the nodes, so their names need not exist
-        node = _AnnotationStripper().visit(ast.parse(ast.unparse(node))).body[0]
+        node = _without_annotations(node)
         future = "from __future__ import annotations\n"
     names: set[str] = set()
     try:
-        scopes = [symtable.symtable(future + ast.unparse(node), "<statement>", "exec")]
-    except SyntaxError:  # `await` at the top level
+        scopes = [symbol_table(future + unparse(node))]
+    except (SyntaxError, ValueError):  # `await` at the top level, or an integer with too many digits to print
         return frozenset(part.id for part in ast.walk(node) if isinstance(part, ast.Name))
     counted = _counted_in(node)
     while scopes:
@@ -85,36 +87,31 @@ def _head_of(statement: ast.AST) -> list[ast.AST]:
 _SPECIAL: set[str] = {"ClassVar", "InitVar", "KW_ONLY", "typing", "dataclasses"}
 
 
-class _AnnotationStripper(ast.NodeTransformer):
-    """Strips variable annotations. ``symtable`` itself skips function annotations when they are strings."""
+def _without_annotations(statement: ast.stmt) -> ast.stmt:
+    """Return a copy without variable annotations. ``symtable`` itself skips function annotations that are strings."""
+    # The function that a `nonlocal` statement refers to may be missing.
+    stripped = copy_tree(statement, lambda node: ast.Pass() if isinstance(node, ast.Nonlocal) else None)
+    for node in ast.walk(stripped):
+        if isinstance(node, ast.AnnAssign):
+            special = [part for part in ast.walk(node.annotation) if isinstance(part, ast.Name) and part.id in _SPECIAL]
+            node.annotation = ast.Tuple([*special], ast.Load())
+    return stripped
 
-    def visit_Nonlocal(self, node: ast.Nonlocal) -> ast.AST:
-        return ast.Pass()  # the enclosing function may be missing
 
-    def visit_AnnAssign(self, node: ast.AnnAssign) -> ast.AST:
-        self.generic_visit(node)
-        special = [part for part in ast.walk(node.annotation) if isinstance(part, ast.Name) and part.id in _SPECIAL]
-        node.annotation = ast.Tuple([*special], ast.Load())
-        return node
+_DEFINITIONS: Final = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
+_SCOPES: Final = (*_DEFINITIONS, ast.Lambda, ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp)
 
 
 def bound_in(node: ast.AST) -> Iterator[str]:
     """Yield the names that a statement binds in its own scope."""
-    if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
-        yield node.name
-        return
-    if isinstance(node, ast.Lambda | ast.ListComp | ast.SetComp | ast.DictComp | ast.GeneratorExp):
-        return
-    if isinstance(node, ast.Import | ast.ImportFrom):
-        for alias in node.names:
-            yield alias.asname or alias.name.partition(".")[0]
-        return
-    if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
-        yield node.id
-    if isinstance(node, ast.ExceptHandler) and node.name:
-        yield node.name
-    for child in ast.iter_child_nodes(node):
-        yield from bound_in(child)
+    for part in preorder(node, lambda part: () if isinstance(part, _SCOPES) else ast.iter_child_nodes(part)):
+        if isinstance(part, ast.Name):
+            if isinstance(part.ctx, ast.Store):
+                yield part.id
+        elif isinstance(part, ast.alias):
+            yield part.asname or part.name.partition(".")[0]
+        elif isinstance(part, (*_DEFINITIONS, ast.ExceptHandler)) and part.name:
+            yield part.name
 
 
 def names_read(node: ast.AST) -> set[str]:
@@ -131,12 +128,13 @@ def variables_of(function: ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda) 
 
 def definition_time_names(node: ast.AST) -> set[str]:
     """Return the names that a statement needs when it executes. For a function, only decorators and defaults count."""
+    return {part.id for part in preorder(node, _evaluated_parts) if isinstance(part, ast.Name)}
+
+
+def _evaluated_parts(node: ast.AST) -> Iterable[ast.AST]:
     if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda):
-        parts = [*getattr(node, "decorator_list", []), *node.args.defaults, *filter(None, node.args.kw_defaults)]
-    else:
-        parts = [*ast.iter_child_nodes(node)]
-    own = {node.id} if isinstance(node, ast.Name) else set()
-    return own.union(*map(definition_time_names, parts))
+        return [*getattr(node, "decorator_list", []), *node.args.defaults, *filter(None, node.args.kw_defaults)]
+    return ast.iter_child_nodes(node)
 
 
 def statements(node: ast.AST, *, inside: bool = True) -> Iterator[ast.AST]:
@@ -144,20 +142,23 @@ def statements(node: ast.AST, *, inside: bool = True) -> Iterator[ast.AST]:
 
     If ``inside`` is false, skip the bodies of nested functions and classes.
     """
-    for name in ("body", "orelse", "finalbody", "handlers", "cases"):
-        children = getattr(node, name, ())
-        for inner in children if isinstance(children, list) else ():
-            yield inner
-            if inside or not isinstance(inner, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
-                yield from statements(inner, inside=inside)
+
+    def children(parent: ast.AST) -> list[ast.AST]:
+        if not inside and parent is not node and isinstance(parent, _DEFINITIONS):
+            return []
+        blocks = (getattr(parent, name, None) for name in ("body", "orelse", "finalbody", "handlers", "cases"))
+        return [child for block in blocks if isinstance(block, list) for child in block]
+
+    return itertools.islice(preorder(node, children), 1, None)
 
 
 def codes_in(code: types.CodeType) -> Iterator[types.CodeType]:
     """Yield ``code`` and, recursively, the code objects of the functions and classes that it defines."""
-    yield code
-    for constant in code.co_consts:
-        if isinstance(constant, types.CodeType):
-            yield from codes_in(constant)
+    waiting = [code]
+    while waiting:
+        code = waiting.pop()
+        yield code
+        waiting += (constant for constant in reversed(code.co_consts) if isinstance(constant, types.CodeType))
 
 
 def names_in(code: types.CodeType) -> Iterator[str]:

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from gostore.core.errors import NotSupported
 from gostore.system.extras import how_to_install
+from gostore.usercode import syntax_trees
 
 _RUN_HERE: Final = ("time", "capture", "prun")
 """The cell magics that leave the cell's definitions in the notebook's namespace. ``%%timeit`` does not."""
@@ -29,11 +30,9 @@ def parse(text: str) -> ast.Module:
     if _PROMPT.match(text):
         raise SyntaxError("a prompt of IPython", ("<cell>", 1, 1, text.strip().partition("\n")[0]))
     try:
-        tree = compile(text, "<cell>", "exec", ast.PyCF_ONLY_AST | ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
-    except (ValueError, RecursionError, MemoryError) as error:  # null bytes, or nesting that is too deep
-        raise SyntaxError(str(error) or type(error).__name__) from None
-    assert isinstance(tree, ast.Module)
-    return tree
+        return syntax_trees.parse(text, "<cell>", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
+    except ValueError as error:  # null bytes
+        raise SyntaxError(str(error)) from None
 
 
 def defined_at_margin(text: str) -> list[str]:

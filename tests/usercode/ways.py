@@ -46,6 +46,23 @@ def module(name: str, text: str) -> str:
 
 MODULE: Final = "from roles_of_mine import Roles\n"
 
+PATCH: Final = """
+import builtins, types
+def patch(function):
+    cls, name = function.__annotations__["self"], function.__name__
+    code = function.__code__.replace(co_qualname=f"{cls.__name__}.{name}") if name != "max" else function.__code__
+    method = types.FunctionType(code, function.__globals__, name)
+    method.__qualname__ = f"{cls.__name__}.{name}"
+    setattr(cls, name, method)
+    return function.__globals__.get(name, getattr(builtins, name, None))
+"""
+"""Like fastcore's decorator, whose later releases also rename the code object."""
+
+SUM: Final = " + ".join(["1"] * 600)
+BRANCHES: Final = "".join(
+    f"        elif n == {n}: return TOTAL + self.size - self.more() + len(text())\n" for n in range(600)
+)
+
 CELLS: Final[dict[str, list[str]]] = {
     "a cell": [mine(11)],
     "a cell that replaces an older one": [mine(11), mine(12)],
@@ -54,6 +71,8 @@ CELLS: Final[dict[str, list[str]]] = {
     "a constant that is changed": ["STEP = 1", mine("10 + STEP"), "STEP = 2"],
     "a constant that is changed back": ["STEP = 1", mine("10 + STEP"), "STEP = 2", "STEP = 1"],
     "a constant that the class has read": ["STEP = 1", "class Mine(Roles):\n    step = STEP\n    def answer(self, more=STEP):\n        return 10 + self.step + more\n", "STEP = 5"],
+    "methods that a decorator adds and renames": [PATCH, "def size(): return 4\nclass Mine(Roles):\n    def answer(self): return 0\n", "@patch\ndef size(self: Mine): return size()", "@patch\ndef __len__(self: Mine): return 2", "@patch\ndef max(self: Mine, *values): return max(values)", "@patch\ndef answer(self: Mine):\n    return self.size() + len(self) + self.max(1, 7)"],
+    "very long expressions": [f"TOTAL = {SUM}\ndef text(): return 'a'{'.strip()' * 250}", f"class Mine(Roles):\n    size: int = {SUM}; more = lambda self: {SUM}\n    def answer(self, n=599):\n        if n < 0: return 0\n{BRANCHES}"],
     "%%time": [mine(11), "%%time\n" + mine(12)],
     "%%capture": [mine(11), "%%capture\n" + mine(12)],
     "%%prun": [mine(11), "%%prun -q\n" + mine(12)],

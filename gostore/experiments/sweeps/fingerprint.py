@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 from collections.abc import Callable, Collection
 from types import ModuleType
 from typing import Any
@@ -13,6 +12,7 @@ from gostore.usercode.capture.source_lookup import module_text, texts_of_file
 from gostore.usercode.capture.source_match import assignments_in, value_of
 from gostore.usercode.literals import NOTHING
 from gostore.usercode.module_origin import is_own
+from gostore.usercode.syntax_trees import parse
 
 
 def source_of(function: Callable[..., Any], *more: object) -> CodeFingerprint:
@@ -37,7 +37,7 @@ def _changed(module: ModuleType, named: Collection[str]) -> dict[str, Any]:
     if known is None:
         return {}
     text, changes = known
-    assignments = assignments_in(ast.parse(text).body)
+    assignments = assignments_in(parse(text).body)
     written = {name for name, expression in assignments.items() if value_of(expression, vars(module)) is not NOTHING}
     computed = {path: value for path, value in assigned_in_module(module, named).items() if path not in written}
     edited = {} if text == next(texts_of_file(str(module.__file__)), text) else {"": text}  # edited but not reloaded

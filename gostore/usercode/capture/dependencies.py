@@ -12,6 +12,7 @@ import ast
 import builtins
 import contextlib
 import copy
+import dataclasses
 import enum
 import functools
 import inspect
@@ -37,12 +38,14 @@ from gostore.usercode.capture.source_match import (
     functions_of,
     is_part,
     layers_of,
+    patched_methods,
     scope_of,
 )
 from gostore.usercode.free_names import OF_EVERY_MODULE, definition_time_names, global_names, mangled, names_read
 from gostore.usercode.literals import NOTHING, format_literal, is_plain
 from gostore.usercode.runtime.loader import VIRTUAL, made_again
 from gostore.usercode.runtime.virtual_random import find_random_export, is_generator
+from gostore.usercode.syntax_trees import unparse
 
 FILLED: Final[dict[type, str]] = {list: "extend", dict: "update", set: "update"}
 """Maps each mutable collection type to the name of the method that adds items to it in bulk."""
@@ -162,6 +165,10 @@ class Collector:
         if definition is None:
             return self._define_by_call(thing, name or thing.__name__)
         scope, closed = scope_of(thing, definition.variables), closed_over(thing)
+        own_name = {thing.__name__}
+        if thing in patched_methods and not closed:  # an assignment adds it to its class, in place of the decorator
+            definition = dataclasses.replace(definition, node=_renamed(definition.node, name, is_bare=True))
+            own_name, is_bare = set(), True
         self._open.append(thing)
         definition = self._filled(thing, definition, scope)
         if isinstance(thing, type):
@@ -173,7 +180,7 @@ class Collector:
         self._runs |= used & definition_time_names(definition.node) - {
             base.__name__ for base in getattr(thing, "__bases__", ()) if _has_no_hooks(base)
         }
-        for each in sorted(used - {thing.__name__} - closed.keys()):
+        for each in sorted(used - own_name - closed.keys()):
             if each in scope and each not in OF_EVERY_MODULE:
                 self._add(each, scope[each], thing)
             elif each[:2] != "__" and not hasattr(builtins, each) and each not in {*self._seen, *set_inside}:
@@ -228,11 +235,11 @@ class Collector:
         text = "".join(definition.lines).rstrip("\n")
         is_lambda = isinstance(definition.node, ast.Lambda)
         if closed := closed_over(thing):
-            return self._closure(thing, name, ast.unparse(definition.node) if is_lambda else text, closed)
+            return self._closure(thing, name, unparse(definition.node) if is_lambda else text, closed)
         if is_lambda:
-            return f"{name} = {ast.unparse(definition.node)}"
+            return f"{name} = {unparse(definition.node)}"
         if is_bare or name not in ("", thing.__name__):  # its own name is bound to something else
-            return ast.unparse(_renamed(definition.node, name, is_bare=is_bare))
+            return unparse(_renamed(definition.node, name, is_bare=is_bare))
         # The definition is indented, in a function or an `if`. Dedenting it would alter multi-line strings.
         return f"{_NESTED}{text}" if text[:1].isspace() else text
 
@@ -257,9 +264,7 @@ class Collector:
                         value, thing, f"{thing.__name__}_{len(replacements)}".strip("<>")
                     )
                 except NotSerializable:
-                    raise PolicyError(
-                        f"{thing.__name__} uses {_unserializable(ast.unparse(expression), value)}"
-                    ) from None
+                    raise PolicyError(f"{thing.__name__} uses {_unserializable(unparse(expression), value)}") from None
         for part in ast.walk(definition.node) if gone else ():
             for decorator in getattr(part, "decorator_list", ()):
                 if not gone.isdisjoint(names_read(decorator)):  # the decorator's result is assigned separately
@@ -348,6 +353,7 @@ class Collector:
         elif isinstance(defined, type | types.FunctionType) and not find_random_export(value) and is_local(value):
             original = defined.__name__
             is_free = self._seen.get(original, scope_of(user).get(original, value)) is value
+            is_free &= defined not in patched_methods
             if (call := _made_by_call(value)) is not None:
                 self.definitions.append(f"{name} = {call}")
             elif original in (name, "<lambda>") or closed_over(defined) or not is_free:
@@ -409,7 +415,7 @@ class Collector:
         for part in ast.walk(moment[0]):
             if isinstance(part, ast.Name) and part.id in scope:
                 self._add(part.id, scope[part.id], user)
-        return f"{ast.unparse(moment[0])} if {VIRTUAL!r} in __builtins__ else {expression}"
+        return f"{unparse(moment[0])} if {VIRTUAL!r} in __builtins__ else {expression}"
 
     def expression(self, value: Any, user: Any, name: str) -> str:
         """Return an expression that recreates ``value`` on a node, or raise :class:`NotSerializable` if there is none.
@@ -570,6 +576,8 @@ def _is_replaced(function: Any, name: str) -> bool:
     """Return whether the name of a function or method is now bound to another object, such as a decorator's result."""
     if not isinstance(function, types.FunctionType) or function.__name__ != name or "<" in function.__qualname__:
         return False
+    if function in patched_methods:
+        return True
     first, *path = function.__qualname__.split(".")
     bound = function.__globals__.get(first)
     for part in path:
@@ -577,11 +585,11 @@ def _is_replaced(function: Any, name: str) -> bool:
     return bound is not function
 
 
-def _renamed(node: Any, name: str, *, is_bare: bool) -> ast.stmt:
+def _renamed(node: Any, name: str, *, is_bare: bool) -> Any:
     renamed: Any = copy.copy(node)
     renamed.name = name or node.name
     renamed.decorator_list = [] if is_bare else node.decorator_list
-    return renamed  # type: ignore[no-any-return]
+    return renamed
 
 
 def _unserializable(name: str, value: object) -> str:

@@ -14,7 +14,6 @@ because closures keep them alive.
 from __future__ import annotations
 
 import ast
-import copy
 import io
 import itertools
 from collections.abc import Iterator, Mapping
@@ -24,6 +23,7 @@ from typing import Any
 from gostore.usercode.capture.source_lookup import Definition
 from gostore.usercode.capture.source_match import assignments_in, layers_of
 from gostore.usercode.free_names import mangled
+from gostore.usercode.syntax_trees import copy_tree
 
 Span = tuple[int, int, int, int]
 
@@ -37,17 +37,8 @@ def substitute_expressions(found: Definition, made: Mapping[ast.expr, str]) -> D
         before, after = text[: starts[line - found.first] + column], text[starts[last - found.first] + end :]
         text = before + f"({value}".encode() + b"\n" * (last - line) + b")" + after
     new = {_span(expression): ast.parse(value, mode="eval").body for expression, value in made.items()}
-    node = _Filler(new).visit(copy.deepcopy(found.node))
+    node = copy_tree(found.node, lambda part: new.get(_span(part)) if isinstance(part, ast.expr) else None)
     return replace(found, node=node, lines=tuple(io.StringIO(text.decode())))
-
-
-class _Filler(ast.NodeTransformer):
-    def __init__(self, new: Mapping[Span, ast.expr]) -> None:
-        self._new = new
-
-    def visit(self, node: ast.AST) -> Any:
-        new = self._new.get(_span(node)) if isinstance(node, ast.expr) else None
-        return self.generic_visit(node) if new is None else new
 
 
 def _span(node: ast.expr) -> Span:

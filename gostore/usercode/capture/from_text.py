@@ -21,6 +21,7 @@ from gostore.usercode.free_names import statements as nested
 from gostore.usercode.ipython_syntax import as_python, defined_at_margin, magic_of, parse
 from gostore.usercode.literals import RECURSION
 from gostore.usercode.runtime.error_reports import UNREAD
+from gostore.usercode.syntax_trees import preorder, unparse
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,15 +114,46 @@ class _Statement:
         before = self.lines[0].encode()[: node.col_offset]
         after = self.lines[-1].encode()[node.end_col_offset or 0 :].strip(b" \t;")
         if before or (after and not after.startswith(b"#")):  # `a = 1; b = 2`
-            self.lines = ast.unparse(node).split("\n")
+            self.lines = _own_lines(node, lines)
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and _patched_classes(node):
+            self._evaluate_annotation([*node.args.posonlyargs, *node.args.args][0])
         self.binds = dict.fromkeys(bound_in(node))
         self.changes = dict.fromkeys(_changed(node))
         self.uses = global_names(node)
         self.defines = isinstance(node, NAMED)
 
+    def _evaluate_annotation(self, argument: ast.arg) -> None:
+        """Add an innermost decorator that evaluates the annotation from which ``@patch`` takes its class.
 
-def _changed(node: ast.stmt) -> Iterator[str]:
+        Annotations of a submission are otherwise strings.
+        """
+        if argument.annotation is not None:
+            update = f"__annotations__.update({argument.arg}={unparse(argument.annotation)})"
+            index = next(index for index, line in enumerate(self.lines) if line.startswith(("def", "async")))
+            self.lines.insert(index, f"@(lambda __function__: __function__.{update} or __function__)")
+            self.first -= 1
+
+
+def _own_lines(node: ast.stmt, lines: list[str]) -> list[str]:
+    """Return the source of a statement that shares a line with other code."""
+    try:
+        return unparse(node).split("\n")
+    except ValueError:  # an integer with too many digits to print
+        return (ast.get_source_segment("\n".join(lines), node) or "").split("\n")
+
+
+def _changed(statement: ast.stmt) -> Iterator[str]:
     """Yield the names whose values a statement mutates: ``TABLE[1] = 2``, ``TABLE.append(3)``, ``Ring.size = 4``."""
+    for node in preorder(statement, _blocks_of):
+        yield from _changed_directly(node)
+
+
+def _blocks_of(node: ast.AST) -> list[ast.stmt]:
+    is_compound = isinstance(node, ast.For | ast.While | ast.If | ast.With | ast.Try)
+    return [child for child in ast.iter_child_nodes(node) if isinstance(child, ast.stmt)] if is_compound else []
+
+
+def _changed_directly(node: ast.AST) -> Iterator[str]:
     targets: list[ast.expr] = []
     match node:
         case ast.Assign() | ast.Delete():
@@ -129,20 +161,31 @@ def _changed(node: ast.stmt) -> Iterator[str]:
         case ast.AugAssign() | ast.AnnAssign():
             targets = [node.target]
         case ast.Expr(ast.ListComp(elt) | ast.SetComp(elt)):
-            yield from _changed(ast.Expr(elt))
+            yield from _changed_directly(ast.Expr(elt))
         case ast.Expr(ast.Call(ast.Attribute(attr=called) | ast.Name(called), [ast.Name(name), *_])) if called in _FILL:
             yield name
         case ast.Expr(ast.Call(func=ast.Attribute() as function)):
             targets = [function]
-        case ast.For() | ast.While() | ast.If() | ast.With() | ast.Try():
-            for child in ast.iter_child_nodes(node):
-                if isinstance(child, ast.stmt):
-                    yield from _changed(child)
+        case ast.FunctionDef() | ast.AsyncFunctionDef():
+            yield from _patched_classes(node)
     for target in targets:
         while isinstance(target, ast.Attribute | ast.Subscript):
             target = target.value
             if isinstance(target, ast.Name):
                 yield target.id
+
+
+def _patched_classes(function: ast.FunctionDef | ast.AsyncFunctionDef) -> list[str]:
+    """Return the classes to which a decorator may add a function as a method.
+
+    The forms are those of fastcore: ``@patch def size(self: Ring)`` and ``@patch_to(Ring) def size(self)``.
+    """
+    first = [*function.args.posonlyargs, *function.args.args][:1]
+    if not function.decorator_list or not first or first[0].arg not in ("self", "cls"):
+        return []
+    calls = [decorator for decorator in function.decorator_list if isinstance(decorator, ast.Call)]
+    mentions = [*filter(None, [first[0].annotation]), *(argument for call in calls for argument in call.args)]
+    return sorted(name for mention in mentions for name in names_read(mention))
 
 
 _FILL: Final = (
@@ -197,7 +240,9 @@ def _note_registers(statements: list[_Statement]) -> None:
         if isinstance(node, ast.FunctionDef):
             inside = (part for part in ast.walk(node) if isinstance(part, ast.stmt))
             mutated = {
-                name for part in inside for name in (part.names if isinstance(part, ast.Global) else _changed(part))
+                name
+                for part in inside
+                for name in (part.names if isinstance(part, ast.Global) else _changed_directly(part))
             }
             is_filler = not mutated.isdisjoint(part.arg for part in ast.walk(node.args) if isinstance(part, ast.arg))
             alters[node.name] = mutated | ({_ARGUMENTS} if is_filler else set())

@@ -19,6 +19,7 @@ from typing import Any
 from gostore.usercode.capture.source_lookup import cells, texts_of_file
 from gostore.usercode.literals import NOTHING
 from gostore.usercode.module_origin import is_own
+from gostore.usercode.syntax_trees import parse, unparse
 
 
 def assigned_in_module(module: types.ModuleType, assigned: Collection[str]) -> dict[str, Any]:
@@ -70,7 +71,7 @@ def _stores(text: str) -> tuple[frozenset[str], Mapping[str, str]]:
     for node in ast.walk(_parsed(text)):
         match node:
             case ast.Attribute(ctx=ast.Store() | ast.Del()) if _is_plain_path(node):
-                chains.add(ast.unparse(node))
+                chains.add(unparse(node))
             case ast.Import(names):
                 for each in names:
                     top = each.name.partition(".")[0]
@@ -82,8 +83,8 @@ def _stores(text: str) -> tuple[frozenset[str], Mapping[str, str]]:
 
 def _parsed(text: str) -> ast.Module:
     try:
-        return ast.parse(text)
-    except (SyntaxError, ValueError, RecursionError, MemoryError):
+        return parse(text)
+    except (SyntaxError, ValueError):
         return ast.Module([], [])
 
 

@@ -18,6 +18,7 @@ from gostore.usercode.free_names import mangled, statements
 from gostore.usercode.literals import NOTHING, RECURSION, RECURSION_LIMIT, format_literal, is_plain, refilled
 from gostore.usercode.module_bundle import BundledModule, append_bundle
 from gostore.usercode.module_origin import is_own
+from gostore.usercode.syntax_trees import parse
 
 SIZE_MAX: Final = 512 * 1024
 """The size limit, in characters, for bundling all modules.
@@ -111,7 +112,7 @@ def imported_in(name: str, text: str, *, is_package: bool) -> tuple[str, ...]:
     """
     imports: dict[str, None] = {}
     package = name if is_package else name.rpartition(".")[0]
-    for node in statements(ast.parse(text)):
+    for node in statements(parse(text)):
         if isinstance(node, ast.Import):
             imports.update(dict.fromkeys(alias.name for alias in node.names))
         elif isinstance(node, ast.ImportFrom) and (package or not node.level):

@@ -33,6 +33,7 @@ from gostore.usercode.capture.source_lookup import Definition, definition_of, ma
 from gostore.usercode.capture.source_match import CACHED, functions_of, scope_of
 from gostore.usercode.free_names import global_names, names_in
 from gostore.usercode.module_bundle import install
+from gostore.usercode.syntax_trees import unparse
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +84,7 @@ def pack_function(function: Callable[..., Any], used: Collection[Any], cells: di
             continue
         if isinstance(thing, type):
             names.append((thing, thing.__qualname__, definition.text))
-        homes |= dict.fromkeys(imported_in("", ast.unparse(definition.node), is_package=False))
+        homes |= dict.fromkeys(imported_in("", unparse(definition.node), is_package=False))
         for text in (definition.text, *texts_that_assign(definition, thing)):
             cells = _as_cell(text) | cells
         running = {name for each in functions_of(thing) for name in each.__code__.co_names}

@@ -25,6 +25,7 @@ from typing import Any, Final
 from weakref import WeakKeyDictionary
 
 from gostore.core.errors import PolicyError
+from gostore.usercode import syntax_trees
 from gostore.usercode.capture.source_match import (
     NAMED,
     Changes,
@@ -35,6 +36,8 @@ from gostore.usercode.capture.source_match import (
     functions_of,
     is_part,
     layers_of,
+    made_by,
+    patched_methods,
     path_of,
 )
 from gostore.usercode.free_names import codes_in, named_by, statements, variables_of
@@ -93,19 +96,19 @@ class _Text:
         self._lambdas = "lambda" in text
         self.lines = [*io.StringIO(text)]  # `splitlines` would also split at a form feed
         options = flags | ast.PyCF_ALLOW_TOP_LEVEL_AWAIT
-        self.tree: Any = compile(text, "<text>", "exec", options | ast.PyCF_ONLY_AST, dont_inherit=True)
+        self.tree: Any = syntax_trees.parse(text, "<text>", options)
         self.codes: dict[str, list[types.CodeType]] = {}
         self.nodes: dict[str, list[Defining]] = {}
-        self._read_codes(compile(self.tree, "<text>", "exec", options, dont_inherit=True))
+        self._read_codes(syntax_trees.compile_tree(self.tree, "<text>", options))
         if any(isinstance(node, ast.Import | ast.ImportFrom) for node in self.tree.body):
             # A notebook compiles each statement of a cell separately. That changes the bytecode, because Python
             # compiles calls on a name differently if the same text imports it.
             for node in self.tree.body:
                 if isinstance(node, NAMED):
                     alone = ast.Module([node], [])
-                    self._read_codes(compile(alone, "<text>", "exec", options, dont_inherit=True))
+                    self._read_codes(syntax_trees.compile_tree(alone, "<text>", options))
         self._variables: dict[Defining, frozenset[str]] = {}
-        self._read_nodes(self.tree, "", frozenset())
+        self._read_nodes()
 
     def _read_codes(self, code: types.CodeType) -> None:
         for inner in codes_in(code):
@@ -122,25 +125,33 @@ class _Text:
                 best = Definition(node, self.text, lines, first, changes, self._variables[node])
         return best
 
-    def _read_nodes(self, node: ast.AST, path: str, variables: frozenset[str]) -> None:
-        for inner in ast.iter_child_nodes(node):
-            if isinstance(inner, Defining):
-                name = path + getattr(inner, "name", "<lambda>")
-                self.nodes.setdefault(name, []).append(inner)
-                self._variables[inner] = variables
-                if isinstance(inner, ast.ClassDef):
-                    self._read_nodes(inner, f"{name}.", variables)
+    def path_outside_class(self, function: types.FunctionType) -> str | None:
+        """Return the qualified name of a definition outside any class body that compiles to the function's code."""
+        name = function.__code__.co_name
+        paths = (path for path in self.nodes if path == name or path.endswith(f"<locals>.{name}"))
+        return next((path for path in paths if any(made_by(function, code) for code in self.codes.get(path, ()))), None)
+
+    def _read_nodes(self) -> None:
+        waiting: list[tuple[ast.AST, str, frozenset[str]]] = [(self.tree, "", frozenset())]
+        while waiting:
+            node, path, variables = waiting.pop()
+            if isinstance(node, Defining):
+                path += getattr(node, "name", "<lambda>")
+                self.nodes.setdefault(path, []).append(node)
+                self._variables[node] = variables
+                if isinstance(node, ast.ClassDef):
+                    path += "."
                 else:
-                    self._read_nodes(inner, f"{name}.<locals>.", variables | variables_of(inner))
-            elif self._lambdas or not isinstance(inner, ast.expr):
-                self._read_nodes(inner, path, variables)
+                    path, variables = f"{path}.<locals>.", variables | variables_of(node)
+            inside = [inner for inner in ast.iter_child_nodes(node) if self._lambdas or not isinstance(inner, ast.expr)]
+            waiting += ((inner, path, variables) for inner in reversed(inside))
 
 
 @functools.lru_cache(maxsize=_TEXTS_MAX)
 def _compiled(text: str, flags: int) -> _Text | None:
     try:
         return _Text(text, flags)
-    except (SyntaxError, ValueError, RecursionError, MemoryError):
+    except (SyntaxError, ValueError, MemoryError):
         return None
 
 
@@ -151,6 +162,29 @@ def _futures_of(functions: Iterable[types.FunctionType]) -> int:
 
 def definition_of(thing: Any) -> Definition | None:
     """Return the source definition of a live class or function, or None if no available source matches it."""
+    definition = _best_definition(thing)
+    return _best_definition(thing) if definition is None and _note_patched_methods(thing) else definition
+
+
+def _note_patched_methods(thing: Any) -> bool:
+    """Find the methods of ``thing`` that were defined outside their class and renamed. Return whether there are any.
+
+    Their names claim that the class body defines them, so only the source can tell; see :data:`patched_methods`.
+    """
+    count = len(patched_methods)
+    for function in functions_of(thing):
+        if function not in patched_methods and is_part(function, thing) and "." in path_of(function):
+            code = function.__code__
+            texts = (
+                _compiled(text, _futures_of([function])) for text in _texts(code.co_filename) if code.co_name in text
+            )
+            paths = (text.path_outside_class(function) for text in texts if text is not None)
+            if (path := next(filter(None, paths), None)) not in (None, path_of(function)):
+                patched_methods[function] = path
+    return len(patched_methods) > count
+
+
+def _best_definition(thing: Any) -> Definition | None:
     own = [function for function in functions_of(thing) if is_part(function, thing)]
     flags = _futures_of(own)
     name = path_of(thing).rpartition(".")[2].strip("<>")
@@ -230,7 +264,7 @@ def how_to_reload(module: str) -> str:
 
 @functools.lru_cache(maxsize=_TEXTS_MAX)
 def _module_code(text: str, file: str) -> types.CodeType:
-    return compile(insert_step_counting(ast.parse(text, file)), file, "exec", dont_inherit=True)
+    return syntax_trees.compile_tree(insert_step_counting(syntax_trees.parse(text, file)), file)
 
 
 def module_text(module: types.ModuleType) -> tuple[str, Changes] | None:
@@ -352,7 +386,7 @@ def _under_magic(text: str) -> Iterator[str]:
     if not _MAGIC.search(text):
         return
     with contextlib.suppress(SyntaxError, ValueError):
-        for node in ast.walk(ast.parse(text)):
+        for node in ast.walk(syntax_trees.parse(text)):
             match node:
                 case ast.Call(ast.Attribute(attr="run_cell_magic"), [_, _, ast.Constant(str(body))]):
                     yield as_python("\n" + body)  # count the line of the magic itself

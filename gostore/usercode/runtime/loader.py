@@ -1,6 +1,7 @@
 """Load a user's class from its source: for a protocol node, as a replaceable policy of the store, or for a grader."""
 
 from __future__ import annotations
+import __future__
 
 import ast
 import builtins
@@ -22,6 +23,7 @@ from gostore.usercode.module_bundle import install
 from gostore.usercode.runtime.error_reports import describe_failure, line_of
 from gostore.usercode.runtime.original_classes import ORIGINALS, use_originals
 from gostore.usercode.runtime.step_limit import UNCOUNTED, StepBudget, insert_step_counting
+from gostore.usercode.syntax_trees import compile_tree, parse
 
 VIRTUAL: Final = "__virtual__"
 """A name that is present in the builtins of user code only if that code runs on virtual time."""
@@ -105,6 +107,9 @@ class Code:
 
 _SAME: Final = "__same__"
 
+_POSTPONED_ANNOTATIONS: Final = __future__.annotations.compiler_flag
+"""Annotations are never evaluated, so they may name what is not sent along with the class."""
+
 NO_REFERENCES: Final = 2
 """The ``marshal`` format version without object references, in which equal constants have equal bytes."""
 
@@ -119,7 +124,7 @@ def _packed(value: Any) -> bytes:
 
 @functools.lru_cache(maxsize=100)
 def _compiled(text: str, file: str) -> types.CodeType:
-    return compile(_shared(insert_step_counting(ast.parse(text, file))), file, "exec")
+    return compile_tree(_shared(insert_step_counting(parse(text, file))), file, _POSTPONED_ANNOTATIONS)
 
 
 def _shared(tree: ast.Module) -> ast.Module:
@@ -132,9 +137,10 @@ def _shared(tree: ast.Module) -> ast.Module:
     for number, node in enumerate(tree.body):
         value = node.value if isinstance(node, ast.Assign | ast.AnnAssign) else None
         if value is not None and any(isinstance(part, ast.Call) for part in ast.walk(value)):
-            call = ast.Call(ast.Name(_SAME, ast.Load()), [ast.Constant(number), value], [])
+            name, index = ast.Name(_SAME, ast.Load()), ast.Constant(number)
+            call = ast.Call(ast.copy_location(name, value), [ast.copy_location(index, value), value], [])
             vars(node)["value"] = ast.copy_location(_frozen(value) or call, value)
-    return ast.fix_missing_locations(tree)
+    return tree
 
 
 def _frozen(value: ast.expr) -> ast.Constant | None:
@@ -157,8 +163,10 @@ def made_again(text: str, value: str, around: dict[str, Any]) -> Any:
     file = f"<assigned {zlib.crc32(text.encode()):x}>"
     linecache.cache[file] = (len(text), None, text.splitlines(keepends=True), file)  # for tracebacks and recapture
     names: dict[str, Any] = {"__builtins__": around, "__name__": "assigned"}
-    tree = ast.parse(text, file)
-    exec(compile(insert_step_counting(tree) if "__step__" in around else tree, file, "exec"), names)
+    tree = parse(text, file)
+    exec(
+        compile_tree(insert_step_counting(tree) if "__step__" in around else tree, file, _POSTPONED_ANNOTATIONS), names
+    )
     return eval(value, names)  # noqa: S307 - generated from the user's program
 
 

@@ -9,7 +9,6 @@ classes that it has assigned (``settings.TIMEOUT_S = 2``), and stateless classes
 
 from __future__ import annotations
 
-import ast
 import builtins
 import copy
 import dataclasses
@@ -29,6 +28,7 @@ from gostore.usercode.literals import NOTHING, is_fixed, is_plain, refilled
 from gostore.usercode.module_origin import GIVEN, home_of, imported, is_own, is_replaced_on_node
 from gostore.usercode.runtime.cluster_start_guard import loading
 from gostore.usercode.runtime.step_limit import UNCOUNTED
+from gostore.usercode.syntax_trees import parse
 
 on_shared: list[Callable[[Exception], None]] = []
 """Hooks called with the exception when a module cannot be reloaded.
@@ -225,7 +225,7 @@ def _times_of(module: types.ModuleType) -> set[str]:
     from gostore.usercode.capture.source_match import assignments_in
 
     text_and_changes = module_text(module)
-    assignments = assignments_in(ast.parse(text_and_changes[0]).body) if text_and_changes is not None else {}
+    assignments = assignments_in(parse(text_and_changes[0]).body) if text_and_changes is not None else {}
     return {name for name, expression in assignments.items() if is_clock_reading(expression, vars(module))}
 
 

@@ -117,57 +117,34 @@ UNCOUNTED: Final[dict[str, Any]] = {
 
 def insert_step_counting(tree: ast.Module) -> ast.Module:
     """Insert calls that count loop iterations and function calls into the syntax tree, and return the tree."""
-    return _StepInstrumenter().visit(tree)  # type: ignore[no-any-return]
+    loop_sources: set[ast.AST] = set()  # the loop itself counts the turns of its `range`
+    for node in [*ast.walk(tree)]:  # parents come before their children
+        match node:
+            case ast.While() | ast.FunctionDef() | ast.AsyncFunctionDef():
+                _count_first(node.body)
+            case ast.For() | ast.AsyncFor():
+                loop_sources.add(node.iter)
+                _count_first(node.body)
+            case ast.ExceptHandler():
+                _count_first(node.body, "__caught__")
+            case ast.Try(finalbody=[first, *_]) | ast.TryStar(finalbody=[first, *_]):
+                node.finalbody.insert(0, ast.copy_location(ast.Expr(_call(first, "__caught__")), first))
+            case ast.Lambda():
+                node.body = ast.copy_location(ast.BoolOp(ast.And(), [_call(node.body), node.body]), node.body)
+            case ast.comprehension():
+                loop_sources.add(node.iter)
+                node.ifs.insert(0, _call(node.target))
+            case ast.Call(func=ast.Name(id="range")) if node not in loop_sources:
+                node.func = _call(node.func, "__range__", node.func)
+    return tree
 
 
-class _StepInstrumenter(ast.NodeTransformer):
-    """Inserts step-counting calls into loops, functions, comprehensions and exception handlers."""
-
-    def _begin(self, node: Any, name: str = "__step__") -> Any:
-        self.generic_visit(node)
-        first = node.body[0]
-        call = ast.copy_location(ast.Expr(_call(first, name)), first)
-        # A docstring must remain the first statement.
-        docstring = isinstance(first, ast.Expr) and isinstance(first.value, ast.Constant)
-        node.body.insert(1 if docstring else 0, call)
-        return node
-
-    visit_While = visit_FunctionDef = visit_AsyncFunctionDef = _begin  # noqa: N815
-
-    def visit_For(self, node: Any) -> Any:
-        node.iter.has_counted_turns = True
-        return self._begin(node)
-
-    visit_AsyncFor = visit_For  # noqa: N815
-
-    def visit_ExceptHandler(self, node: ast.ExceptHandler) -> Any:
-        return self._begin(node, "__caught__")
-
-    def visit_Try(self, node: Any) -> Any:
-        self.generic_visit(node)
-        if node.finalbody:
-            first = node.finalbody[0]
-            node.finalbody.insert(0, ast.copy_location(ast.Expr(_call(first, "__caught__")), first))
-        return node
-
-    visit_TryStar = visit_Try  # noqa: N815
-
-    def visit_Lambda(self, node: ast.Lambda) -> ast.Lambda:
-        self.generic_visit(node)
-        node.body = ast.copy_location(ast.BoolOp(ast.And(), [_call(node.body), node.body]), node.body)
-        return node
-
-    def visit_comprehension(self, node: ast.comprehension) -> ast.comprehension:
-        node.iter.has_counted_turns = True  # type: ignore[attr-defined]
-        self.generic_visit(node)
-        node.ifs.insert(0, _call(node.target))
-        return node
-
-    def visit_Call(self, node: ast.Call) -> ast.Call:
-        self.generic_visit(node)
-        if isinstance(node.func, ast.Name) and node.func.id == "range" and not hasattr(node, "has_counted_turns"):
-            node.func = _call(node.func, "__range__", node.func)
-        return node
+def _count_first(body: list[ast.stmt], name: str = "__step__") -> None:
+    """Insert a call of the builtin ``name`` at the start of a block."""
+    first = body[0]
+    # A docstring must remain the first statement.
+    docstring = isinstance(first, ast.Expr) and isinstance(first.value, ast.Constant)
+    body.insert(1 if docstring else 0, ast.copy_location(ast.Expr(_call(first, name)), first))
 
 
 def _call(where: Any, name: str = "__step__", *args: ast.expr) -> ast.Call:

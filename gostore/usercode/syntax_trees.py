@@ -1,0 +1,160 @@
+"""Parses, compiles, prints and copies syntax trees of any depth that Python can compile.
+
+A sum of 2,000 terms, a long chain of method calls and a long ``elif`` chain are trees with one level per term. Python
+compiles such source, but ``ast.unparse``, ``ast.dump``, ``ast.NodeVisitor``, ``copy.deepcopy`` and even ``compile`` of
+a tree exceed the recursion limit on it. Code that handles users' trees therefore walks them with a loop, and calls the
+functions of this module in place of those of the standard library.
+"""
+
+from __future__ import annotations
+
+import ast
+import contextlib
+import copy
+import io
+import symtable
+import sys
+import threading
+import tokenize
+import types
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, Final, TypeVar
+
+_Result = TypeVar("_Result")
+_Node = TypeVar("_Node", bound=ast.AST)
+
+_UNPARSE_FRAMES: Final = 6
+"""An upper bound on the stack frames that ``ast.unparse`` uses for one level of a tree."""
+
+_PARSE_FRAMES: Final = 300
+"""Makes up for the caller's frames, because Python 3.11 counts them against the depth of the source that it parses."""
+
+TOO_DEEP: Final = "this statement is too long or too deeply nested for Python to compile; split it into several"
+
+_limit_lock: Final = threading.RLock()
+
+
+def parse(text: str, file: str = "<unknown>", flags: int = 0) -> ast.Module:
+    """Parse source code. Raises ``SyntaxError``, with a line number, also if the source is nested too deeply."""
+    try:
+        tree: ast.Module = _retried(
+            lambda: compile(text, file, "exec", flags | ast.PyCF_ONLY_AST, dont_inherit=True), lambda: _PARSE_FRAMES
+        )
+    except (RecursionError, MemoryError):  # the parser reports the overflow of its own stack as MemoryError
+        raise SyntaxError(TOO_DEEP, (file, _longest_statement(text), 1, "")) from None
+    return tree
+
+
+def compile_tree(tree: ast.Module | ast.Expression, file: str, flags: int = 0) -> types.CodeType:
+    """Compile a syntax tree. Raises ``SyntaxError``, with a line number, also if the tree is too deep."""
+    mode = "exec" if isinstance(tree, ast.Module) else "eval"
+    try:
+        code: types.CodeType = _retried(
+            lambda: compile(tree, file, mode, flags, dont_inherit=True), lambda: _deepest(tree)[0]
+        )
+    except RecursionError:
+        raise SyntaxError(TOO_DEEP, (file, _deepest(tree)[1], 1, "")) from None
+    return code
+
+
+def unparse(tree: ast.AST) -> str:
+    """Return the source code of a syntax tree."""
+    return _retried(lambda: ast.unparse(tree), lambda: _UNPARSE_FRAMES * _deepest(tree)[0])
+
+
+def symbol_table(text: str) -> symtable.SymbolTable:
+    """Return the symbol table of a module's source code. Raises ``SyntaxError``."""
+    try:
+        return _retried(lambda: symtable.symtable(text, "<statement>", "exec"), lambda: _PARSE_FRAMES)
+    except (RecursionError, MemoryError):
+        raise SyntaxError(TOO_DEEP) from None
+
+
+def preorder(root: ast.AST, children: Callable[[Any], Iterable[ast.AST]] = ast.iter_child_nodes) -> Iterator[ast.AST]:
+    """Yield ``root`` and its descendants in source order. ``children`` selects the nodes below a node to visit."""
+    waiting = [root]
+    while waiting:
+        node = waiting.pop()
+        yield node
+        waiting += reversed([*children(node)])
+
+
+def copy_tree(root: _Node, replacement: Callable[[ast.AST], ast.AST | None]) -> _Node:
+    """Return a deep copy of a tree, in which a descendant is replaced by ``replacement(node)`` unless that is None."""
+    waiting: list[ast.AST] = []
+
+    def copied(value: Any) -> Any:
+        if not isinstance(value, ast.AST):
+            return value
+        if (other := replacement(value)) is not None:
+            return other
+        waiting.append(copy.copy(value))
+        return waiting[-1]
+
+    result = copy.copy(root)
+    waiting.append(result)
+    while waiting:
+        node = waiting.pop()
+        for name, value in [*ast.iter_fields(node)]:
+            setattr(node, name, [*map(copied, value)] if isinstance(value, list) else copied(value))
+    return result
+
+
+def structure_of(tree: ast.AST) -> tuple[object, ...]:
+    """Return a flat, hashable value that is equal for two trees exactly if they differ only in their positions."""
+
+    def outline(value: object) -> object:
+        return ast.AST if isinstance(value, ast.AST) else (type(value), value)
+
+    return tuple(
+        (type(node), *(tuple(map(outline, field)) if isinstance(field, list) else outline(field) for _, field in
+                       ast.iter_fields(node)))
+        for node in ast.walk(tree)
+    )  # fmt: skip
+
+
+def _retried(function: Callable[[], _Result], frames: Callable[[], int]) -> _Result:
+    """Call ``function``. If it exceeds the recursion limit, call it again with room for ``frames()`` more frames."""
+    with contextlib.suppress(RecursionError):
+        return function()
+    with _limit_lock:  # the limit is shared by all threads
+        limit = sys.getrecursionlimit()
+        sys.setrecursionlimit(limit + frames())
+        try:
+            return function()
+        finally:
+            sys.setrecursionlimit(limit)
+
+
+def _deepest(tree: ast.AST) -> tuple[int, int]:
+    """Return the depth of a tree, and the line number of its deepest node."""
+    depth, line, level = 0, 1, [tree]
+    while level:
+        depth, line = depth + 1, next((getattr(node, "lineno", 0) for node in level if hasattr(node, "lineno")), line)
+        level = [child for node in level for child in ast.iter_child_nodes(node)]
+    return depth, line
+
+
+def _longest_statement(text: str) -> int:
+    """Return the first line of the statement that is probably the deepest, in source that Python cannot parse.
+
+    A statement's depth is estimated by its longest run of tokens without a comma, or by its number of ``elif`` clauses.
+    """
+    depths: Counter[int] = Counter()
+    chains: dict[int, int] = {}  # the line of the latest `if` in each column
+    line = run = 0
+    with contextlib.suppress(tokenize.TokenError, SyntaxError):
+        for token in tokenize.generate_tokens(io.StringIO(text).readline):
+            if token.type == tokenize.NEWLINE:
+                line = run = 0
+            elif token.string.strip() and token.type != tokenize.COMMENT:
+                if not line:
+                    line, column = token.start
+                    if token.string == "if":
+                        chains[column] = line
+                    elif token.string == "elif":
+                        depths[chains.get(column, line)] += 1
+                run = 0 if token.string == "," else run + 1
+                depths[line] = max(depths[line], run)
+    return max(depths, key=depths.__getitem__, default=1)
