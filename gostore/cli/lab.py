@@ -24,7 +24,7 @@ from gostore.cli.common import (
     seed_option,
     wants_json,
 )
-from gostore.core.errors import BadRequest, NotSupported
+from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.system.extras import how_to_install
 
 NAMES_MAX: Final = 10
@@ -113,7 +113,7 @@ def lab_run(name: str, folder: str | None) -> None:
 )  # fmt: skip
 @click.option(
     "--gradebook", metavar="FILE", type=INPUT_FILE,
-    help="Replace the grades in nbgrader's gradebook.db, after `nbgrader autograde`.",
+    help="Replace the automatic grades in nbgrader's gradebook.db, after `nbgrader autograde`.",
 )  # fmt: skip
 @secret_option
 @click.option("--student", metavar="NAME", help="The student's name for --secret, if the file's path lacks it.")
@@ -128,8 +128,8 @@ def lab_grade(
 ) -> None:  # fmt: skip
     """Grade FILES: notebooks, Python files, or folders of them.
 
-    The exit status is 0 if all get full marks, 1 if not, and 2 for a usage error. After Ctrl-C, the output files
-    contain the submissions that were graded so far.
+    The exit status is 0 if all get full marks, 1 if not, and 2 for a usage error or a failure of the grader. After such
+    a failure or Ctrl-C, the output files contain only the submissions that were graded.
     """
     from gostore.lab import reports
     from gostore.lab.grading.break_it import schedules_lab
@@ -172,12 +172,14 @@ def lab_grade(
         )
     except KeyboardInterrupt:
         rows = progress.stopped()
+    except GoStoreError as error:
+        say(f"stopped: {len(progress.rows)} of {len(submissions)} submissions are graded")
+        _write_reports(progress.rows, gradescope, junit, error.message)
+        _fill(progress.settled(), sheet, book)
+        raise
     if len(submissions) == 1:
         _show(rows[0], reports)
-    if gradescope is not None:
-        reports.write_gradescope(rows[0], gradescope)
-    if junit is not None:
-        reports.write_junit(rows, junit)
+    _write_reports(rows, gradescope, junit)
     _fill(progress.settled(), sheet, book)
     points, points_max = sum(row.grade.points for row in rows), sum(row.grade.points_max for row in rows)
     status = INTERRUPTED if len(rows) < len(submissions) else int(points < points_max)
@@ -190,12 +192,24 @@ def lab_grade(
         sys.exit(status)
 
 
+def _write_reports(rows: Sequence[Any], gradescope: Path | None, junit: Path | None, failure: str = "") -> None:
+    """Write the files for Gradescope and for CI, if these were given. ``failure`` says why the grader has stopped."""
+    from gostore.lab import reports
+
+    if gradescope is not None and failure:
+        reports.write_gradescope_failure(failure, gradescope)
+    elif gradescope is not None:
+        reports.write_gradescope(rows[0], gradescope)
+    if junit is not None:
+        reports.write_junit(rows, junit, failure)
+
+
 def _fill(rows: Sequence[Any], sheet: Any, book: Any) -> None:
     """Write the grades into Moodle's worksheet and nbgrader's database, if these were given."""
     from gostore.lab.lms.moodle import fill_moodle
     from gostore.lab.lms.nbgrader_gradebook import fill_gradebook
 
-    if sheet is not None:
+    if sheet is not None and rows:
         filled = fill_moodle(rows, sheet)
         summary = f"{filled.people} of {len(sheet.people)} people in {sheet.file} have a grade from this run"
         say("\n".join([summary, *filled.lost, *filled.upload]))
@@ -263,9 +277,10 @@ def _grade_program(entry: Any, command: str, seed: int, seeds: int | None) -> No
     from gostore.lab import reports
     from gostore.lab.grading.grader import grade
     from gostore.programs.program import program
+    from gostore.system.process.command_line import split_command
 
     row = reports.Row(
-        command, grade(entry, program(shlex.split(command)), seed=seed, seeds=seeds, told=_print_first_failure)
+        command, grade(entry, program(split_command(command)), seed=seed, seeds=seeds, told=_print_first_failure)
     )
     _show(row, reports)
     print_json(reports.as_figures(row))

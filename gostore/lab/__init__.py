@@ -33,6 +33,7 @@ if TYPE_CHECKING:
         require,
         simplest,
     )
+    from gostore.lab.errors import GraderError
     from gostore.lab.grading.grader import grade
     from gostore.lab.labs import Lab, find_labs, labs_folder, load_lab
     from gostore.lab.proof import prove
@@ -45,6 +46,7 @@ __all__ = [
     "Check",
     "CheckResult",
     "Grade",
+    "GraderError",
     "Inconclusive",
     "Lab",
     "OpenLab",
@@ -86,6 +88,7 @@ __getattr__, __dir__ = lazy(
     | dict.fromkeys(("CheckResult", "Grade"), "gostore.lab.results")
     | dict.fromkeys(("Lab", "find_labs", "labs_folder", "load_lab"), "gostore.lab.labs")
     | {
+        "GraderError": "gostore.lab.errors",
         "OpenLab": "gostore.lab.ui.notebook_interface",
         "bars": "gostore.lab.ui.history_editor",
         "grade": "gostore.lab.grading.grader",

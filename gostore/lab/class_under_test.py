@@ -60,7 +60,7 @@ class Subject:
         self.__name__ = source.name
         self.source = source
         self._protocol = protocol
-        self._trusted = trusted
+        self.is_trusted = trusted
         self._students: dict[tuple[int, int], SandboxProcess] = {}
         self._spent_s = 0.0
         """The CPU time, in seconds, of sandbox processes that have ended or that belong to parallel workers."""
@@ -73,6 +73,10 @@ class Subject:
         """What the searches of the running check have covered."""
         self.withheld: Inconclusive | None = None
         """The reason why the running check earns no points even if it finds no violation, or None."""
+        self.used_real_nodes = False
+        """Whether the running check has given the class to real nodes."""
+        self.reference: Callable[[], Subject | None] | None = None
+        """Returns the lab's reference solution, with which the grader tests itself after an unexpected exception."""
 
     def student(self, hash_seed: int = 0, number: int = 0) -> SandboxProcess:
         """Return the sandbox process that runs the submission with this ``PYTHONHASHSEED``.
@@ -92,7 +96,7 @@ class Subject:
         return process
 
     def _begin(self, hash_seed: int) -> SandboxProcess:
-        if IN_TAB or (self._trusted and hash_seed != 1):  # hash seed 1 needs a real process to have other hashes
+        if IN_TAB or (self.is_trusted and hash_seed != 1):  # hash seed 1 needs a real process to have other hashes
             from gostore.lab.sandbox.in_process import InProcessRunner
 
             return InProcessRunner(self.source, protocol=self._protocol, clock=self._questions.now_s, hashes=hash_seed)
@@ -100,7 +104,7 @@ class Subject:
 
     def begin(self) -> None:
         """Prepare the sandbox processes for a new check: drop those that have failed, and reset the others."""
-        self.evidence, self.withheld = CheckEvidence(), None
+        self.evidence, self.withheld, self.used_real_nodes = CheckEvidence(), None, False
         for key, student in list(self._students.items()):
             if student.broken:
                 self._drop(key)
@@ -147,6 +151,9 @@ class Subject:
         If so, later runs are recorded. The base class simulates no clusters and always returns False.
         """
         return False
+
+    def forget_runs(self) -> None:
+        """Discard the results that checks share, so that a check that is repeated runs its scenario again."""
 
     def advice(self) -> str:
         """Return advice on what to fix first if the current check has failed, or an empty string if there is none."""
@@ -208,6 +215,7 @@ class ClassSubject(Subject):
 
         ``template`` is the policy's source, in which ``remote(...)`` creates an instance of the student's class.
         """
+        self.used_real_nodes = True
         wire = json.dumps(self.source.to_wire())
         text = f"from gostore.lab.class_under_test import remote_object\n\nSUBMISSION = {wire!r}\n\n"
         text += template.replace("remote(", "remote_object(SUBMISSION, ")
@@ -357,6 +365,9 @@ class ProtocolSubject(Subject):
             self.shown, self._runs = True, {}
         return missed
 
+    def forget_runs(self) -> None:
+        self._runs = {}
+
     def trouble(self) -> Wrong | None:
         for cluster in self.clusters:
             if cluster.failures:
@@ -402,7 +413,8 @@ class ProtocolSubject(Subject):
             cluster.run(script(cluster))
         if self.trouble() or self.silence():
             return
-        with launch(nodes, protocol=self.program_of_processes()) as cluster:
+        program, self.used_real_nodes = self.program_of_processes(), True
+        with launch(nodes, protocol=program) as cluster:
             try:
                 cluster.run(script(cluster))
             except (AssertionError, GoStoreError) as error:

@@ -18,6 +18,7 @@ from typing import Any, Final
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.lab.checks import Check
 from gostore.lab.class_under_test import subject_of
+from gostore.lab.errors import GraderError
 from gostore.lab.grading.grader import run_check
 from gostore.lab.known_bugs import solutions_of
 from gostore.lab.labs import Lab
@@ -426,6 +427,8 @@ def caught_by(lab: Lab, mutant: Mutant, order: list[Check]) -> str:
                     if (seed == 1 or not check.once) and run_check(check, subject, seed)[0] is not None:
                         order.insert(max(0, index - 1), order.pop(index))
                         return check.name
+        except GraderError:
+            raise
         except GoStoreError:
             return NOT_RUN
         finally:

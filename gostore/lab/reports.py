@@ -15,13 +15,15 @@ from pathlib import Path
 from typing import Any, Final
 from xml.etree import ElementTree
 
-from gostore.core.errors import GoStoreError, NotSupported
+from gostore.core.errors import GoStoreError, NotFound, NotSupported
 from gostore.core.glossary import pointer
+from gostore.lab.errors import NO_GRADE, GraderError, GraderUnavailable
 from gostore.lab.grading.grader import grade, zero_grade
 from gostore.lab.known_bugs import equal_solution
 from gostore.lab.labs import SCHEDULES, Lab, load_lab
 from gostore.lab.results import CheckResult, Grade
 from gostore.lab.submissions import extract_class_source, read_submission
+from gostore.system.files import durability
 from gostore.system.process_pool import LostJob, Pool
 from gostore.system.procfs import processors
 
@@ -49,21 +51,35 @@ def grade_file(
     lab: Lab, file: Path, seed: int, seeds: int | None, own: int | None = None,
     told: Callable[[CheckResult], None] | None = None, jobs: int = 1,
 ) -> Row:  # fmt: skip
-    """Grade one file. If it is unreadable or crashes the grader, return a row with 0 points instead of raising.
+    """Grade one file. A file that is not a valid submission gets a row with 0 points and the reason.
 
-    See :func:`grade` for the other arguments.
+    Raises :class:`GraderError` if the grader fails or cannot open the file. See :func:`grade` for the other arguments.
     """
     try:
         submission = read_submission(file)
+    except NotFound as error:
+        raise GraderError(f"{error.message}. {NO_GRADE}") from None
+    except GoStoreError as error:
+        return Row(str(file), zero_grade(lab, seed, error.message), error.message)
+    try:
         result = grade(lab, submission, seed=seed, seeds=seeds, own=own, told=told, jobs=jobs)
         if file != lab.reference and (name := equal_solution(lab, submission)):
             result = replace(result, remarks=(*result.remarks, f"the class is a copy of the lab's own {name}.py"))
-        return Row(str(file), result, result.reason)
-    except GoStoreError as error:
-        reason = error.message
+    except GraderError:
+        raise
     except Exception as error:
-        reason = f"the grader failed: {type(error).__name__}: {error}"
-    return Row(str(file), zero_grade(lab, seed, reason), reason)
+        raise GraderError(f"the grader failed: {type(error).__name__}: {error}. {NO_GRADE}") from error
+    return Row(str(file), result, result.reason)
+
+
+def _row_or_failure(grading: Callable[[], Row]) -> Row | str:
+    """Return a submission's row, or the reason why the grader has failed on this submission alone."""
+    try:
+        return grading()
+    except GraderUnavailable:
+        raise
+    except GraderError as error:
+        return error.message
 
 
 def grade_files(
@@ -77,39 +93,45 @@ def grade_files(
 
     On ``KeyboardInterrupt``, the submissions in progress in worker processes are finished and passed to ``done`` before
     it propagates. Raises ``NotSupported``, before grading anything, if this installation cannot read one of the files.
+
+    A failure of the grader never becomes a row. If it concerns every submission, :class:`GraderUnavailable` is raised
+    at once. Otherwise the other files are graded first, and then a :class:`GraderError` names each file that was not;
+    its ``details["not_graded"]`` maps these files to the causes.
     """
     _check_readers(files, lab.class_name)
     first: list[_Numbers] = [(seed, seeds, own[index] if own else None) for index in range(len(files))]
-    if jobs == 1 or len(files) == 1:
-        rows: list[Row] = []
-        for file, numbers in zip(files, first, strict=True):
-            fresh = _load_again(str(lab.folder), lab.kind) if rows else lab
-            rows.append(grade_file(fresh, file, *numbers, told if len(files) == 1 else None, jobs))
-            done(rows[-1])
-        return rows
     finished: dict[int, Row] = {}
+    failures: dict[int, str] = {}
 
-    def collect(pool: Pool[int, Row]) -> None:
-        for number, row in pool:
-            if not isinstance(row, LostJob):
-                finished[number] = row
-                done(row)
+    def collect(results: Iterable[tuple[int, Row | str | LostJob]]) -> None:
+        for number, result in results:
+            if isinstance(result, Row):
+                finished[number] = result
+                done(result)
+            elif isinstance(result, LostJob):
+                failures[number] = f"the grader failed: {result.why}. {NO_GRADE}"
+            else:
+                failures[number] = result
 
-    grading = partial(_grading, str(lab.folder), lab.kind, files, first)
-    # Retry a submission whose process died, this time alone: another one may have used up the memory.
-    for workers in (jobs or processors(), 1):
-        with Pool(grading, [number for number in range(len(files)) if number not in finished], workers) as pool:
-            try:
-                collect(pool)
-            except KeyboardInterrupt:
-                pool.begin_no_more()
-                collect(pool)
-                raise
-    for number in range(len(files)):
-        if number not in finished:
-            reason = "the grader's process ended while it read this submission"
-            finished[number] = Row(str(files[number]), zero_grade(lab, seed, reason), reason)
-            done(finished[number])
+    if jobs == 1 or len(files) == 1:
+        for number, file in enumerate(files):
+            fresh = _load_again(str(lab.folder), lab.kind) if number else lab
+            alone = partial(grade_file, fresh, file, *first[number], told if len(files) == 1 else None, jobs)
+            collect([(number, _row_or_failure(alone))])
+    else:
+        grading = partial(_grading, str(lab.folder), lab.kind, files, first)
+        # Retry a submission on which the grader failed, this time alone: another one may have used up the memory.
+        for workers in (jobs or processors(), 1):
+            with Pool(grading, [number for number in range(len(files)) if number not in finished], workers) as pool:
+                try:
+                    collect(pool)
+                except KeyboardInterrupt:
+                    pool.begin_no_more()
+                    collect(pool)
+                    raise
+    if not_graded := {str(files[number]): failures[number] for number in sorted(failures.keys() - finished.keys())}:
+        lines = (f"not graded: {file}: {cause}" for file, cause in not_graded.items())
+        raise GraderError("\n".join(lines), not_graded=not_graded)
     return [finished[number] for number in range(len(files))]
 
 
@@ -126,12 +148,12 @@ def _check_readers(files: Sequence[Path], class_name: str) -> None:
             pass  # grading reports this error in the file's row
 
 
-def _grading(folder: str, kind: str, files: Sequence[Path], first: Sequence[_Numbers]) -> Callable[[int], Row]:
+def _grading(folder: str, kind: str, files: Sequence[Path], first: Sequence[_Numbers]) -> Callable[[int], Row | str]:
     """Initialize a worker process and return its grading function.
 
     It loads the lab itself, as checks are not picklable.
     """
-    return lambda number: grade_file(_load_again(folder, kind), files[number], *first[number])
+    return lambda number: _row_or_failure(partial(grade_file, _load_again(folder, kind), files[number], *first[number]))
 
 
 def _load_again(folder: str, kind: str) -> Lab:
@@ -174,7 +196,7 @@ def replace_table(file: Path, text: str) -> None:
     """Write a CSV file atomically, so that an existing file stays intact until the new one is complete."""
     part = file.with_name(f"{file.name}.{os.getpid()}.part")
     part.write_text(text, encoding="utf-8-sig", errors="replace", newline="")  # Excel needs the byte-order mark
-    part.replace(file)
+    durability.replace(part, file)
 
 
 def write_gradescope(row: Row, file: Path, execution_time_s: float | None = None) -> None:
@@ -202,11 +224,17 @@ def write_gradescope(row: Row, file: Path, execution_time_s: float | None = None
     file.write_text(json.dumps(results, indent=1), encoding="utf-8")
 
 
-def write_junit(rows: Sequence[Row], file: Path) -> None:
+def write_gradescope_failure(text: str, file: Path) -> None:
+    """Write a ``results.json`` without a score, which Gradescope shows as a failure of the autograder."""
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(json.dumps({"output": text}, indent=1), encoding="utf-8")
+
+
+def write_junit(rows: Sequence[Row], file: Path, failure: str = "") -> None:
     """Write the results as JUnit XML for CI systems.
 
     GitLab identifies a test by its class name and name and drops duplicates, so with several submissions the class name
-    includes the file.
+    includes the file. ``failure`` says why the grader has stopped early; it becomes an error, not a failed test.
     """
     suites = ElementTree.Element("testsuites")
     for row in rows:
@@ -221,6 +249,10 @@ def write_junit(rows: Sequence[Row], file: Path) -> None:
                 ElementTree.SubElement(case, "failure", message=_plain(check.message)).text = _plain(feedback(check))
             elif check.reason:
                 ElementTree.SubElement(case, "system-out").text = _plain(feedback(check))
+    if failure:
+        suite = ElementTree.SubElement(suites, "testsuite", name="grader", tests="1", failures="0", errors="1")
+        case = ElementTree.SubElement(suite, "testcase", classname="gostore", name="grader")
+        ElementTree.SubElement(case, "error", message=_plain(failure))
     ElementTree.ElementTree(suites).write(file, encoding="utf-8", xml_declaration=True)
 
 

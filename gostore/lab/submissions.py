@@ -10,11 +10,11 @@ from __future__ import annotations
 import ast
 import io
 import json
+import os
 import re
 import sys
 import tokenize
 import zipfile
-import zlib
 from collections.abc import Sequence
 from importlib.util import find_spec
 from pathlib import Path
@@ -23,7 +23,9 @@ from typing import Any, Final
 from gostore.core.encoding_detection import encoding_of
 from gostore.core.errors import BadRequest, GoStoreError, NotFound
 from gostore.core.policy_slots import PolicySource
+from gostore.lab.sandbox.library_stand_ins import DISPLAY_HELPERS, DRAWING_LIBRARIES
 from gostore.usercode.capture.from_text import Cell, source_in_text
+from gostore.usercode.syntax_trees import parse
 
 SIZE_BYTES_MAX: Final = 32 << 20
 """The maximum size of a submitted file, in bytes. It is generous because images make notebooks large."""
@@ -89,7 +91,9 @@ def _unzipped(data: bytes, path: Path) -> tuple[Path, bytes]:
             if entries[0].file_size > SIZE_BYTES_MAX:
                 raise BadRequest(f"{path}: {entries[0].filename} is larger than {SIZE_BYTES_MAX >> 20} MiB")
             return Path(entries[0].filename), archive.read(entries[0])
-    except (zipfile.BadZipFile, RuntimeError, NotImplementedError, zlib.error) as error:  # damaged or encrypted
+    except BadRequest:
+        raise
+    except Exception as error:  # damaged or encrypted; each decompressor has exceptions of its own
         raise BadRequest(f"{path}: this archive cannot be read ({error}); unpack it first") from None
 
 
@@ -130,8 +134,12 @@ def decoded(data: bytes) -> str:
             encoding = "utf-8"
     try:
         text = data.decode(encoding)
-    except UnicodeDecodeError:
+    except (UnicodeError, LookupError):  # a coding line may also name a codec that is not for text
         text = data.decode("cp1252", errors="replace")
+    return _with_unix_newlines(text)
+
+
+def _with_unix_newlines(text: str) -> str:
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
@@ -154,7 +162,7 @@ def _cells(text: str, path: Path) -> list[Cell]:
                 )
         codes = [cell for cell in cells if cell["cell_type"] == "code"]
         sources = [cell["source"] if "source" in cell else cell["input"] for cell in codes]
-        return [Cell(number, "".join(source)) for number, source in enumerate(sources, 1)]
+        return [Cell(number, _with_unix_newlines("".join(source))) for number, source in enumerate(sources, 1)]
     except json.JSONDecodeError as error:
         raise BadRequest(
             f"{path}, line {error.lineno}: not a notebook: expected JSON ({error.msg}). Save it in Jupyter, or as "
@@ -167,15 +175,33 @@ def _cells(text: str, path: Path) -> list[Cell]:
 # Extracting the class
 
 
-def cells_of(submission: str | Submission | PolicySource) -> Submission:
-    text = submission.source if isinstance(submission, PolicySource) else submission
-    return [Cell(0, text)] if isinstance(text, str) else text
+def file_named(value: object) -> Path | None:
+    """Return the file that a path, or a text such as ``"ada.ipynb"``, names. Return None for source code."""
+    if isinstance(value, os.PathLike):
+        return Path(value).expanduser()
+    is_name = isinstance(value, str) and "\n" not in value and not _CLASS.match(value)
+    if is_name and (
+        is_code(path := Path(os.path.expanduser(str(value)))) or path.suffix == ".zip" or os.path.isfile(path)
+    ):
+        return path
+    return None
 
 
-def extract_class_source(submission: str | Submission | PolicySource, class_name: str) -> PolicySource:
+def cells_of(submission: str | Path | Submission | PolicySource) -> Submission:
+    """Return the cells of a submission that is given as source code or as the name of a file."""
+    if isinstance(submission, PolicySource):
+        return [Cell(0, submission.source)]
+    if isinstance(submission, str | os.PathLike):
+        file = file_named(submission)
+        return [Cell(0, str(submission))] if file is None else read_submission(file)
+    return submission
+
+
+def extract_class_source(submission: str | Path | Submission | PolicySource, class_name: str) -> PolicySource:
     """Extract the source of the class ``class_name`` and its dependencies from a submission.
 
-    Raises :class:`BadRequest` if the class is not defined, or imports a module that is not installed.
+    Raises :class:`BadRequest` if the class is not defined, or imports a module that is not installed and not merely for
+    display.
     """
     if isinstance(submission, PolicySource):
         return submission
@@ -200,12 +226,18 @@ def _spelled_otherwise(names: Sequence[str], class_name: str) -> str:
 
 
 def _check_modules(source: PolicySource) -> None:
-    for node in ast.parse(source.source).body:
+    try:
+        tree = parse(source.source)
+    except SyntaxError as error:
+        raise BadRequest(f"{source.place(error.lineno or 0) or source.name}: {error.msg}") from None
+    for node in tree.body:
         modules = [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
         if isinstance(node, ast.ImportFrom):
             modules = ["." * node.level + (node.module or "")]
         for module in modules:
             top = module.partition(".")[0]
+            if top in DRAWING_LIBRARIES or top in DISPLAY_HELPERS:
+                continue
             if not top or (top not in sys.modules and find_spec(top) is None):
                 raise BadRequest(
                     f"{source.place(node.lineno)}: the class uses the module {module}, which the grader does not have. "

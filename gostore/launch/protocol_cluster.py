@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import signal
 import weakref
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -32,6 +31,7 @@ from gostore.protocol.saved_value import LIFE
 from gostore.protocol.values import pack, unpack, unpack_embedded
 from gostore.recordings.input_log import delete_input_logs, read_input_logs
 from gostore.recordings.recording import Recording
+from gostore.system.process.signals import SIGVTALRM
 from gostore.testbed.base import check_number
 from gostore.testbed.protocol_cluster import ProtocolCluster, attributes_in, unwrap_reply
 from gostore.testbed.recording_builder import recording_of
@@ -232,7 +232,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
     def why_ended(self, name: str) -> str:
         if self.life_of(name) is ProcessState.CRASHED and self._failure_of(name):
             return "ended by an exception in its class"
-        if self._processes[name].status == -signal.SIGVTALRM:
+        if self._processes[name].status == -SIGVTALRM:
             return "was ended because a callback did not return; its log shows where it was"
         return super().why_ended(name)
 

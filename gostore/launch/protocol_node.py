@@ -10,10 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import copy
-import faulthandler
 import os
-import resource
-import signal
 import socket
 import time
 from collections import deque
@@ -38,7 +35,7 @@ from gostore.protocol.values import embed_packed, unpack
 from gostore.recordings.input_log import FOLDER, FileInputLog
 from gostore.recordings.recorder import RecordingProtocol
 from gostore.services.admin.testbed_operations import ControlService
-from gostore.usercode.runtime.resource_limits import CALLBACK_CPU_S, data_bytes, node_bytes_max
+from gostore.usercode.runtime.resource_limits import limit_node_process
 from gostore.usercode.runtime.virtual_time import Clock
 
 EXIT_FAILED: Final = 65
@@ -312,35 +309,16 @@ async def _serve(
     config: NodeConfig, sockets: dict[str, socket.socket], on_ready: Callable[[dict[str, Any]], None]
 ) -> int:
     async with open_real_node(ProtocolNode, config, sockets) as node:
-        _limit_memory()
-        _watch_callbacks(asyncio.get_running_loop())
-        await node.start()
-        on_ready({"name": config.name})
-        await node.wait_ended()
-        await node.stop()
+        with limit_node_process() as restart_watchdog:
+            _repeat(restart_watchdog)
+            await node.start()
+            on_ready({"name": config.name})
+            await node.wait_ended()
+            await node.stop()
         return node.status_code
 
 
-def _limit_memory() -> None:
-    """Limit the process's data size, so that user code gets a ``MemoryError`` before the machine runs out."""
-    used = data_bytes()
-    if used is None:
-        return
-    limit = used + node_bytes_max()
-    _, hard_limit = resource.getrlimit(resource.RLIMIT_DATA)
-    resource.setrlimit(resource.RLIMIT_DATA, (limit if hard_limit < 0 else min(limit, hard_limit), hard_limit))
-
-
-def _watch_callbacks(loop: asyncio.AbstractEventLoop) -> None:
-    """Start a watchdog that kills the process if one callback uses :data:`CALLBACK_CPU_S` of CPU time.
-
-    The stack trace is written to the node's log.
-    """
-    faulthandler.register(signal.SIGVTALRM, chain=True)
-
-    def wind_up() -> None:
-        # Count CPU time, not real time, so that pausing the process does not trigger it.
-        signal.setitimer(signal.ITIMER_VIRTUAL, CALLBACK_CPU_S)
-        loop.call_later(1.0, wind_up)
-
-    wind_up()
+def _repeat(function: Callable[[], None]) -> None:
+    """Call ``function`` now, and then every second for as long as the event loop runs."""
+    function()
+    asyncio.get_running_loop().call_later(1.0, _repeat, function)

@@ -10,13 +10,15 @@ import sys
 import threading
 import weakref
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Final
 
 from gostore.core.errors import GoStoreError
 from gostore.programs.process import ProgramProcess
 from gostore.programs.supervisor import receive, send
 from gostore.system.descriptors import connections_max
 from gostore.usercode.module_origin import on_first_import
+
+SUPERVISOR_EXITED: Final = "the supervisor process of the programs has exited"
 
 
 class ProgramError(GoStoreError):
@@ -103,7 +105,7 @@ class SupervisorClient:
             send(self._supervisor, command_parts)
             return receive(self._supervisor)
         except (EOFError, OSError):
-            raise ProgramError("the supervisor process of the programs has exited") from None
+            raise ProgramError(SUPERVISOR_EXITED) from None
 
 
 def _close(process: subprocess.Popen[bytes], keeper: socket.socket) -> None:

@@ -1,7 +1,8 @@
 """A crash-tolerant process pool, for the rows of a sweep, the seeds of a soak test and the submissions of a course.
 
 If a worker process dies, only its current job is lost, and a new process continues with the rest. (The standard
-library's pool breaks as a whole in that case. It also needs an importable main module, which a notebook lacks.)
+library's pool breaks as a whole in that case. It also needs an importable main module, which a notebook lacks.) No
+worker outlives this process; see :mod:`gostore.system.process.guarded_child`.
 """
 
 from __future__ import annotations
@@ -11,9 +12,6 @@ import json
 import os
 import pickle
 import queue
-import select
-import signal
-import subprocess
 import sys
 import threading
 import time
@@ -24,7 +22,9 @@ from dataclasses import dataclass
 from typing import Any, Final, Generic, Self, TypeVar
 
 from gostore.core.errors import BadRequest, GoStoreError
-from gostore.system import interpreter, parent_death, pipe_framing, stdlib_shadowing
+from gostore.system import interpreter, pipe_framing, stdlib_shadowing
+from gostore.system.process.guarded_child import GuardedChild
+from gostore.system.process.signals import signal_name
 
 BATCH_S: Final = 0.1
 """The target duration of one batch of jobs for a worker process, in seconds. Short jobs are sent together."""
@@ -67,7 +67,9 @@ class Worker(Generic[Job, Result]):
 
     def __init__(self, prepare: Prepare[Job, Result]) -> None:
         self._prepare = prepare
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: GuardedChild | None = None
+        self._in_use = threading.Lock()
+        """Held while the pipes are used, because closing them in another thread would not be safe."""
         self._stopped = False
 
     def run(self, jobs: Sequence[Job], timeout_s: float | None = None) -> list[tuple[Job, Result | LostJob]]:
@@ -76,59 +78,62 @@ class Worker(Generic[Job, Result]):
         The list ends at the first job whose process died or timed out; the caller must resubmit the rest. Raises any
         exception of ``prepare`` or of a job, and :class:`BadRequest` if the process does not start.
         """
-        process = self._process or self._start()
-        answers: Any = process.stdout
+        try:
+            with self._in_use:
+                return self._run(self._process or self._start(), jobs, timeout_s)
+        finally:
+            if self._stopped:
+                self.stop()
+
+    def _run(
+        self, process: GuardedChild, jobs: Sequence[Job], timeout_s: float | None
+    ) -> list[tuple[Job, Result | LostJob]]:
         results: list[tuple[Job, Result | LostJob]] = []
         begin = time.monotonic()
         try:
             _send(process.stdin, jobs)
             for job in jobs:
                 begin = time.monotonic()
-                if timeout_s is not None and not select.select([answers], [], [], timeout_s)[0]:
-                    self._kill()
+                if timeout_s is not None and not process.stdout.wait(timeout_s):
+                    self._close()
                     results.append((job, LostJob(f"Timeout: still running after {timeout_s:g} s", timeout_s)))
                     break
-                results.append((job, _answer(answers)))
+                results.append((job, _answer(process.stdout)))
         except (EOFError, BrokenPipeError):
-            results.append((jobs[len(results)], LostJob(f"its process {self._end()}", time.monotonic() - begin)))
+            why = f"its process {self._how_ended(process)}"
+            self._close()
+            results.append((jobs[len(results)], LostJob(why, time.monotonic() - begin)))
         return results
 
-    def _start(self) -> subprocess.Popen[bytes]:
-        process = subprocess.Popen(
-            interpreter.command(_BOOT, json.dumps(interpreter.module_search_path())),
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,  # Only read for errors during the start.
-            bufsize=0,  # `select` cannot see a reply that is already in a buffer.
-            env={**os.environ, "PYTHONHASHSEED": "0"},  # Iterating over a set gives the same order in all workers.
-            start_new_session=True,  # Ctrl-C in a terminal or notebook signals the whole process group.
-        )
-        self._process = process
+    def _start(self) -> GuardedChild:
+        try:
+            process = self._process = GuardedChild(
+                interpreter.command(_BOOT, json.dumps(interpreter.module_search_path())),
+                env={**os.environ, "PYTHONHASHSEED": "0"},  # Iterating over a set gives the same order in all workers.
+            )
+        except OSError as error:
+            raise BadRequest(f"a worker process did not start: {error}") from None
         if self._stopped:  # stop() was called while the process was being created.
-            self._end()
+            process.kill()
         try:
             _send(process.stdin, (sys.path, stdlib_shadowing.shadowed_modules(), pickle.dumps(self._prepare)))
             _answer(process.stdout)
         except (EOFError, OSError, ValueError):
-            assert process.stderr is not None
-            last = process.stderr.read().decode(errors="replace").strip()[-LAST_WORDS_MAX:]
-            raise BadRequest(f"a worker process did not start: {self._end()}\n{last}".rstrip()) from None
+            why = f"{self._how_ended(process)}\n{process.error_output()[-LAST_WORDS_MAX:]}"
+            self._close()
+            raise BadRequest(f"a worker process did not start: {why}".rstrip()) from None
         return process
 
-    def _end(self) -> str:
-        """Close the pipes to the worker process, wait for it to exit or kill it, and describe how it exited."""
-        process, self._process = self._process, None
-        if process is None:
+    def _how_ended(self, process: GuardedChild) -> str:
+        """Wait for a worker process that no longer answers to exit, or kill it, and describe how it exited."""
+        process.stdin.close()
+        status = process.wait(STOP_TIMEOUT_S)
+        status = process.kill() if status is None else status
+        if self._stopped:
             return "was stopped"
-        _close(process)
-        try:
-            status = process.wait(STOP_TIMEOUT_S)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            status = process.wait()
         if status >= 0:
             return f"ended with status {status}"
-        name = signal.Signals(-status).name
+        name = signal_name(-status)
         return f"was ended by {name}" + (" (out of memory?)" if name == "SIGKILL" else "")
 
     def stop(self) -> None:
@@ -137,14 +142,18 @@ class Worker(Generic[Job, Result]):
         It is safe to call this repeatedly, and from another thread.
         """
         self._stopped = True
-        self._kill()
+        if (process := self._process) is not None:
+            process.kill()
+        if self._in_use.acquire(blocking=False):  # Otherwise, run() calls this again when it returns.
+            try:
+                self._close()
+            finally:
+                self._in_use.release()
 
-    def _kill(self) -> None:
+    def _close(self) -> None:
         process, self._process = self._process, None
         if process is not None:
-            process.kill()
-            process.wait()
-            _close(process)
+            process.close()
 
 
 def _send(pipe: Any, value: Any) -> None:
@@ -161,12 +170,6 @@ def _answer(pipe: Any) -> Any:
     if error is not None:
         raise error
     return result
-
-
-def _close(process: subprocess.Popen[bytes]) -> None:
-    for pipe in (process.stdin, process.stdout, process.stderr):
-        if pipe is not None:
-            pipe.close()
 
 
 class Pool(Generic[Job, Result]):
@@ -263,9 +266,8 @@ class Pool(Generic[Job, Result]):
 
 
 def serve() -> None:
-    """Run the main loop of a worker process: execute jobs until the input is closed or the parent dies."""
+    """Run the main loop of a worker process: execute jobs until the input is closed."""
     questions, answers = os.fdopen(os.dup(0), "rb", 0), os.fdopen(os.dup(1), "wb", 0)
-    parent_death.exit_when_pipe_closes(questions.fileno())
     nothing = os.open(os.devnull, os.O_RDWR)
     for number in (0, 1, 2):
         os.dup2(nothing, number)

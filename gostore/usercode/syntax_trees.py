@@ -58,6 +58,15 @@ def compile_tree(tree: ast.Module | ast.Expression, file: str, flags: int = 0) -
     return code
 
 
+def fill_locations(tree: _Node) -> _Node:
+    """Give each node without a position that of its parent, like ``ast.fix_missing_locations``. Return the tree."""
+    for parent in ast.walk(tree):  # parents come before their children
+        for child in ast.iter_child_nodes(parent):
+            if isinstance(child, ast.expr | ast.stmt) and not hasattr(child, "lineno"):
+                ast.copy_location(child, parent if hasattr(parent, "lineno") else ast.Pass(lineno=1, col_offset=0))
+    return tree
+
+
 def unparse(tree: ast.AST) -> str:
     """Return the source code of a syntax tree."""
     return _retried(lambda: ast.unparse(tree), lambda: _UNPARSE_FRAMES * _deepest(tree)[0])

@@ -64,9 +64,7 @@ def test_the_solutions_of_an_installed_package_stay_closed(tmp_path: Path, monke
     (package / "_materials" / "labs").mkdir(parents=True)
     (package / "core.py").touch()
     monkeypatch.setattr(confine, "HIDDEN", str(package / "_materials"))
-    read = {
-        path for path, rights in confine._openings([str(tmp_path / "site-packages")]) if rights & confine._READ_FILE
-    }
+    read = {path for path, rights in confine._openings([str(tmp_path / "site-packages")]) if rights & confine.READ_FILE}
     assert read == {str(package / "core.py")}
 
 

@@ -41,7 +41,7 @@ def command(*words: str | Path) -> dict[str, Any]:
 
 
 @pytest.mark.slow
-def test_one_row_for_each_submission_whatever_becomes_of_it(five: Lab, tmp_path: Path) -> None:
+def test_a_submission_on_which_the_grader_dies_is_named_and_the_others_are_graded(five: Lab, tmp_path: Path) -> None:
     """The third submission ends the grader's own process: only this one is lost."""
     inbox = tmp_path / "inbox"
     inbox.mkdir()
@@ -50,12 +50,13 @@ def test_one_row_for_each_submission_whatever_becomes_of_it(five: Lab, tmp_path:
     (inbox / "8.py").write_bytes(b"\0\xff")
     (inbox / "9.py").write_text("x = " + "-" * 100_000 + "1\n" + GOOD)
     table = tmp_path / "all.csv"
-    figures = command("lab", "grade", "20", inbox, "--labs", five.folder.parent, "--jobs", "2", "--csv", table)
+    words = ["lab", "grade", "20", inbox, "--labs", five.folder.parent, "--jobs", "2", "--csv", table]
+    result = CliRunner().invoke(main, [*map(str, words)])
     with table.open(encoding="utf-8-sig", newline="") as lines:
-        rows = list(csv.DictReader(lines))
-    assert [int(row["points"]) for row in rows] == [4, 4, 0, 4, 4, 4, 4, 4, 0, 0]
-    assert "process ended" in rows[2]["error"]
-    assert len(figures["submissions"]) == 10
+        points = {Path(row["file"]).stem: int(row["points"]) for row in csv.DictReader(lines)}
+    assert points == {**dict.fromkeys("0134567", 4), "8": 0, "9": 0}
+    assert result.exit_code == 2
+    assert f"not graded: {inbox / '2.py'}: the grader failed: its process ended with status 3" in result.stderr
 
 
 def test_the_table_says_whose_the_points_are_and_why_there_are_none(five: Lab, tmp_path: Path) -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import io
 import os
 import pickle
-import signal
 from collections.abc import Callable
+from contextlib import closing
 from functools import partial
 from unittest import mock
 
@@ -14,13 +14,15 @@ import pytest
 
 from gostore.core.errors import BadRequest
 from gostore.system import pipe_framing
+from gostore.system.process.pipes import pipe_from_child
+from gostore.system.process.signals import SIGKILL, send_signal
 from gostore.system.process_pool import LostJob, Pool, Worker
 
 
 def doubling(deadly: int, wrong: int) -> Callable[[int], int]:
     def double(number: int) -> int:
         if number == deadly:
-            os.kill(os.getpid(), signal.SIGKILL)
+            send_signal(os.getpid(), SIGKILL)
         if number == wrong:
             raise BadRequest(f"{number} is wrong", wanted="another")
         return 2 * number
@@ -79,10 +81,10 @@ def test_begun_jobs_are_finished() -> None:
 
 
 def test_an_answer_that_came_with_another_is_no_timeout() -> None:
-    reader, writer = os.pipe()
-    with open(reader, "rb", 0) as pipe, open(writer, "wb", 0) as answers:
+    reader, writer = pipe_from_child()
+    with closing(reader), open(writer, "wb", 0) as answers:
         for number in range(3):
             pipe_framing.send(answers.write, pickle.dumps((number, None)))
         worker: Worker[int, int] = Worker(partial(doubling, -1, -1))
-        worker._process = mock.Mock(stdin=io.BytesIO(), stdout=pipe)
+        worker._process = mock.Mock(stdin=io.BytesIO(), stdout=reader)
         assert worker.run(range(3), 0.2) == [(0, 0), (1, 1), (2, 2)]

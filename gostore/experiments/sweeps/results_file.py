@@ -16,6 +16,7 @@ from typing import IO, Any, Final, Self
 
 from gostore.core.errors import BadRequest
 from gostore.experiments.resumable import Row, open_result_file, rows_in, write_rows
+from gostore.system.files.path_locks import locked
 from gostore.usercode.capture.fingerprint import FORMER_DIGITS, CodeFingerprint
 
 FIELDS: Final = ("settings", "seed", "source", "values", "error", "token", "version", "cpu_s")
@@ -58,7 +59,12 @@ class Records:
         if self._path is not None:
             with ExitStack() as stack:
                 self._file = stack.enter_context(open_result_file(self._path))
-                self._lock(self._file)
+                try:
+                    stack.enter_context(locked(self._path, wait=False))
+                except BlockingIOError:
+                    raise BadRequest(
+                        f"{self._path}: another sweep writes to this file; wait for it, or use another"
+                    ) from None
                 rows, _ = rows_in(self._file, self._path, FIELDS, "not a row of a sweep")
                 self.rows = {key_of(row["settings"], row["seed"], row["source"]): row for row in rows}
                 self._stack = stack.pop_all()
@@ -120,13 +126,3 @@ class Records:
             if row["text"] == source.text if "text" in row else row["source"] == self._latest[settings]:
                 return row
         return None
-
-    def _lock(self, file: IO[bytes]) -> None:
-        try:
-            import fcntl
-        except ImportError:  # Windows has no such lock
-            return
-        try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError:
-            raise BadRequest(f"{self._path}: another sweep writes to this file; wait for it, or use another") from None

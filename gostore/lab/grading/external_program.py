@@ -15,10 +15,12 @@ from typing import Any, Final
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest
 from gostore.lab.check_coverage import CheckEvidence
-from gostore.lab.checks import Draws
+from gostore.lab.checks import Draws, Wrong
 from gostore.lab.class_under_test import ProtocolSubject
+from gostore.lab.errors import NO_GRADE, GraderUnavailable
 from gostore.lab.random_orders import ORDERS, random_orders
 from gostore.programs.program import Program
+from gostore.programs.supervisor_client import SUPERVISOR_EXITED
 
 LABS: Final = ("07_turns", "09_register", "11_all_or_nothing", "13_log")
 """The labs that a program can solve, because their checks observe only requests, replies, messages and deliveries."""
@@ -59,6 +61,11 @@ class ProgramSubject(ProtocolSubject):
         result = super().run(scenario, draws)
         self.scenario = None  # rerunning with another string hash seed reveals nothing about a program
         return result
+
+    def trouble(self) -> Wrong | None:
+        if any(failure.error == SUPERVISOR_EXITED for cluster in self.clusters for failure in cluster.failures):
+            raise GraderUnavailable(f"{SUPERVISOR_EXITED}. {NO_GRADE}")
+        return super().trouble()
 
     def _search(self, spec: Specification, start: Any, worlds_max: int, answers: bool) -> None:
         """Run the requests with random message orders instead of model checking. Raises :class:`Wrong` on a failure.

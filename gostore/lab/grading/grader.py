@@ -11,19 +11,22 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.history import Operation, error_text
-from gostore.core.errors import BadRequest, GoStoreError, PolicyError, Timeout
+from gostore.core.errors import BadRequest, ConfigError, GoStoreError, InternalError, NotSupported, PolicyError, Timeout
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.check_coverage import CheckEvidence
 from gostore.lab.checks import UNANSWERED, Check, Draws, Inconclusive, Wrong, place_in
 from gostore.lab.class_under_test import ProtocolSubject, Subject, subject_of
+from gostore.lab.errors import NO_GRADE, GraderError
+from gostore.lab.grading import attribution
 from gostore.lab.grading.break_it import SEED, ScheduleSubject
 from gostore.lab.labs import SCHEDULES, Lab
 from gostore.lab.results import NOT_RUN, ON_A_COMPUTER, CheckResult, Grade, quiet
 from gostore.lab.sandbox.reply_decoding import StudentError
-from gostore.lab.submissions import Submission, cells_of, extract_class_source
+from gostore.lab.submissions import Submission, cells_of, extract_class_source, file_named
 from gostore.programs.program import Program
 from gostore.sim.errors import SEED_AND_TIME, LimitError
 from gostore.system.browser import IN_TAB
@@ -54,7 +57,7 @@ SETS: Final = "your class depends on the iteration order of a set; use sorted()"
 
 def grade(
     lab: Lab,
-    source: str | Submission | PolicySource | Program,
+    source: str | Path | Submission | PolicySource | Program,
     *,
     seed: int = 1,
     seeds: int | None = None,
@@ -67,9 +70,9 @@ def grade(
 ) -> Grade:
     """Run a lab's checks on a submission with ``seeds`` seeds, starting at ``seed``, and return the grade.
 
-    ``seeds`` defaults to the lab's setting. For some labs, ``source`` may be a program in another language. A lab whose
-    submissions are fault schedules instead of code runs all its checks with one fixed seed, and ignores ``seed``,
-    ``seeds``, ``only`` and all other options.
+    ``seeds`` defaults to the lab's setting. ``source`` may name a file, or be, for some labs, a program in another
+    language. A lab whose submissions are fault schedules instead of code runs all its checks with one fixed seed, and
+    ignores ``seed``, ``seeds``, ``only`` and all other options.
 
     * ``own`` is the first of this student's individual seeds, a few of which run after the shared seeds. A failure with
       one of them costs one point in total (:data:`OWN_POINTS`), which limits the effect of luck on the grade.
@@ -79,7 +82,11 @@ def grade(
     * ``told`` is called with the first failure as soon as it is known, since the other checks take seconds more.
     * ``jobs`` is the number of processes that run the checks of a protocol class, or 0 to use the free CPUs. It does
       not affect the grade.
+
+    Raises :class:`~gostore.lab.errors.GraderError` if the grader itself fails.
     """
+    if (file := file_named(source)) is not None:
+        source = cells_of(file)
     if isinstance(source, Program):
         from gostore.lab.grading.external_program import ProgramSubject, check_lab
 
@@ -96,11 +103,16 @@ def grade(
         else:
             code = extract_class_source(source, lab.class_name)
             subject = subject_of(code, protocol=lab.kind == "protocol", trusted=trusted)
+            subject.reference = None if trusted else partial(attribution.reference_subject, lab)
+    except NotSupported as error:  # this installation cannot read the notebook
+        raise GraderError(f"{error.message}. {NO_GRADE}") from None
     except GoStoreError as error:
         return zero_grade(lab, seed, error.message)
     with quiet(), freeze_existing_objects():
         try:
-            subject.student()
+            missing = attribution.start_sandbox(subject)
+        except GraderError:
+            raise
         except GoStoreError as error:
             return zero_grade(lab, seed, error.message)
         try:
@@ -108,7 +120,7 @@ def grade(
             results = list(
                 run_checks(lab.checks, subject, numbers, own=own, vary=vary, told=told, jobs=jobs if shared else 1)
             )
-            remarks = [f"this system cannot fully sandbox a submission: {what}" for what in subject.student().missing]
+            remarks = [f"this system cannot fully sandbox a submission: {what}" for what in missing]
             return Grade(lab.name, tuple(results), (*remarks, *_remarks(subject, seed)))
         finally:
             subject.close()
@@ -240,16 +252,44 @@ def run_check(
 
     ``first`` marks the first of several seeds, before which the check's scripted scenario (``check.directed``) runs.
     Scripted scenarios use one fixed seed, unless ``vary`` is true.
+
+    Raises :class:`~gostore.lab.errors.GraderError` if a failure is not the submission's; see
+    :mod:`gostore.lab.grading.attribution`.
     """
+    for is_second in (False, True):
+        watch = attribution.IncidentWatch()
+        wrong, value = _run_once(check, subject, partial(_call, check, seed, vary, first))
+        is_doubtful = watch.needs_second_run(is_second=is_second)
+        if wrong is not None and _failed_on_real_nodes(subject, wrong):
+            attribution.probe_real_nodes()
+            is_doubtful = True
+        if not is_doubtful:
+            break
+        subject.forget_runs()
+    return wrong, value
+
+
+def _failed_on_real_nodes(subject: Subject, wrong: Wrong) -> bool:
+    was_never_started = wrong.text == ON_A_COMPUTER or (wrong.hint == NOT_RUN and NO_GRADE not in wrong.text)
+    return subject.used_real_nodes and not subject.is_trusted and not was_never_started
+
+
+def _call(check: Check, seed: int, vary: bool, first: bool, subject: Subject) -> Any:
     fixed = seed if vary else DIRECTED
+    subject.begin()
+    subject.limit()
+    if first and check.directed is not None:
+        check.directed(subject, Draws(fixed))
+    return check.function(subject, Draws(fixed if check.once else seed))
+
+
+def _run_once(check: Check, subject: Subject, call: Callable[[Subject], Any]) -> tuple[Wrong | None, float | None]:
     value: Any = None
     wrong: Wrong | None = None
     try:
-        subject.begin()
-        subject.limit()
-        if first and check.directed is not None:
-            check.directed(subject, Draws(fixed))
-        value = check.function(subject, Draws(fixed if check.once else seed))
+        value = call(subject)
+    except GraderError:
+        raise
     except Wrong as error:
         wrong = error
     except AssertionError as error:
@@ -263,17 +303,20 @@ def run_check(
     except OnlyOnAComputer:
         wrong = Inconclusive(ON_A_COMPUTER)
     except GoStoreError as error:
+        if isinstance(error, ConfigError | InternalError | NotSupported):
+            attribution.raise_if_grader_failed(error, check, subject, call)
         wrong = Wrong(error.message, time_s=error.details.get("time_s"), about=_failed(subject, error))
     except LimitError as error:
         latest = [event for cluster in subject.clusters[-1:] for event in cluster.events.recent(1, kinds=["send"])]
         wrong = Wrong("the nodes never come to rest", time_s=error.time_s, about=latest,
                       hint="Follow one message in the diagram. Does it ever stop?")  # fmt: skip
     except Exception as error:
+        attribution.raise_if_grader_failed(error, check, subject, call)
         # The check did not expect a value that the class returned, or the check itself has a bug.
         location = place_in(check.function.__code__.co_filename, error)
         wrong = Wrong(f"{type(error).__name__}: {error} ({location})", hint=ERROR)
     if subject.note_if_missed():
-        return run_check(check, subject, seed, vary=vary, first=first)
+        return _run_once(check, subject, call)
     operations = sum(len(cluster.history) for cluster in subject.clusters)
     seen = {"seeds": 1, "simulations": len(subject.clusters), "operations": operations}
     subject.evidence = CheckEvidence(seen=seen) + subject.evidence

@@ -18,12 +18,13 @@ from pathlib import Path
 from typing import Any, Final
 
 import gostore
-from gostore.core.errors import BadRequest, NotFound
+from gostore.core.errors import BadRequest, GoStoreError, NotFound
+from gostore.core.verdict import USAGE_STATUS
 from gostore.lab.grading.grader import zero_grade
 from gostore.lab.labs import Lab, load_lab
 from gostore.lab.lms.submission_folders import submissions_in
 from gostore.lab.lms.submitter_identity import read_secret, seed_of
-from gostore.lab.reports import Row, grade_files, write_gradescope
+from gostore.lab.reports import Row, grade_files, write_gradescope, write_gradescope_failure
 from gostore.system.extras import how_to_install
 
 READERS: Final = ("ipython",)
@@ -98,21 +99,29 @@ def _requirements() -> list[str]:
 def run(root: Path) -> None:
     """Grade the files in ``root/submission`` for Gradescope, and write the best grade to ``results.json``.
 
-    A placeholder result is written first, so a results file exists even after a crash.
+    If the grader fails or is stopped, that file has the cause and no score. Raises :class:`GoStoreError` then.
     """
-    results, source = root / "results" / "results.json", root / "source"
-    about = json.loads((source / "autograder.json").read_text(encoding="utf-8"))
-    lab = load_lab(source / "labs", about["lab"])
-    write_gradescope(Row("", zero_grade(lab, 1, "the grader was stopped before it was done: submit again")), results)
+    results = root / "results" / "results.json"
+    write_gradescope_failure("The grader was stopped before it was done, so there is no grade. Submit again.", results)
     began_s = time.monotonic()
+    try:
+        best = _best_row(root)
+    except GoStoreError as error:
+        write_gradescope_failure(f"{error.message}\nSubmit again, or tell your teacher.", results)
+        raise
+    write_gradescope(best, results, time.monotonic() - began_s)
+
+
+def _best_row(root: Path) -> Row:
+    about = json.loads((root / "source" / "autograder.json").read_text(encoding="utf-8"))
+    lab = load_lab(root / "source" / "labs", about["lab"])
     own = [seed_of(about["secret"].encode("latin-1"), _student(root), lab.name)] if "secret" in about else None
     try:
         files = submissions_in([root / "submission"])
-        rows = grade_files(lab, files, seed=1, seeds=None, jobs=1, done=lambda row: None, own=own and own * len(files))
-        best = max(rows, key=lambda row: row.grade.points)
     except NotFound:
-        best = Row("", zero_grade(lab, 1, "there is no notebook (.ipynb) and no Python file (.py)"))
-    write_gradescope(best, results, time.monotonic() - began_s)
+        return Row("", zero_grade(lab, 1, "there is no notebook (.ipynb) and no Python file (.py)"))
+    rows = grade_files(lab, files, seed=1, seeds=None, jobs=1, done=lambda row: None, own=own and own * len(files))
+    return max(rows, key=lambda row: row.grade.points)
 
 
 def _student(root: Path) -> str:
@@ -125,4 +134,8 @@ def _student(root: Path) -> str:
 
 
 if __name__ == "__main__":
-    run(Path(sys.argv[1]))
+    try:
+        run(Path(sys.argv[1]))
+    except GoStoreError as failure:
+        print(failure.message, file=sys.stderr)
+        sys.exit(USAGE_STATUS)

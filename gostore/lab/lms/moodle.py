@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import contextlib
 import csv
-import fcntl
 import html
 import io
 import itertools
-import os
 import re
 import unicodedata
 from collections import Counter
@@ -21,6 +18,7 @@ from gostore.core.errors import BadRequest
 from gostore.lab.lms.submitter_identity import in_file_names, moodle_folder
 from gostore.lab.reports import Row, feedback, glossary_pointer, replace_table
 from gostore.lab.submissions import decoded
+from gostore.system.files.path_locks import locked
 
 _SEPARATORS: Final = ",;\t|"
 
@@ -159,20 +157,8 @@ def fill_moodle(rows: Sequence[Row], sheet: MoodleSheet) -> MoodleFillResult:
 
     Changes that a teacher or a concurrent grading run has made to the file since it was read are preserved.
     """
-    with _lock_folder(sheet.file.parent):
+    with locked(sheet.file.parent, wait=True):  # not the file itself, which is replaced
         return _fill(rows, *_latest(sheet))
-
-
-@contextlib.contextmanager
-def _lock_folder(folder: Path) -> Iterator[None]:
-    """Hold an exclusive lock on ``folder``, so that only one process at a time fills in its worksheets."""
-    descriptor = os.open(folder, os.O_RDONLY)
-    try:
-        with contextlib.suppress(OSError):  # some network file systems have no locks
-            fcntl.flock(descriptor, fcntl.LOCK_EX)
-        yield
-    finally:
-        os.close(descriptor)
 
 
 def _latest(sheet: MoodleSheet) -> tuple[MoodleSheet, list[str]]:

@@ -2,7 +2,8 @@
 
 The process gets only the source: it has a clean environment, no files, no network and limited memory. It replies with
 return values or with the actions of a protocol node, and the grader evaluates them. A process that exits or sends a
-malformed reply has failed.
+malformed reply has failed. A process that fails before it has received the source says nothing about the class; that is
+a :class:`~gostore.lab.errors.GraderError`.
 
 Work is limited by counting steps (loop iterations and calls), not seconds, so grades do not depend on the machine. CPU
 time limits cover what steps cannot: one long operation in C, or very many slow calls. A process that stays asleep is
@@ -11,23 +12,16 @@ treated as blocked forever.
 
 from __future__ import annotations
 
-import contextlib
 import json
-import os
 import re
-import select
-import site
-import subprocess
-import sys
-import time
 from collections.abc import Callable, Hashable, Iterable
-from functools import partial
 from typing import Any, Final, Unpack
 
 import msgpack
 
 from gostore.core.errors import GoStoreError, PolicyError
 from gostore.core.policy_slots import PolicySource
+from gostore.lab.sandbox.connection import Limits, SandboxConnection
 from gostore.lab.sandbox.remote_search import RemoteCallbacks
 from gostore.lab.sandbox.reply_decoding import StudentError, action_of
 from gostore.lab.sandbox.set_codec import Members, pack_with_sets, unpack_with_sets
@@ -35,9 +29,6 @@ from gostore.protocol.class_loading import StartArguments
 from gostore.protocol.node import Action, Core, Failed, Reply
 from gostore.protocol.state_observer import Observation
 from gostore.protocol.values import pack, short
-from gostore.system import pipe_framing
-from gostore.system.process.usage import processor_s
-from gostore.system.procfs import stat_of
 from gostore.usercode.runtime.error_reports import line_below
 from gostore.usercode.runtime.virtual_time import EPOCH_S, Clock
 
@@ -68,6 +59,9 @@ START_S_MAX: Final = 120.0
 ACTIONS_MAX: Final = 200_000
 """The limit on the actions of all nodes in one run, which the grader keeps in memory. Solutions need far fewer."""
 
+ANSWERS_BYTES_MAX: Final = 512 << 20
+"""The limit on the total size of these actions, in bytes."""
+
 FLOOD: Final = f"the nodes did more than {ACTIONS_MAX:,} things in one run, such as sending a message"
 
 ALONE: Final = "a submission is one file, so copy into it what it uses of your own modules"
@@ -86,6 +80,8 @@ class SandboxProcess:
 
     broken = ""
     """The reason why the process no longer replies, or an empty string while it works."""
+    answer_bytes = 0
+    """The size of the latest reply."""
     spent_s = 0.0
     """The CPU time that the process had used at the last reading, in seconds."""
     returned_set = ""
@@ -102,45 +98,24 @@ class SandboxProcess:
     ) -> None:
         self._clock = clock
         self.source = source
-        environment = {
-            "PYTHONHASHSEED": str(hash_seed), "PYTHONDONTWRITEBYTECODE": "1", "PYTHONUTF8": "1", "LC_ALL": "C.UTF-8",
-            "OPENBLAS_NUM_THREADS": "1", "OMP_NUM_THREADS": "1", "TZ": "UTC",
-        }  # fmt: skip
-        if os.name == "nt":
-            environment["SYSTEMROOT"] = os.environ.get("SYSTEMROOT", "")
-        own = ["-s"]
-        if site.ENABLE_USER_SITE:  # GoStore may be installed in the user's site-packages
-            own, environment["PYTHONUSERBASE"] = [], site.getuserbase()
-        self._process = subprocess.Popen(
-            [sys.executable, *own, "-P", "-m", "gostore.lab.sandbox.worker"],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE, env=environment, cwd=os.path.abspath(os.sep), start_new_session=True, bufsize=0,
-        )  # fmt: skip
-        assert self._process.stdin is not None
-        assert self._process.stdout is not None
-        self._put, self._answers = partial(os.write, self._process.stdin.fileno()), self._process.stdout.fileno()
+        limits = Limits(PROCESSOR_S_MAX, ASLEEP_S_MAX, WORK_S_MIN, START_S_MAX, ANSWER_BYTES_MAX, LAST_WORDS_MAX)
+        self._connection = SandboxConnection(source.name, hash_seed, limits)
         self._pack = msgpack.Packer().pack
-        self._poll = select.poll()
-        self._poll.register(self._answers, select.POLLIN)
         self._asked, self._since_s = 0, 0.0
-        self.missing: list[str] = []
+        self.missing: list[str] = self._connection.missing
         """Descriptions of the sandbox protections that this system lacks."""
         try:
-            self._write({"source": source.source, "name": source.name, "protocol": protocol, "begun_s": begun_s})
-            wrong, self.missing = self._read()
-        except StudentError as error:
-            assert self._process.stderr is not None
-            last = self._process.stderr.read().decode(errors="replace").strip()[-LAST_WORDS_MAX:]
-            self.close()
-            raise StudentError(f"{error.message}\n{last}".rstrip()) from None
+            wrong = self._exchange(
+                {"source": source.source, "name": source.name, "protocol": protocol, "begun_s": begun_s}
+            )
         except BaseException:
             self.close()
             raise
         if wrong:
             self.close()
-            shown = re.sub(r"\bline (\d+)", lambda match: self._place(int(match[1])), _advised(str(wrong)))
+            shown = re.sub(r"\bline (\d{1,9})", lambda match: self._place(int(match[1])), _advised(str(wrong)))
             raise PolicyError(
-                re.sub(r"\n    (\d+) \|", lambda match: f"\n    {source.place_of(int(match[1]))[1] or ''} |", shown)
+                re.sub(r"\n    (\d{1,9}) \|", lambda match: f"\n    {source.place_of(int(match[1]))[1] or ''} |", shown)
             )
 
     serve: Callable[[list[Any]], bytes]
@@ -149,21 +124,16 @@ class SandboxProcess:
     @property
     def pid(self) -> int | None:
         """The process ID, or None if the process has exited."""
-        return self._process.pid if self._process.returncode is None else None
+        return self._connection.pid
 
     def close(self) -> None:
         """Kill the process and close its pipes. Calling it again has no effect."""
-        self._process.kill()
-        self._process.wait()
-        for pipe in (self._process.stdin, self._process.stdout, self._process.stderr):
-            if pipe is not None:
-                with contextlib.suppress(OSError):
-                    pipe.close()
+        self._connection.close()
 
     def begin(self) -> None:
         """Reset the per-check CPU time budget at the start of a check."""
         self.returned_set = ""
-        self._asked, self._since_s = 0, self._processor_s() or 0.0
+        self._asked, self._since_s = 0, self._connection.processor_s() or 0.0
         self.spent_s = self._since_s
 
     def ask(self, *question: Any, now: tuple[float, float] | None = None) -> Any:
@@ -174,12 +144,11 @@ class SandboxProcess:
         if self.broken:
             raise StudentError(self.broken)
         self._asked += 1
-        if self._asked % ASKED_EACH == 0 and (self._processor_s() or 0.0) - self._since_s > CHECK_S_MAX:
+        if self._asked % ASKED_EACH == 0 and (self._connection.processor_s() or 0.0) - self._since_s > CHECK_S_MAX:
             raise self._fail(f"its calls took more than {CHECK_S_MAX:.0f} s of CPU time in one check")
         if now is None:
             now = (self._clock(),) * 2
-        self._write((now, *question))
-        return self._read()
+        return self._exchange((now, *question))
 
     def new(self, *args: Any, **options: Any) -> RemoteObject:
         """Instantiate the student's class in the sandbox, and return a proxy for the instance."""
@@ -204,58 +173,21 @@ class SandboxProcess:
 
     def _fail(self, reason: str) -> StudentError:
         self.broken = reason
-        self.spent_s = self._processor_s() or self.spent_s
-        self._process.kill()
+        self.spent_s = self._connection.processor_s() or self.spent_s
+        self._connection.kill()
         return StudentError(reason)
 
-    def _write(self, question: Any) -> None:
+    def _exchange(self, question: Any) -> Any:
         try:
-            pipe_framing.send(self._put, self._pack(question))
-        except OSError:
-            raise self._ended() from None
-
-    def _read(self) -> Any:
-        try:
-            answer = pipe_framing.receive_only(self._read_chunk, ANSWER_BYTES_MAX)
-        except EOFError:
-            raise self._ended() from None
-        except ValueError as error:
-            raise self._fail(f"the student's process sent an answer that is too long: {error}") from None
+            answer = self._connection.exchange(self._pack(question))
+        except GoStoreError as error:
+            self._fail(error.message)
+            raise
+        self.answer_bytes = len(answer)
         try:
             return msgpack.unpackb(answer, strict_map_key=False)
-        except (ValueError, msgpack.UnpackException):
+        except (ValueError, TypeError, msgpack.UnpackException):
             raise self._fail("the student's process sent an unreadable answer") from None
-
-    def _read_chunk(self, size: int) -> bytes:
-        return os.read(self._answers, size) if self._poll.poll(1000) else self._wait(size)
-
-    def _wait(self, size: int) -> bytes:
-        """Wait for a slow reply, failing if the process exceeds its CPU limit or is blocked."""
-        began = progress = time.monotonic()
-        first = latest = self._processor_s()
-        while not self._poll.poll(1000):
-            used, now = self._processor_s(), time.monotonic()
-            if used is None or first is None:
-                if now - began > START_S_MAX:
-                    raise self._fail(f"no answer within {START_S_MAX:.0f} s")
-                continue
-            if used - first > PROCESSOR_S_MAX:
-                raise self._fail(f"one call took more than {PROCESSOR_S_MAX:.0f} s of CPU time: does it end?")
-            if latest is None or used - latest > WORK_S_MIN or stat_of(self._process.pid)[:1] != ["S"]:
-                latest, progress = used, now
-            elif now - progress > ASLEEP_S_MAX:
-                raise self._fail("it waits for something that never comes (a sleep, an input, a lock)")
-        return os.read(self._answers, min(size, 1 << 20))
-
-    def _processor_s(self) -> float | None:
-        return processor_s(self._process.pid)
-
-    def _ended(self) -> StudentError:
-        status = self._process.wait()
-        why = {0: "it exited", -9: "it was killed, perhaps for lack of memory"}.get(
-            status, f"it crashed with status {status}"
-        )
-        return self._fail(f"the student's process ended before it answered: {why}")
 
 
 def _advised(error: str) -> str:
@@ -399,6 +331,7 @@ class RemoteProgram:
         """The names of the nodes, or None for n1, n2, ..."""
         self.actions = 0
         """The number of actions that all nodes have performed in this run."""
+        self.answers_bytes = 0
 
     def callbacks(self, answers: str, shared: set[tuple[str, str]], clock: bool) -> RemoteCallbacks:
         """Return the object through which the model checker runs the student's callbacks in the sandbox process.
@@ -518,6 +451,10 @@ class RemoteCore:
         self._program.actions += len(actions)
         if self._program.actions > ACTIONS_MAX:
             return self._end(question[0], StudentError(FLOOD))
+        self._program.answers_bytes += student.answer_bytes
+        if self._program.answers_bytes > ANSWERS_BYTES_MAX:
+            flood = f"the nodes sent, saved or printed more than {ANSWERS_BYTES_MAX >> 20} MiB in one run"
+            return self._end(question[0], StudentError(flood))
         return actions
 
     def _end(self, event: str, error: GoStoreError) -> list[Action]:

@@ -1,9 +1,9 @@
 """The sandbox process that runs a student's class. It has no access to the checks, the grades or other files.
 
 It reads requests from :mod:`gostore.lab.sandbox.client` on standard input and replies on standard output. The first
-request holds the source. Later requests are either method calls, or events for protocol nodes, which are answered with
-actions. Each message is a length followed by a MessagePack value. Text that the class prints is discarded, or becomes a
-note in its node's diagram.
+request makes the process confine and test itself, and the second holds the source. Later requests are either method
+calls, or events for protocol nodes, which are answered with actions. Each message is a length followed by a MessagePack
+value. Text that the class prints is discarded, or becomes a note in its node's diagram.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from collections import deque
 from collections.abc import Callable, Hashable, Mapping, Set
 from functools import partial
 from importlib import import_module
+from importlib.util import find_spec
 from inspect import iscoroutine
 from types import FunctionType
 from typing import Any, Final, get_args
@@ -27,8 +28,10 @@ import msgpack
 
 from gostore.core.policy_slots import PolicySource
 from gostore.explore.model.fixed_random import FixedRandom
+from gostore.lab.sandbox import library_stand_ins
 from gostore.lab.sandbox.confine import confine
 from gostore.lab.sandbox.remote_search import SearchHost, generator_of
+from gostore.lab.sandbox.search_path import importable_in, shared_libraries
 from gostore.lab.sandbox.set_codec import pack_with_sets, unpack_with_sets
 from gostore.protocol.class_loading import Program
 from gostore.protocol.node import Action, CancelTimer, Core, Failed, Me, Note, Request, SetTimer
@@ -52,6 +55,9 @@ _PLAIN: Final = frozenset(CODES) - {SetTimer, CancelTimer, Failed}
 """The action types whose fields are sent to the grader without conversion."""
 
 _pack: Final = msgpack.Packer().pack
+
+SPARE_BYTES_MIN: Final = 64 << 20
+"""The memory that must be left for a class once the process has started, in bytes."""
 
 SLEEP_S_MAX: Final = 60.0
 _sleep: Final = time.sleep
@@ -152,6 +158,8 @@ class Runner:
         self._program = Program(source)
         self._moment = Clocks(begun_s, passes=not as_protocol)
         if as_protocol:
+            if alone:
+                library_stand_ins.replace_failing_imports(source.source)
             self._program.check(self._moment.clock)
         self._nodes: dict[str, Core] = {}
         self._observers: dict[str, CallbackObserver | None] = {}
@@ -166,6 +174,9 @@ class Runner:
         self._asks = {name.removeprefix("ask_"): getattr(self, name) for name in dir(self) if name.startswith("ask_")}
         if alone:
             vars(time).update(functions_of(self._moment.clock), sleep=self._moment.sleep)  # for libraries, too
+        if alone and not as_protocol:
+            _seed_all(uses_numpy=False)  # a library may draw numbers while it is imported
+            library_stand_ins.replace_failing_imports(source.source)
         self.ask_forget()
 
     def answer(self, question: list[Any]) -> Any:
@@ -372,10 +383,27 @@ def main() -> None:
     os._exit(0)  # the grader has closed the pipe
 
 
+def _test_confinement() -> None:
+    """Raise an exception if the confined process cannot do what any class may need."""
+    bytes(SPARE_BYTES_MIN)
+    for name in ("_random", "_bisect", "binascii", "zlib"):  # compiled modules, of which zlib needs a shared library
+        if find_spec(name) is not None:
+            import_module(name)
+    import_module("hashlib").sha256()
+    Program(PolicySource("Probe", "class Probe:\n    def on_start(self): ...\n")).check()
+
+
 def _serve(read: Callable[[int], bytes], write: Callable[[bytes | memoryview], int], nothing: int) -> None:
-    first = msgpack.unpackb(pipe_framing.receive_only(read))
+    setup = msgpack.unpackb(pipe_framing.receive_only(read), unicode_errors="surrogateescape")
+    folders = [folder for folder in setup["folders"] if os.path.isdir(folder)]
+    paths = [path for entry in setup["folders"] for path in importable_in(entry, setup["name"])]
+    missing = confine([*paths, *shared_libraries()], folders)
+    _test_confinement()
+    library_stand_ins.install()
     os.dup2(nothing, 2)  # until now, the grader needed stderr for start-up errors
-    missing = confine()
+    pipe_framing.send(write, _pack(missing))
+    # From here on, the student's code is in this process, and the grader holds it responsible for every failure.
+    first = msgpack.unpackb(pipe_framing.receive_only(read))
     gc.freeze()
 
     def consult(question: Any) -> Any:
@@ -389,9 +417,9 @@ def _serve(read: Callable[[int], bytes], write: Callable[[bytes | memoryview], i
         source = PolicySource(first["name"], first["source"])
         runner = Runner(source, first["protocol"], consult, begun_s=first["begun_s"])
     except BaseException as error:
-        pipe_framing.send(write, _pack([str(error), missing]))
+        pipe_framing.send(write, _pack(str(error) or type(error).__name__))
         return
-    answer: Any = ["", missing]
+    answer: Any = ""
     while True:
         pipe_framing.send(write, _pack(answer))
         answer = runner.answer(msgpack.unpackb(pipe_framing.receive_only(read), strict_map_key=False))

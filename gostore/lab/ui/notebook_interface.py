@@ -14,10 +14,13 @@ from gostore.core.errors import BadRequest, ErrorWithGlossary, NotFound
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import subject_of
+from gostore.lab.grading.attribution import reference_subject
 from gostore.lab.grading.grader import grade, run_check, run_checks, seed_range
 from gostore.lab.labs import Lab
+from gostore.lab.lms.nbgrader_kernel import stop_autograde_on_grader_error
 from gostore.lab.results import POINTS_KEPT, CheckResult, quiet
 from gostore.lab.sandbox.client import ALONE
+from gostore.lab.submissions import extract_class_source, file_named
 from gostore.system.progress_line import StatusLine, is_notebook
 from gostore.usercode.module_bundle import read
 from gostore.viz.cluster.view_model import plural
@@ -29,6 +32,9 @@ if TYPE_CHECKING:
 
 STATES_MAX: Final = 20_000
 """The number of steps of a check's run whose node states are fetched from the sandbox."""
+
+Solution = type | str | Path
+"""A class, its source code, or the name of a notebook or Python file that defines it."""
 
 
 def _tell(line: StatusLine, failed: CheckResult) -> None:
@@ -44,6 +50,11 @@ def _keep_states(journal: Journal) -> None:
         history.advance(STATES_MAX)
         history.end(f"a lab shows the states of its first {STATES_MAX:,} steps")
         journal.states = lambda: history
+
+
+def _as_written(solution: Solution, source: PolicySource) -> str:
+    """Return the expression by which a notebook refers to a solution: the class's name, or the file's."""
+    return source.name if file_named(solution) is None else repr(str(solution))
 
 
 class CheckFailed(ErrorWithGlossary, AssertionError):
@@ -97,7 +108,7 @@ class OpenLab:
             raise AttributeError(name)
         check = self._check(name)
 
-        def run(cls: type | str, seed: int = 1, seeds: int | None = None) -> CheckResult:
+        def run(cls: Solution, seed: int = 1, seeds: int | None = None) -> CheckResult:
             """Run this check on a class. Print and return the result if it earns the points, else raise
             :class:`CheckFailed`.
 
@@ -105,10 +116,12 @@ class OpenLab:
             """
             numbers = seed_range(self.lab, seed, seeds)
             source = self._source(cls)
-            with closing(subject_of(source, protocol=self.lab.kind == "protocol")) as subject, quiet():
+            subject = subject_of(source, protocol=self.lab.kind == "protocol")
+            subject.reference = partial(reference_subject, self.lab)
+            with stop_autograde_on_grader_error(), closing(subject), quiet():
                 [result] = run_checks([check], subject, numbers[:1] if check.once else numbers)
             if result.message:
-                raise CheckFailed.of(result, self._call(source.name, name, result.seed))
+                raise CheckFailed.of(result, self._call(_as_written(cls, source), name, result.seed))
             printed = _PrintedResult(*(getattr(result, field.name) for field in fields(result)))
             print(printed)
             return printed
@@ -116,8 +129,12 @@ class OpenLab:
         run.__name__ = name
         return run
 
-    def grade(self, cls: type | str, seed: int = 1, seeds: int | None = None) -> NotebookGrade:
-        """Run all checks, as ``gostore lab grade`` would. In a notebook, the result is a table of the failures."""
+    def grade(self, cls: Solution, seed: int = 1, seeds: int | None = None) -> NotebookGrade:
+        """Run all checks, as ``gostore lab grade`` would. In a notebook, the result is a table of the failures.
+
+        ``cls`` is the class, or the name of a notebook or Python file that defines it. Raises
+        :class:`~gostore.lab.errors.GraderError` if the grader itself fails.
+        """
         from gostore.lab.ui.grade_table import NotebookGrade
 
         has_game = (self.lab.folder / "break_it.py").is_file()
@@ -138,7 +155,7 @@ class OpenLab:
             remarks=tuple(remarks),
             show=lambda check: self.show(cls, check.name, check.seed),
             play=lambda check: self.play(cls, check.name, check.seed),
-            call=lambda check: self._call(source.name, check.name, check.seed),
+            call=lambda check: self._call(_as_written(cls, source), check.name, check.seed),
             more=f'Now find the mistakes of others: gs.lab("{self.lab.number}").break_it()' if has_game else "",
         )
 
@@ -157,7 +174,7 @@ class OpenLab:
             return ""
         return f'gs.lab("{self.lab.number}").show({cls}, "{check}", seed={seed})'
 
-    def show(self, cls: type | str, check: str, seed: int = 1, **options: Any) -> Any:
+    def show(self, cls: Solution, check: str, seed: int = 1, **options: Any) -> Any:
         """Return the space-time diagram of a check's run. If the check failed, it shows the events that led to that.
 
         ``options`` are passed to ``cluster.space_time``; for example, ``since_s`` and ``until_s`` select part of the
@@ -172,7 +189,7 @@ class OpenLab:
         options.setdefault("too_late", wrong.too_late)
         return cluster.explain(wrong.text, wrong.time_s, about=wrong.about, **options)
 
-    def _run(self, cls: type | str, check: str, seed: int) -> tuple[Wrong | None, Any, Any]:
+    def _run(self, cls: Solution, check: str, seed: int) -> tuple[Wrong | None, Any, Any]:
         """Run one check, and return its failure, its cluster, and the model-checking run that found the failure, if
         any.
 
@@ -191,7 +208,7 @@ class OpenLab:
         finally:
             subject.close()
 
-    def play(self, cls: type | str, check: str | None = None, seed: int = 1) -> Any:
+    def play(self, cls: Solution, check: str | None = None, seed: int = 1) -> Any:
         """Open an interactive game in which you act as the network for your protocol class, choosing each next step.
 
         An indicator shows whether the lab's safety property holds. With ``check``, the game starts from that check's
@@ -229,8 +246,7 @@ class OpenLab:
             f"lab {self.lab.name} has no check {name!r}; there are {', '.join(c.name for c in self.lab.checks)}"
         )
 
-    def _source(self, cls: type | str) -> PolicySource:
-        from gostore.lab.submissions import extract_class_source
+    def _source(self, cls: Solution) -> PolicySource:
         from gostore.usercode.capture.from_object import policy_source
 
-        return extract_class_source(cls, self.lab.class_name) if isinstance(cls, str) else policy_source(cls)
+        return extract_class_source(cls, self.lab.class_name) if isinstance(cls, str | Path) else policy_source(cls)

@@ -17,6 +17,7 @@ if sys.platform == "win32":
 
     _EXTENDED_LIMIT_INFORMATION = 9
     _LIMIT_PROCESS_TIME, _LIMIT_ACTIVE_PROCESS, _LIMIT_PROCESS_MEMORY, _KILL_ON_CLOSE = 0x2, 0x8, 0x100, 0x2000
+    _CHILDREN_BREAK_AWAY = 0x1000
     _PROCESS_TERMINATE_AND_SET_QUOTA = 0x101
     _TICKS_PER_S = 10_000_000
 
@@ -49,10 +50,14 @@ if sys.platform == "win32":
     class Job:
         """A job object. Its members, even suspended ones, are killed when it is closed or this process dies.
 
-        All methods raise ``OSError``.
+        If ``with_children`` is false, the job only limits the processes that were added, and kills none. All methods
+        raise ``OSError``.
         """
 
-        def __init__(self) -> None:
+        def __init__(self, *, with_children: bool = True) -> None:
+            self._flags = _KILL_ON_CLOSE if with_children else _CHILDREN_BREAK_AWAY
+            self.memory_bytes = 0
+            """The current memory limit of each member, or 0."""
             self._handle: int = _create(None, None) or 0
             if not self._handle:
                 raise win32.last_error()
@@ -65,7 +70,7 @@ if sys.platform == "win32":
             of CPU time in user mode. No process can be created while the job has ``processes`` members.
             """
             flags = (
-                _KILL_ON_CLOSE
+                self._flags
                 | (_LIMIT_PROCESS_MEMORY if memory_bytes else 0)
                 | (_LIMIT_PROCESS_TIME if cpu_s else 0)
                 | (_LIMIT_ACTIVE_PROCESS if processes else 0)
@@ -74,6 +79,7 @@ if sys.platform == "win32":
             limits = _ExtendedLimits(basic=basic, process_memory=memory_bytes)
             if not _configure(self._handle, _EXTENDED_LIMIT_INFORMATION, ctypes.byref(limits), ctypes.sizeof(limits)):
                 raise win32.last_error()
+            self.memory_bytes = memory_bytes
 
         def add(self, pid: int) -> None:
             """Make a process a member, and with it all processes that it creates from now on."""

@@ -115,12 +115,14 @@ class _Statement:
         after = self.lines[-1].encode()[node.end_col_offset or 0 :].strip(b" \t;")
         if before or (after and not after.startswith(b"#")):  # `a = 1; b = 2`
             self.lines = _own_lines(node, lines)
+        is_patch = False
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and _patched_classes(node):
+            is_patch = True
             self._evaluate_annotation([*node.args.posonlyargs, *node.args.args][0])
         self.binds = dict.fromkeys(bound_in(node))
         self.changes = dict.fromkeys(_changed(node))
         self.uses = global_names(node)
-        self.defines = isinstance(node, NAMED)
+        self.defines = isinstance(node, NAMED) and not is_patch  # `@patch` leaves the name as it was
 
     def _evaluate_annotation(self, argument: ast.arg) -> None:
         """Add an innermost decorator that evaluates the annotation from which ``@patch`` takes its class.

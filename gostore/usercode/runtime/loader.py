@@ -23,7 +23,7 @@ from gostore.usercode.module_bundle import install
 from gostore.usercode.runtime.error_reports import describe_failure, line_of
 from gostore.usercode.runtime.original_classes import ORIGINALS, use_originals
 from gostore.usercode.runtime.step_limit import UNCOUNTED, StepBudget, insert_step_counting
-from gostore.usercode.syntax_trees import compile_tree, parse
+from gostore.usercode.syntax_trees import compile_tree, fill_locations, parse
 
 VIRTUAL: Final = "__virtual__"
 """A name that is present in the builtins of user code only if that code runs on virtual time."""
@@ -137,10 +137,9 @@ def _shared(tree: ast.Module) -> ast.Module:
     for number, node in enumerate(tree.body):
         value = node.value if isinstance(node, ast.Assign | ast.AnnAssign) else None
         if value is not None and any(isinstance(part, ast.Call) for part in ast.walk(value)):
-            name, index = ast.Name(_SAME, ast.Load()), ast.Constant(number)
-            call = ast.Call(ast.copy_location(name, value), [ast.copy_location(index, value), value], [])
+            call = ast.Call(ast.Name(_SAME, ast.Load()), [ast.Constant(number), value], [])
             vars(node)["value"] = ast.copy_location(_frozen(value) or call, value)
-    return tree
+    return fill_locations(tree)
 
 
 def _frozen(value: ast.expr) -> ast.Constant | None:

@@ -5,31 +5,30 @@ Simulated nodes run in the notebook's process, which a callback could kill by ex
 :mod:`gostore.usercode.runtime.bounded_iterators` counts the values of infinite iterators. This module covers the
 remaining work, which happens in C code:
 
-* *Memory.* While nodes run, ``RLIMIT_DATA`` caps the process, and the line that exceeds the cap gets a ``MemoryError``.
-  This requires Linux.
+* *Memory.* While nodes run, the process is capped, and the line that exceeds the cap gets a ``MemoryError``. macOS has
+  no such cap. There, the size of the process is checked every :data:`POLL_S` of CPU time, so the error comes after the
+  allocation.
 * *CPU time.* A signal interrupts a callback that is still running after :data:`CALLBACK_CPU_S`, as Ctrl-C would. This
   requires the main thread, where notebooks run.
 
+:mod:`gostore.system.process.limits` has the mechanisms of each system.
 Neither limit is deterministic, so a run that reaches one is not reproducible. They serve only to stop runaway code.
 """
 
 from __future__ import annotations
 
 import contextlib
-import os
-import signal
-import threading
-from collections.abc import Iterator
+import functools
+from collections.abc import Callable, Iterator
 from types import FrameType
 from typing import Final
 
 from gostore.system.available_memory import free_bytes
+from gostore.system.browser import IN_TAB
+from gostore.system.platforms import report_missing_limit
+from gostore.system.process.limits import can_cap_memory, cap_memory, cpu_ticks, cpu_watchdog
+from gostore.system.process.limits import data_bytes as data_bytes  # noqa: PLC0414 - re-exported
 from gostore.usercode.runtime.step_limit import CALLBACKS
-
-try:
-    import resource
-except ImportError:  # Windows
-    resource = None  # type: ignore[assignment]
 
 CALLBACK_CPU_S: Final = 10.0
 """The CPU time limit of one callback, in seconds.
@@ -46,6 +45,9 @@ A larger allocation raises ``MemoryError``.
 NODE_BYTES: Final = 256 * 1024
 """The memory that the simulator itself needs per node, in bytes."""
 
+POLL_S: Final = 0.05
+"""The CPU time between two checks of the memory limit where the system cannot enforce it, in seconds."""
+
 _TICK_S: Final = 1.0
 
 
@@ -58,13 +60,22 @@ def node_bytes_max(nodes: int = 1) -> int:
     return min(MEMORY_BYTES_MAX * nodes, free_bytes() // 2)
 
 
-def data_bytes() -> int | None:
-    """Return this process's data size in bytes, as ``RLIMIT_DATA`` counts it, or None if it is unavailable."""
-    try:
-        with open("/proc/self/statm", "rb", buffering=0) as file:
-            return int(file.read(256).split()[5]) * os.sysconf("SC_PAGE_SIZE")
-    except (OSError, IndexError):
-        return None
+@contextlib.contextmanager
+def limit_node_process() -> Iterator[Callable[[], None]]:
+    """Enforce the limits in the process of a real node. Yields a function to call whenever the event loop is idle.
+
+    The process prints its stack and dies of SIGVTALRM if it uses :data:`CALLBACK_CPU_S` between two such calls.
+    """
+    allowed = (data_bytes() or 0) + node_bytes_max()
+    cap_memory(allowed)
+    poll = None if can_cap_memory() else functools.partial(_check_memory, allowed)
+    with cpu_watchdog(CALLBACK_CPU_S, poll, _TICK_S if poll is None else POLL_S) as restart:
+        yield restart
+
+
+def _check_memory(allowed_bytes: int, frame: FrameType | None) -> None:
+    if (data_bytes() or 0) > allowed_bytes and _in_class(frame):
+        raise MemoryError
 
 
 class ResourceLimits:
@@ -75,8 +86,11 @@ class ResourceLimits:
         self._own_bytes = nodes * NODE_BYTES
         self._taken_bytes = 0
         """The net memory, in bytes, allocated during all earlier :meth:`applied` blocks."""
-        self._limits: tuple[tuple[int, int], tuple[int, int]] | None = None
-        """The ``RLIMIT_DATA`` settings to use while nodes run, and at other times."""
+        self._allowed_bytes: int | None = None
+        """The size that the process may reach in the current :meth:`applied` block."""
+        self._uncap: Callable[[], None] | None = None
+        """Restores the cap that the process had before that block."""
+        self._tick_s = _TICK_S if can_cap_memory() else min(_TICK_S, POLL_S)
         self._begun = self._ticks = 0
         """The callback counter at the last timer tick, and the number of ticks for which the same callback has been
         running.
@@ -86,54 +100,42 @@ class ResourceLimits:
     def applied(self) -> Iterator[None]:
         """Enforce the memory and CPU time limits on user code within the block, which runs the simulation."""
         before = data_bytes()
-        if before is not None and resource is not None:
-            usual = resource.getrlimit(resource.RLIMIT_DATA)
-            allowed = before + min(MEMORY_BYTES_MAX + self._own_bytes, max(0, self._bytes_max - self._taken_bytes))
-            if usual[0] < 0 or allowed < usual[0]:
-                self._limits = (allowed, usual[1]), usual
+        if before is not None:
+            room = min(MEMORY_BYTES_MAX + self._own_bytes, max(0, self._bytes_max - self._taken_bytes))
+            self._allowed_bytes = before + room
         _applied.append(self)
         self.limit()
         try:
-            with self._ticking():
+            with cpu_ticks(self._tick_s, self._tick) as is_ticking:
+                if not (is_ticking or can_cap_memory() or IN_TAB or len(_applied) > 1):
+                    report_missing_limit("The memory limit of simulated nodes", "it works only in the main thread")
                 yield
         finally:
             self.lift()
+            self._allowed_bytes = self._uncap = None
             _applied.remove(self)
-            self._limits = None
             if before is not None:
                 self._taken_bytes = max(0, self._taken_bytes + (data_bytes() or before) - before)
 
     def limit(self) -> None:
-        if self._limits is not None:
-            resource.setrlimit(resource.RLIMIT_DATA, self._limits[0])
+        if self._allowed_bytes is not None:
+            uncap = cap_memory(self._allowed_bytes)
+            self._uncap = self._uncap or uncap
 
     def lift(self) -> None:
-        if self._limits is not None:
-            resource.setrlimit(resource.RLIMIT_DATA, self._limits[1])
+        if self._uncap is not None:
+            self._uncap()
 
-    @contextlib.contextmanager
-    def _ticking(self) -> Iterator[None]:
-        number: int = getattr(signal, "SIGVTALRM", 0) if hasattr(signal, "setitimer") else 0  # Pyodide has no setitimer
-        free = number and signal.getsignal(number) == signal.SIG_DFL
-        if not free or threading.current_thread() is not threading.main_thread():
-            yield  # other code uses the signal, or this thread cannot receive signals
-            return
-        signal.signal(number, self._tick)
-        signal.setitimer(signal.ITIMER_VIRTUAL, _TICK_S, _TICK_S)
-        try:
-            yield
-        finally:
-            signal.setitimer(signal.ITIMER_VIRTUAL, 0)
-            signal.signal(number, signal.SIG_DFL)
-
-    def _tick(self, _: int, frame: FrameType | None) -> None:
+    def _tick(self, frame: FrameType | None) -> None:
         self.limit()  # reporting a failure may have lifted the limit
+        if self._allowed_bytes is not None and not can_cap_memory():
+            _check_memory(self._allowed_bytes, frame)
         previous, self._begun = self._begun, next(CALLBACKS)
         if self._begun != previous + 1:  # a new callback has started since the last tick
             self._ticks = 0
             return
         self._ticks += 1
-        if self._ticks * _TICK_S >= CALLBACK_CPU_S and _in_class(frame):
+        if self._ticks * self._tick_s >= CALLBACK_CPU_S and _in_class(frame):
             raise TakesTooLong(f"this callback took more than {CALLBACK_CPU_S:.0f} s of CPU time: does it end?")
 
 

@@ -19,6 +19,8 @@ from gostore.usercode.runtime.proxies import ProxyClassMeta, ProxyModule
 EPOCH_S: Final = 1_767_225_600.0
 """The Unix time at virtual time 0, 2026-01-01T00:00:00Z. Any constant works; a recent one gives plausible dates."""
 
+_REALTIME: Final[int] = getattr(_time, "CLOCK_REALTIME", 0)  # Windows lacks the constant
+
 _PYTHONS: Final = {name: vars(_time)[name] for name in ("asctime", "ctime", "gmtime", "localtime", "strftime")}
 """The original functions of ``time``, saved at import because the functions below may be patched in over them."""
 
@@ -69,10 +71,10 @@ def functions_of(clock: Clock) -> dict[str, Callable[..., Any]]:
         return round(steady_s() * 1e9)
 
     def clock_gettime(clock: int) -> float:
-        return now_s() if clock == _time.CLOCK_REALTIME else steady_s()
+        return now_s() if clock == _REALTIME else steady_s()
 
     def clock_gettime_ns(clock: int) -> int:
-        return now_ns() if clock == _time.CLOCK_REALTIME else steady_ns()
+        return now_ns() if clock == _REALTIME else steady_ns()
 
     functions: dict[str, Callable[..., Any]] = {
         "time": now_s, "time_ns": now_ns, **_of_present(now_s),

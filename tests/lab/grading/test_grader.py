@@ -14,13 +14,14 @@ from click.testing import CliRunner
 from gostore.cli import main
 from gostore.core.errors import BadRequest, NotFound
 from gostore.core.policy_slots import PolicySource
-from gostore.lab import CheckResult, Lab, Wrong, find_labs, grade, labs_folder, load_lab, simplest
+from gostore.lab import CheckResult, GraderError, Lab, Wrong, find_labs, grade, labs_folder, load_lab, simplest
 from gostore.lab.checks import Check, Draws
 from gostore.lab.class_under_test import Subject
 from gostore.lab.grading.grader import run_checks
 from gostore.lab.known_bugs import mistakes_of
 from gostore.lab.results import ON_A_COMPUTER
 from gostore.lab.sandbox import client
+from gostore.system.process.confinement import LOADER_VARIABLES
 
 LABS = Path(__file__).parents[3] / "labs"
 
@@ -136,7 +137,7 @@ def test_the_process_has_a_clean_environment(small: Lab, monkeypatch: pytest.Mon
         (found,) = student.new({}, 1).owners(b"")
     assert "GOSTORE_SECRET" not in found
     assert set(found) <= {"PYTHONHASHSEED", "PYTHONDONTWRITEBYTECODE", "PYTHONUTF8", "LC_ALL", "OPENBLAS_NUM_THREADS",
-                          "OMP_NUM_THREADS", "LC_CTYPE", "TZ"}  # fmt: skip
+                          "OMP_NUM_THREADS", "LC_CTYPE", "TZ", "PYTHONHOME", *LOADER_VARIABLES}  # fmt: skip
 
 
 RESTLESS = """
@@ -267,7 +268,7 @@ def test_a_process_that_does_not_start_says_why(tmp_path: Path, monkeypatch: pyt
     python.write_text("#!/bin/sh\necho 'no module named msgpack' >&2\nexit 1\n")
     python.chmod(0o755)
     monkeypatch.setattr("sys.executable", str(python))
-    with pytest.raises(client.StudentError, match="ended before it answered(.|\n)*no module named msgpack"):
+    with pytest.raises(GraderError, match="did not start(.|\n)*no module named msgpack"):
         client.SandboxProcess(PolicySource("Mine", GOOD))
 
 
