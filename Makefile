@@ -9,7 +9,7 @@ WORKERS ?= 3
 # For all but the notebooks; the plugin for them takes seconds to load.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -p no:nbval
 
-.PHONY: help demo lab test docs lint types pythons slow notebooks tab try-tab bench kills soak mutation clean
+.PHONY: help demo lab test docs lint types platform-types windows windows-smoke macos macos-smoke spawn pythons slow notebooks tab try-tab bench kills soak mutation clean
 
 help:
 	@echo 'make demo   store a real directory tree in five processes, kill one, read everything back'
@@ -19,6 +19,9 @@ help:
 	@echo 'make tab    the course as static files that run in a browser, in build/tab: nothing to install for students'
 	@echo 'make pythons  the core tests on every other Python from 3.11 on that is installed'
 	@echo 'make slow   more of the same: every planted bug is found again, real nodes are killed under load'
+	@echo 'make windows  the main features and the core tests on a Windows Python under Wine (installs 2 GB; windows-smoke: a part)'
+	@echo 'make macos  the same under an imitation of macOS (macos-smoke: a part)'
+	@echo 'make spawn  the tests of real processes, with nodes started as on Windows and macOS (SAMPLE=10: every tenth)'
 	@echo 'make kills  two hundred rounds of kill -9 on real clusters under load'
 	@echo 'make bench  the launch benchmark against dask'
 	@echo 'make soak   simulated runs with swarm faults on all processors; goes on where it stopped (SEEDS=1000 SECONDS=30)'
@@ -54,6 +57,38 @@ lint: $(VENV)/.dev
 
 types: $(VENV)/.dev
 	$(BIN)/mypy
+
+# Each platform has a cache of its own; they would replace each other's.
+platform-types: $(VENV)/.dev
+	$(BIN)/mypy --platform win32 --cache-dir .mypy_cache/win32
+	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
+
+# Other systems: see docs/platforms.md. .ci/wine installs what is missing, or says what to install.
+PORTABLE := -m pytest -p no:cacheprovider @tests/platforms/portable_tests.txt
+SMOKE := -m pytest -p no:cacheprovider -p no:nbval -m smoke $(filter-out %/test_across_systems.py,$(wildcard tests/platforms/test_*.py))
+ACROSS := $(PYTEST) tests/platforms/test_across_systems.py
+MACOS := PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.platforms.macos
+windows windows-smoke macos macos-smoke: export PLATFORMS = 1
+
+windows: $(VENV)/.dev compiled
+	.ci/wine $(PORTABLE)
+	$(ACROSS) -k windows
+
+windows-smoke: $(VENV)/.dev compiled
+	.ci/wine $(SMOKE)
+	$(ACROSS) -k windows -m smoke
+
+macos: $(VENV)/.dev compiled
+	$(MACOS) $(PORTABLE)
+	$(ACROSS) -k 'macos and not windows'
+
+macos-smoke: $(VENV)/.dev compiled
+	$(MACOS) $(SMOKE)
+
+SAMPLE ?= 1
+spawn: $(VENV)/.dev compiled
+	GOSTORE_START=spawn SAMPLE=$(SAMPLE) $(PYTEST) -n $(WORKERS) --dist loadfile -m 'processes and not slow and not browser' \
+	  tests/launch $(filter-out tests/launch/% tests/platforms/%,$(shell grep -rl --include='test_*.py' mark.processes tests))
 
 docs: $(VENV)/.docs $(if $(shell command -v npm),tab)
 	$(BIN)/sphinx-build --fail-on-warning --keep-going --quiet -b html docs build/site
@@ -182,4 +217,4 @@ $(VENV)/.mutation: pyproject.toml | $(VENV)/bin/python
 	@touch $@
 
 clean:
-	rm -rf $(VENV) build dist .pytest_cache .mypy_cache .ruff_cache .hypothesis .mutation
+	rm -rf $(VENV) .venv-wine build dist .pytest_cache .mypy_cache .ruff_cache .hypothesis .mutation

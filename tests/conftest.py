@@ -64,10 +64,17 @@ def pytest_report_header() -> str:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """``EVERY=2`` keeps every second case of each long test. Tests marked ``platforms`` need ``PLATFORMS=1``."""
+    """``EVERY=2`` keeps every second case of each long test, and ``SAMPLE=10`` the tests of every tenth file.
+
+    Tests that are marked ``platforms`` need ``PLATFORMS=1``.
+    """
     if not os.environ.get("PLATFORMS"):
         config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("platforms")])
         items[:] = [item for item in items if not item.get_closest_marker("platforms")]
+    if "SAMPLE" in os.environ:
+        kept = seeds.sample(int(os.environ["SAMPLE"]), items)
+        config.hook.pytest_deselected(items=list(set(items) - set(kept)))
+        items[:] = kept
     if "EVERY" in os.environ:
         kept = seeds.every(int(os.environ["EVERY"]), items)
         config.hook.pytest_deselected(items=list(set(items) - set(kept)))

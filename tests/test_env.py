@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import errno
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -19,6 +21,8 @@ from gostore.config import StorageConfig
 from gostore.core.errors import ConfigError
 from gostore.env import LOCK_NAME, Env, RealDisk, Tasks, real_env
 from gostore.storage import BlobStore, Wal
+from gostore.system.files.binary_io import read_at
+from gostore.system.process.children import start_process
 
 
 @pytest.fixture
@@ -38,16 +42,18 @@ def test_it_is_a_file_system(disk: RealDisk) -> None:
     assert (file.read(4, 3), file.read(9, 100), file.read(50, 1)) == (b"o w", b"ld", b"")
     file.truncate(5)
     assert file.append(b"!") == 5
-    assert disk.open("a/f").size() == 6
+    with contextlib.closing(disk.open("a/f")) as other:
+        assert other.size() == 6
     assert disk.read_bytes("a/f") == b"hello!"
     disk.rename("a/f", "a/g")
     assert (disk.listdir("a"), disk.listdir("nowhere")) == (["b", "g"], [])
     assert (disk.exists("a/f"), disk.exists("a/g")) == (False, True)
     disk.remove("a/g")
-    assert disk.listdir("a") == ["b"]
+    assert file.read(0, 6) == b"hello!"
     file.drop_cache()
     file.close()
     file.close()
+    assert disk.listdir("a") == ["b"]
     with pytest.raises(OSError, match="closed"):
         file.append(b"x")
 
@@ -83,9 +89,9 @@ def test_short_writes_are_finished_and_a_full_disk_counts_what_it_took(
 
 
 def test_short_reads_are_finished(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
-    file, read = disk.open("f", create=True), os.pread
+    file, read = disk.open("f", create=True), read_at
     file.append(b"0123456789")
-    monkeypatch.setattr(env_module.os, "pread", lambda fd, size, offset: read(fd, min(size, 3), offset))
+    monkeypatch.setattr(env_module, "read_at", lambda fd, size, offset: read(fd, min(size, 3), offset))
     assert (file.read(1, 8), file.read(8, 8), file.read(10, 1)) == (b"12345678", b"89", b"")
 
 
@@ -168,7 +174,7 @@ def test_a_file_closed_during_its_sync_is_closed_behind_it(disk: RealDisk, monke
         leave.set()
         await disk.sync_dir("")  # behind both on the one thread
         assert errors == []
-        with pytest.raises(OSError, match="Bad file descriptor"):
+        with pytest.raises(OSError, match=r"Bad file descriptor|WinError 6"):
             os.fstat(descriptor)
 
     asyncio.run(main())
@@ -205,7 +211,7 @@ def test_a_write_whose_waiter_is_gone_goes_into_its_own_file(disk: RealDisk) -> 
 def test_a_directory_belongs_to_one_node(tmp_path: Path) -> None:
     first = RealDisk(tmp_path)
     with pytest.raises(
-        ConfigError, match=rf"data_dir = '{tmp_path}': in use by another node \(process {os.getpid()}\)"
+        ConfigError, match=re.escape(f"data_dir = {str(tmp_path)!r}: in use by another node (process {os.getpid()})")
     ):
         RealDisk(tmp_path)
     first.close()
@@ -218,7 +224,7 @@ def test_a_directory_belongs_to_one_node(tmp_path: Path) -> None:
 
 def test_the_lock_goes_with_its_process(tmp_path: Path) -> None:
     code = "import sys; from gostore.env import RealDisk; RealDisk(sys.argv[1]); print('locked', flush=True); input()"
-    with subprocess.Popen(
+    with start_process(
         [sys.executable, "-c", code, str(tmp_path)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
     ) as process:
         assert process.stdout is not None
@@ -233,7 +239,7 @@ def test_a_directory_that_cannot_be_used(tmp_path: Path, monkeypatch: pytest.Mon
     file = tmp_path / "file"
     file.write_bytes(b"")
     for path in (file, file / "below"):
-        with pytest.raises(ConfigError, match=f"data_dir = '{path}': is not a directory"):
+        with pytest.raises(ConfigError, match=re.escape(f"data_dir = {str(path)!r}: is not a directory")):
             RealDisk(path)
     with pytest.raises(ConfigError, match="cannot be created"):
         RealDisk(tmp_path / ("x" * 300))
@@ -243,7 +249,7 @@ def test_a_directory_that_cannot_be_used(tmp_path: Path, monkeypatch: pytest.Mon
         RealDisk(tmp_path)
     monkeypatch.undo()
     (tmp_path / LOCK_NAME).mkdir()
-    with pytest.raises(ConfigError, match="cannot be used: Is a directory"):
+    with pytest.raises(ConfigError, match=r"cannot be used: (Is a directory|Access)"):
         RealDisk(tmp_path)
 
 
@@ -322,7 +328,7 @@ def test_a_lone_command_on_a_quick_disk_is_synced_at_once(disk: RealDisk, monkey
     def sync(descriptor: int) -> None:
         nonlocal now_s
         now_s += took_s
-        content = os.pread(descriptor, 100_000, 0)
+        content = read_at(descriptor, 100_000, 0)
         syncs.append((threading.current_thread() is threading.main_thread(), content[-1:]))
 
     monkeypatch.setattr(env_module, "sync_file", sync)
@@ -377,8 +383,8 @@ def test_it_tells_the_free_space(disk: RealDisk, monkeypatch: pytest.MonkeyPatch
     spare = disk.spare_bytes()
     assert spare is not None
     assert 0 <= spare <= shutil.disk_usage(disk.root).total
-    without_limit = os.statvfs_result([4096, 4096, *[0] * 8])
-    monkeypatch.setattr(os, "statvfs", lambda _path: without_limit)
+    without_limit = shutil.disk_usage(disk.root)._replace(total=0, free=0)
+    monkeypatch.setattr(shutil, "disk_usage", lambda _path: without_limit)
     assert disk.spare_bytes() is None
 
 

@@ -39,6 +39,8 @@ from gostore.launch.supervisor_client import SupervisorClient
 
 from .conftest import HERE, alive, living_fork, wait_gone
 
+pytestmark = pytest.mark.processes
+
 Little = Callable[..., ProcessCluster]
 
 

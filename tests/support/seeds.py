@@ -49,3 +49,10 @@ def every(part: int, items: Sequence[pytest.Item]) -> list[pytest.Item]:
                 continue
         kept.append(item)
     return kept
+
+
+def sample(part: int, items: Sequence[pytest.Item]) -> list[pytest.Item]:
+    """Keep the tests of one in ``part`` files, different ones for each commit. A file's tests often share a cluster."""
+    files = sorted({item.path for item in items})
+    kept = set(files[of_this_commit(1)[0] % part :: part])
+    return [item for item in items if item.path in kept]

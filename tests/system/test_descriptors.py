@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from gostore.env import RealDisk
-from gostore.system.descriptors import DescriptorReserve
+from gostore.system.descriptors import DescriptorReserve, connections_max
 
 
 def test_files_can_be_opened_when_nothing_else_can(tmp_path: Path) -> None:
@@ -113,3 +113,19 @@ def test_a_disk_of_macos_without_full_sync(
         assert bool(plain) == synced
     finally:
         disk.close()
+
+
+@pytest.mark.parametrize(("hidden_max", "limit", "connections"), [(10_240, 8192, 4096), (256, 256, 96)])
+def test_the_256_descriptors_of_macos(
+    monkeypatch: pytest.MonkeyPatch, hidden_max: int, limit: int, connections: int
+) -> None:
+    limits = [256, resource.RLIM_INFINITY]
+
+    def set_limits(_: int, wanted: tuple[int, int]) -> None:
+        if wanted[0] > hidden_max:
+            raise ValueError("current limit exceeds maximum limit")
+        limits[:] = wanted
+
+    monkeypatch.setattr(resource, "getrlimit", lambda _: tuple(limits))
+    monkeypatch.setattr(resource, "setrlimit", set_limits)
+    assert (connections_max(), limits[0]) == (connections, limit)

@@ -40,3 +40,23 @@ def test_a_silent_pipe_leaves_the_loop_free(
 
     with open(reader, "rb", buffering=buffering) as source, asyncio.Runner(loop_factory=new_loop) as runner:
         runner.run(main())
+
+
+def test_a_pipe_that_cannot_be_polled_is_read_by_a_thread(monkeypatch: pytest.MonkeyPatch) -> None:
+    """This is how Windows reads a pipe. The upload is kept alive meanwhile."""
+    monkeypatch.setattr(upload_sources, "WINDOWS", True)
+    monkeypatch.setattr(upload_sources, "IDLE_S", 0.001)
+    reader, writer = os.pipe()
+    pieces = [b"three", b"two", b"one"]
+
+    async def idle() -> None:
+        if pieces:
+            os.write(writer, pieces.pop())
+            if not pieces:
+                os.close(writer)
+
+    async def main() -> list[bytes]:
+        return [await read_piece(source, 7, idle) for _ in range(3)]
+
+    with open(reader, "rb") as source:
+        assert asyncio.run(main()) == [b"onetwot", b"hree", b""]

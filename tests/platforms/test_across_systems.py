@@ -1,0 +1,75 @@
+"""Linux beside Windows (under Wine) and the imitation of macOS: equal traces, stored clusters, shared classrooms."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+pytestmark = [pytest.mark.platforms, pytest.mark.processes]
+
+ROOT = Path(__file__).parents[2]
+PEER = "tests/platforms/peer.py"
+PYTHONS = {
+    "linux": [sys.executable],
+    "windows": [str(ROOT / ".ci" / "wine")],
+    "macos": [sys.executable, "-m", "tests.platforms.macos"],
+}
+
+
+def run(system: str, *arguments: object) -> Any:
+    """Run Python on a system, and return the JSON in the last line of its output."""
+    command = [*PYTHONS[system], *map(str, arguments)]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False, timeout=550)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return json.loads(next(line for line in reversed(done.stdout.splitlines()) if line.strip()))
+
+
+@pytest.fixture
+def shared() -> Iterator[str]:
+    """The relative path of an empty directory in the checkout, which is all that Wine sees."""
+    (ROOT / "build").mkdir(exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=ROOT / "build") as folder:
+        yield Path(folder).relative_to(ROOT).as_posix()
+
+
+@pytest.mark.parametrize("other", ["windows", "macos"])
+@pytest.mark.parametrize(
+    ("seed", "faults"), [pytest.param(1, "swarm", marks=pytest.mark.smoke), (2, "swarm"), (3, "promised")]
+)
+def test_a_seed_gives_the_same_trace(other: str, seed: int, faults: str) -> None:
+    command = ("-m", "gostore.cli", "sim", "--nodes", 5, "--seconds", 30, "--faults", faults, "--seed", seed, "--json")
+    assert run(other, *command)["trace_sha256"] == run("linux", *command)["trace_sha256"]
+
+
+@pytest.mark.smoke
+def test_a_stored_cluster_is_copied_to_windows_and_back(shared: str) -> None:
+    assert run("linux", PEER, "visit", f"{shared}/a", "1") == ["1"]
+    shutil.copytree(ROOT / shared / "a", ROOT / shared / "b")
+    assert run("windows", PEER, "visit", f"{shared}/b", "2") == ["1", "2"]
+    shutil.copytree(ROOT / shared / "b", ROOT / shared / "c")
+    assert run("linux", PEER, "visit", f"{shared}/c", "3") == ["1", "2", "3"]
+
+
+def test_a_cluster_created_on_windows_opens_in_place_elsewhere(shared: str) -> None:
+    assert run("windows", PEER, "visit", shared, "1") == ["1"]
+    assert run("linux", PEER, "visit", shared, "2") == ["1", "2"]
+    assert run("macos", PEER, "visit", shared, "3") == ["1", "2", "3"]
+
+
+@pytest.mark.parametrize(("teacher", "student"), [("linux", "windows"), ("windows", "linux")])
+def test_a_student_joins_a_classroom_on_another_system(shared: str, teacher: str, student: str) -> None:
+    command = [*PYTHONS[teacher], PEER, "teach", f"{shared}/done"]
+    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as room:
+        try:
+            assert run(student, PEER, "join", json.loads(room.stdout.readline())) == "joined"
+        finally:
+            (ROOT / shared / "done").touch()
+        assert json.loads(room.stdout.readline()) is True
