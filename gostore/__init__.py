@@ -32,6 +32,8 @@ if TYPE_CHECKING:
     from gostore.launch.classroom_join import join
     from gostore.play import play
     from gostore.programs.program import program
+    from gostore.protocol.node import Me, Request
+    from gostore.protocol.roles import role
     from gostore.services.user.decorators import remote, service
     from gostore.sim import simulate
     from gostore.testbed.connect import connect
@@ -44,6 +46,8 @@ __all__ = [
     "GoStoreError",
     "GraphView",
     "HashRing",
+    "Me",
+    "Request",
     "Specification",
     "check",
     "classroom",
@@ -60,6 +64,7 @@ __all__ = [
     "remote",
     "replay",
     "rerun",
+    "role",
     "service",
     "simulate",
     "sweep",
@@ -76,6 +81,9 @@ _HOMES = {
     "explore": "gostore.explore",
     "play": "gostore.play",
     "program": "gostore.programs.program",
+    "Me": "gostore.protocol.node",
+    "Request": "gostore.protocol.node",
+    "role": "gostore.protocol.roles",
     "lab": "gostore.lab",
     "replay": "gostore.experiments.replay",
     "sweep": "gostore.experiments.sweeps.run",

@@ -209,7 +209,7 @@ class Set(BuiltinModel):
         match operation.kind, operation.result:
             case (("add" | "remove"), _):
                 return False
-            case "read", list() | tuple():
+            case "read", list() | tuple() | set() | frozenset():
                 return True
             case "contains", True | False:
                 return True

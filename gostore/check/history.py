@@ -35,6 +35,7 @@ from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from gostore.core.errors import BadRequest, GoStoreError
+from gostore.protocol.value_json import from_json_field, to_json_field
 
 T = TypeVar("T")
 
@@ -287,7 +288,9 @@ def line_error(name: str, line: int, expected: str, found: str) -> BadRequest:
 
 def _parse(line: str) -> Any:
     try:
-        return json.loads(line)
+        parsed = json.loads(line)
+        has_typed = isinstance(parsed, dict) and "$packed" in line
+        return {name: from_json_field(part) for name, part in parsed.items()} if has_typed else parsed
     except (ValueError, RecursionError):
         return None
 
@@ -298,8 +301,14 @@ def _number(value: Any) -> float | None:
     raise BadRequest("a number of seconds as time_s")
 
 
+_dumps: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode
+
+
 def _line(value: Any) -> str:
     try:
-        return json.dumps(value, ensure_ascii=False, separators=(",", ":"), allow_nan=False) + "\n"
+        try:
+            return _dumps(value) + "\n"
+        except TypeError:
+            return _dumps({name: to_json_field(part) for name, part in value.items()}) + "\n"
     except (TypeError, ValueError) as error:
         raise BadRequest(f"a history holds JSON values only, not {value!r:.200} ({error})") from None

@@ -7,13 +7,21 @@ operation either leads to exactly one next state, or cannot have returned its re
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Sequence
 from copy import copy
-from dataclasses import dataclass
+from dataclasses import dataclass, is_dataclass
+from enum import Enum
+from itertools import chain
+from operator import itemgetter
 from typing import Any, Final, Protocol, Self
 
 from gostore.check.history import Operation, Outcome
 from gostore.core.errors import BadRequest
+from gostore.protocol.stand_ins import EnumStandIn, StandIn, stand_in
+from gostore.protocol.value_classes import fields_of
+from gostore.protocol.value_headers import DATACLASS, ENUM, name_of
+from gostore.protocol.value_text import format_value, stable_repr
 
 State = Any
 """The state of a model. It must be hashable, and is compared by equality."""
@@ -75,33 +83,66 @@ class Model(Protocol):
 
 
 def freeze(value: Any) -> FrozenValue:
-    """Return a hashable form of a JSON value or bytes. Two forms are equal only if the JSON values are equal.
+    """Return a hashable form of a JSON value, bytes, a set or a typed value. Equal forms mean equal values.
 
-    Raises :class:`BadRequest` for a value of any other type.
+    A named tuple or an ``IntEnum`` member counts as its plain value. Raises :class:`BadRequest` for any other type.
     """
     if value is None or isinstance(value, str | bytes) or type(value) is int:
         return value
     if isinstance(value, bool):
         return ("boolean", value)
     if isinstance(value, float):
-        return ("float", repr(value))
+        return ("float", float.__repr__(value))
     if isinstance(value, list | tuple):
-        return ("array", *(freeze(item) for item in value))
+        return ("array", *map(freeze, value))
     if isinstance(value, dict):
-        return ("map", *sorted((str(name), freeze(item)) for name, item in value.items()))
-    raise BadRequest(f"{value!r:.100} is a {type(value).__name__}; a history holds JSON values and bytes")
+        pairs = zip(map(_key_text, value), map(freeze, value.values()), strict=True)
+        return ("map", *chain.from_iterable(sorted(pairs, key=itemgetter(0))))
+    if isinstance(value, set | frozenset):
+        return ("set", *sorted(map(freeze, value), key=repr))
+    if isinstance(value, Enum | EnumStandIn):
+        if isinstance(value, int):
+            return int(value)
+        return ("enum", f"{name_of(type(value))} {value.name or value.value}")
+    if (fields := fields_of(value, compared_only=True)) is not None:
+        return ("dataclass", " ".join((name_of(type(value)), *fields)), *map(freeze, fields.values()))
+    raise BadRequest(
+        f"{value!r:.100} is a {type(value).__name__}; a history holds JSON values, bytes, sets, enums and dataclasses"
+    )
+
+
+def _key_text(key: Any) -> str:
+    """Return the key of a dictionary as a string, as JSON would store it."""
+    if isinstance(key, str):
+        return str.__str__(key)
+    if isinstance(key, tuple | frozenset | Enum | StandIn) or is_dataclass(key):
+        return format_value(_thaw_hashable(freeze(key)), sys.maxsize)
+    return str(key)
 
 
 def thaw(frozen: FrozenValue) -> Any:
-    """Convert a value that :func:`freeze` returned back to the JSON value."""
+    """Convert the result of :func:`freeze` back to a value. A dataclass or an enum member becomes a stand-in."""
     if not isinstance(frozen, tuple):
         return frozen
     kind, *rest = frozen
     if kind == "array":
-        return [thaw(item) for item in rest]
+        return list(map(thaw, rest))
     if kind == "map":
-        return {name: thaw(item) for name, item in rest}
+        return dict(zip(rest[::2], map(thaw, rest[1::2]), strict=True))
+    if kind == "set":
+        return set(map(_thaw_hashable, rest))
+    if kind == "enum":
+        return stand_in(ENUM, rest[0], [None])
+    if kind == "dataclass":
+        return stand_in(DATACLASS, rest[0], list(map(thaw, rest[1:])))
     return float(rest[0]) if kind == "float" else rest[0]
+
+
+def _thaw_hashable(frozen: FrozenValue) -> Any:
+    """Convert a frozen member of a set or key of a dictionary back, with tuples and frozen sets."""
+    if isinstance(frozen, tuple) and frozen[0] in ("array", "set"):
+        return (tuple if frozen[0] == "array" else frozenset)(map(_thaw_hashable, frozen[1:]))
+    return thaw(frozen)
 
 
 def operation_error(operation: Operation, what: str) -> BadRequest:
@@ -332,7 +373,7 @@ SHOWN_MAX: Final = 60
 def show_value(value: Any) -> str:
     if value is None:
         return "nothing"
-    text = f'"{value}"' if isinstance(value, str) else repr(value)
+    text = f'"{value}"' if isinstance(value, str) else stable_repr(value, sys.maxsize)
     half = SHOWN_MAX // 2
     return text if len(text) <= SHOWN_MAX else f"{text[: half - 1]}…{text[-half:]}"
 

@@ -21,6 +21,7 @@ from gostore.check.predicates import Predicate, name_of
 from gostore.check.user_properties import Replied
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
+from gostore.protocol.roles import node_names, role_of, roles_in, with_protocol
 
 BUDGET_MAX: Final = 50
 """The largest value allowed for ``timers`` and for ``crashes``."""
@@ -38,6 +39,8 @@ class _DefaultBudget(int):
 DEFAULT_TIMERS: Final = _DefaultBudget(2)
 """The default of ``timers``. The random mode of the model checker allows :data:`BUDGET_MAX` expiries instead."""
 
+DEFAULT_NODES: Final = 3
+
 _LISTS: Final = (list, tuple, set, frozenset)
 
 P = ParamSpec("P")
@@ -53,7 +56,10 @@ class Specification:
     * ``protocol`` is the class that the nodes run, and ``others`` maps single nodes to other classes. A lab leaves
       ``protocol`` out, and supplies the student's class with :meth:`replace`.
     * ``nodes`` is the number of nodes, which are then called ``n1``, ``n2``, ..., or a list of their names.
-    * ``ask`` lists the requests of each client, in order: ``{"n1": ["enter", ("add", 5)], "n1/2": [...]}``.
+    * A mapping of roles as ``protocol`` gives both: ``{"server": gs.role(Server, 3), "client": Client}``. A lab writes
+      None for the student's class, and :meth:`replace` fills it in.
+    * ``ask`` lists the requests of each client, in order: ``{"n1": ["enter", ("add", 5)], "n1/2": [...]}``. A request
+      that begins with the name of a node goes to that node: ``{"alice": [("n1", "write", 5), ("n2", "read")]}``.
     * ``timers`` and ``crashes`` are the fault budget: how many timers may expire, and how many power cuts may occur, on
       all nodes together. ``channels`` is ``"lossy"`` or ``"fifo"``.
     * ``timers={"n1": 2, "n3": 1}`` gives each node a budget of its own; the timers of the other nodes do not expire.
@@ -77,7 +83,7 @@ class Specification:
     """
 
     protocol: Any = None
-    nodes: int | Sequence[str] = 3
+    nodes: int | Sequence[str] = DEFAULT_NODES
     _: KW_ONLY
     others: Mapping[str, Any] | None = None
     channels: str = "lossy"
@@ -97,6 +103,9 @@ class Specification:
     symmetric: str | Collection[str | Collection[str]] | None = None
 
     def __post_init__(self) -> None:
+        if isinstance(self.nodes, Mapping):  # as in gs.simulate, the roles may stand in place of the nodes
+            object.__setattr__(self, "protocol", _filled(self.nodes, self.protocol))
+            object.__setattr__(self, "nodes", DEFAULT_NODES)
         check, always = normalize_checks(self.check, self.always)
         numbers = {name: from_numpy_scalar(getattr(self, name)) for name in ("nodes", "timers", "crashes")}
         for name, value in {"check": check, "always": always, **numbers}.items():
@@ -112,6 +121,8 @@ class Specification:
         is_names = isinstance(nodes, list | tuple) and all(isinstance(name, str) and name for name in nodes)
         if not (is_count or (is_names and 1 <= len(set(self.names)) == len(self.names) <= NODES_MAX)):
             raise ConfigError(f"nodes = {nodes!r:.100}: expected a number of nodes, or a list of distinct names")
+        if roles_in(self.protocol) and is_count and nodes not in (DEFAULT_NODES, len(self.names)):
+            raise ConfigError(f"nodes = {nodes}: the roles already give the number of nodes; change their counts")
         _validate_budget("crashes", self.crashes)
 
     def _validate_steering(self) -> None:
@@ -189,14 +200,21 @@ class Specification:
     def names(self) -> tuple[str, ...]:
         """The names of the nodes."""
         if isinstance(self.nodes, int):
-            return tuple(f"n{number}" for number in range(1, self.nodes + 1))
+            return node_names(roles_in(self.protocol)) or tuple(f"n{number}" for number in range(1, self.nodes + 1))
         return tuple(self.nodes)
+
+    @property
+    def roles(self) -> dict[str, tuple[str, ...]]:
+        """The nodes of each role, or an empty dictionary if there are no roles."""
+        names = self.names
+        return {role: tuple(name for name in names if role_of(name, (role,))) for role in roles_in(self.protocol)}
 
     @property
     def timer_budget(self) -> int:
         """The number of timer expiries that all nodes together may have."""
         if isinstance(self.timers, Mapping):
-            return sum(self.timers.values())
+            by_node = {name: most for key, most in self.timers.items() for name in self._members(key) or (key,)}
+            return sum(by_node.values())
         return int(self.timers) if self.has_default_timers else self.timers
 
     @property
@@ -255,9 +273,19 @@ class Specification:
         return tuple(sorted(tuple(name for name in self.names if name in group) for group in groups if group))
 
     def _nodes_called(self, argument: str, key: str) -> tuple[str, ...]:
-        if key not in self.names:
+        if not (members := self._members(key)):
             raise ConfigError(f"{argument}: there is no node {key!r}; there are {', '.join(self.names)}")
-        return (key,)
+        return members
+
+    def _members(self, key: str) -> tuple[str, ...]:
+        """Return the nodes of the role ``key``, or the node of that name; none if it is unknown."""
+        if key in (roles := self.roles):
+            return roles[key]
+        if key in self.names:
+            return (key,)
+        # The specification of a recorded run has a class for each node, and only their names show the roles.
+        has_names = not roles and not isinstance(self.nodes, int) and isinstance(key, str)
+        return tuple(name for name in self.names if has_names and role_of(name, (key,)))
 
     @property
     def reads_nodes(self) -> bool:
@@ -282,7 +310,10 @@ class Specification:
         return "" if self.always is None else name_of(self.always)
 
     def replace(self, **changes: Any) -> Self:
-        """Return a copy in which the given fields are changed."""
+        """Return a copy in which the given fields are changed. A class as ``protocol`` fills roles that have none."""
+        if "protocol" in changes and any(role.protocol is None for role in roles_in(self.protocol).values()):
+            given = changes["protocol"]
+            changes["protocol"] = given if isinstance(given, Mapping) else _filled(self.protocol, given)
         return replace(self, **changes)
 
 
@@ -306,6 +337,14 @@ def accepts_specification(engine: Callable[P, R]) -> Callable[P, R]:
         return engine(*bound.args, **bound.kwargs)
 
     return call
+
+
+def _filled(roles: Mapping[str, Any], protocol: Any) -> Mapping[str, Any]:
+    """Return ``roles`` with the class ``protocol`` in each role that has none."""
+    given = roles_in(roles)
+    if protocol is not None and all(role.protocol is not None for role in given.values()):
+        raise ConfigError("the roles already name the class of every node; pass them in place of the protocol")
+    return with_protocol(given, protocol)
 
 
 def _validate_budget(name: str, value: Any) -> None:

@@ -53,9 +53,11 @@ def explore(
 
     ``protocol`` is a class, or a :class:`~gostore.check.specification.Specification`; further arguments then replace
     its fields, as in ``gs.explore(spec, crashes=1)``. ``nodes`` is the number of nodes, or a list of their names.
+    A mapping of roles replaces both: ``gs.explore({"server": gs.role(Server, 3), "client": Client}, ...)``.
 
     ``ask`` maps a node to the requests that its client sends, one after the other; ``("add", 5)`` is a request with
-    arguments. Additional clients of a node are named ``"n1/2"``, ``"n1/3"`` and so on.
+    arguments. Additional clients of a node are named ``"n1/2"``, ``"n1/3"`` and so on. A request that begins with
+    the name of a node goes to that node, so ``{"alice": [("n1", "write", 5), ("n2", "read")]}`` is one client of two.
 
     ``check`` is the property to verify, as for :func:`gostore.check`: a model of the requests (``"lock"``, ``"queue"``,
     ..., or a class with ``step``) or a check of deliveries (``"order"``, ``"agreement"``, ``"once"``). ``always`` is an

@@ -20,6 +20,7 @@ from gostore.check.specification import Specification
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest
 from gostore.core.replay_token import TokenKind
+from gostore.explore.model.clients import request_entry
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.monitors import PlannedRequest
 from gostore.explore.model.transitions import Outcome
@@ -27,6 +28,7 @@ from gostore.explore.search.subsumption_search import Failure, Invariant, violat
 from gostore.explore.token_properties import TokenProperties, describe_missing
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import text_of as content_text
+from gostore.protocol.value_text import stable_repr
 from gostore.protocol.values import embed_packed, pack, unpack, unpack_embedded
 
 if TYPE_CHECKING:
@@ -34,6 +36,7 @@ if TYPE_CHECKING:
 
 PREFIX: Final = TokenKind.COUNTEREXAMPLE.value
 TOKEN_SIZE_BYTES_MAX: Final = 256 * 1024
+ARGUMENTS_CHARACTERS: Final = 10_000
 CUT: Final = ", but loses its power before this is saved, and starts again"
 """The clause for the usual crash during a save; see :func:`cut_text`."""
 _ARGUMENT_OF: Final = {"always": "always", "check": "check", "waits": "check"}
@@ -87,7 +90,12 @@ class Token:
         The nodes, channels and requests are the token's. A property of ``given`` replaces the stored one. Raises
         :class:`BadRequest`, with the name of what is missing, if ``given`` lacks the property that is violated.
         """
-        ask = {client[0].client: [(one.kind, *one.args) for one in client] for client in self.asks if client}
+        names = self.names
+        ask = {
+            client[0].client: [request_entry(one.client, names[one.node], one.kind, one.args, names) for one in client]
+            for client in self.asks
+            if client
+        }
         spec = self.properties.completed(given, self.check).replace(nodes=self.names, channels=self.channels, ask=ask)
         missing = self.properties.missing(spec)
         # The tokens of earlier releases store no names, but their kind of violation shows what the search had.
@@ -127,6 +135,8 @@ class Token:
             )
             parsed_steps = tuple((str(step), int(node), at, int(cut)) for step, node, at, cut in steps)
             properties = TokenProperties.from_wire(dict(*more))
+            if not all(0 <= ask.node < len(classes) for client in requests for ask in client):
+                raise ValueError("a request has no node")
             return cls(
                 int(nodes), channels, network, answers, requests, check, parsed_steps, what, kind, dict(classes),
                 properties,
@@ -299,7 +309,7 @@ def text_of(rules: Rules, world: GlobalState, step: Step) -> str:
             text = (
                 f"{ask.client} asks {name} to {ask.kind}" if ask.client != name else f"a client asks {name}: {ask.kind}"
             )
-            text += f"({', '.join(map(repr, ask.args))})" if ask.args else ""
+            text += f"({stable_repr(unpack(pack(list(ask.args))), ARGUMENTS_CHARACTERS)[1:-1]})" if ask.args else ""
         case "crash":
             text = f"{name} loses its power"
         case "start":

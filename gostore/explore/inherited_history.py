@@ -100,5 +100,5 @@ def history_after(cluster: SimProtocolCluster, rules: Rules, steps: Iterable[Ste
             pending[number] = history.invoke(client, kind, None, argument)
         for number, ok, data in rules.effects(walk.world, step)[0].told.replies:
             if number in pending:
-                (history.ok if ok else history.fail)(pending.pop(number), result=unpack(data))
+                (history.ok if ok else history.fail)(pending.pop(number), result=unpack(data, clients.judge.classes))
     return history

@@ -10,16 +10,17 @@ from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.explore.inherited_history import earlier_requests, summarize_initial_history
 from gostore.explore.model.agreement import AgreementRules
-from gostore.explore.model.clients import REQUESTS_MAX, Clients, InitialHistory
+from gostore.explore.model.clients import REQUESTS_MAX, Clients, InitialHistory, route_request
 from gostore.explore.model.global_state import PEEK, Budget, Rules
 from gostore.explore.model.monitors import AgreementMonitor, Check, PlannedRequest, PropertyMonitor, make_monitor
 from gostore.explore.model.object_states import NODES_MAX, HiddenStateFound
 from gostore.explore.model.observations import AssumptionRevised, Observations
 from gostore.explore.model.steering import Steering
 from gostore.explore.model.transitions import NodeTransitions, TrackedStateParts
-from gostore.protocol import prepare, programs
+from gostore.protocol import prepare_nodes
 from gostore.protocol.class_loading import Runnable
-from gostore.protocol.values import pack, unpack
+from gostore.protocol.value_classes import ClassTable, ClientClasses, table_of
+from gostore.protocol.values import copy_value
 
 if TYPE_CHECKING:
     from gostore.sim.protocol_cluster import SimProtocolCluster
@@ -48,6 +49,14 @@ class Setup:
     spec: Specification = field(default_factory=Specification)
     """The specification from which this configuration was compiled."""
     observed: Observations = field(default_factory=Observations)
+    classes: ClassTable = field(init=False, compare=False)
+    """The user's classes of typed values, in which the properties see requests, replies and deliveries."""
+
+    def __post_init__(self) -> None:
+        classes = table_of(self.programs)
+        asks = [[ask._replace(args=tuple(copy_value(list(ask.args), classes))) for ask in own] for own in self.asks]
+        object.__setattr__(self, "classes", classes)
+        object.__setattr__(self, "asks", tuple(map(tuple, asks)))
 
     def rules(self, network: str, budget: Budget, answers: str = "any") -> Rules:
         """Build the transition rules that the model checker searches, for a network model and a fault budget.
@@ -78,7 +87,9 @@ class Setup:
 
     def _monitor(self, asks: Mapping[int, PlannedRequest]) -> PropertyMonitor:
         spec, names = self.spec, list(self.names)
-        return make_monitor(self.check, asks, names, initial=spec.initial, kinds=spec.kinds, observed=self.observed)
+        monitor = make_monitor(self.check, asks, names, initial=spec.initial, kinds=spec.kinds, observed=self.observed)
+        monitor.classes = self.classes
+        return monitor
 
     def settled(self, work: Callable[[], T]) -> T:
         """Call ``work`` and return its result, restarting it whenever the protocol turns out to use untracked state.
@@ -123,7 +134,7 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
     names = spec.names
     if len(names) > NODES_MAX:
         raise ConfigError(f"nodes = {len(names)}: allowed are 1 to {NODES_MAX}; the number of orders grows quickly")
-    program, overrides = prepare(spec.protocol), programs(spec.others, spec.channels)
+    program, overrides, _ = prepare_nodes(spec.protocol, spec.others, spec.channels, names)
     requests = parse_client_requests(spec.ask, names)
     if spec.symmetric_groups and start is not None:
         raise ConfigError(
@@ -178,14 +189,18 @@ def parse_client_requests(
         raise ConfigError(f"ask = {ask!r:.100}: expected node -> requests, e.g. {{'n1': ['enter', 'leave']}}")
     clients = []
     for client, requests in ask.items():
-        node = str(client).partition("/")[0]
-        if node not in names:
-            raise ConfigError(f"ask: there is no node {node!r}; there are {', '.join(names)}")
         if isinstance(requests, str) or not isinstance(requests, Sequence) or len(requests) > REQUESTS_MAX:
             raise ConfigError(
                 f"ask[{client!r}] = {requests!r:.100}: expected a list of at most {REQUESTS_MAX} requests"
             )
-        clients.append(tuple(_ask(str(client), names.index(node), request) for request in requests))
+        routed = [route_request(str(client), request, names) for request in requests]
+        for node, _ in routed or [route_request(str(client), None, names)]:
+            if node not in names:
+                raise ConfigError(
+                    f"ask: there is no node {node!r}; there are {', '.join(names)}. A client with a name of its own "
+                    f"begins each request with a node: {{{client!r}: [({names[0]!r}, 'read')]}}"
+                )
+        clients.append(tuple(_ask(str(client), names.index(node), request) for node, request in routed))
     return tuple(clients)
 
 
@@ -196,6 +211,6 @@ def _ask(client: str, node: int, request: Any) -> PlannedRequest:
             f"ask[{client!r}]: {request!r:.100} is not a request; write 'enter', or ('add', 5) with arguments"
         )
     try:
-        return PlannedRequest(client, node, kind, tuple(unpack(pack(list(args)))))
+        return PlannedRequest(client, node, kind, tuple(copy_value(list(args), ClientClasses(tuple))))
     except (TypeError, ValueError) as error:
         raise BadRequest(f"ask[{client!r}]: {kind}: {error}") from None

@@ -19,6 +19,7 @@ from gostore.lab.checks import UNANSWERED, Draws, Inconclusive, Wrong
 from gostore.lab.sandbox import client as remote
 from gostore.lab.sandbox.client import RemoteObject, RemoteProgram, SandboxProcess
 from gostore.lab.sandbox.node_proxy import source_for_nodes
+from gostore.protocol.roles import roles_in, with_protocol
 from gostore.system.browser import IN_TAB
 from gostore.system.cpu_affinity import pin_to_one_cpu
 from gostore.usercode.runtime.error_reports import line_below
@@ -265,21 +266,26 @@ class ProtocolSubject(Subject):
         self._runs: dict[tuple[Any, ...], _SharedRun] = {}
 
     def simulate(
-        self, nodes: int | Sequence[str], draws: Draws | int, *, clocks_differ: bool = False, **options: Any
-    ) -> Any:
+        self, nodes: int | Sequence[str] | Mapping[str, Any], draws: Draws | int, *, clocks_differ: bool = False,
+        **options: Any,
+    ) -> Any:  # fmt: skip
         """Create a simulated cluster that runs the student's class, like :func:`gostore.simulate`.
 
-        ``nodes`` is their number or their names. ``clocks_differ`` skews the nodes' clocks by up to a minute.
+        ``nodes`` is their number, their names, or a mapping of roles with None for the student's class.
+        ``clocks_differ`` skews the nodes' clocks by up to a minute.
         """
         from gostore.lab.adversary import OtherClocks
         from gostore.sim import simulate
 
         seed = draws if isinstance(draws, int) else draws.number
         program = OtherClocks(self.student(self.hash_seed), Random(seed)) if clocks_differ else self.program()
-        if not isinstance(nodes, int):
-            program.names, nodes = tuple(nodes), len(nodes)
+        if isinstance(nodes, Mapping):
+            scenario: dict[str, Any] = {"nodes": with_protocol(roles_in(nodes), program)}
+        else:
+            program.names = None if isinstance(nodes, int) else tuple(nodes)
+            scenario = {"nodes": nodes if isinstance(nodes, int) else len(nodes), "protocol": program}
         options.setdefault("callbacks_max", CALLBACKS_MAX)
-        cluster = simulate(nodes, protocol=program, seed=seed, hashed=self.hashed, **options)
+        cluster = simulate(**scenario, seed=seed, hashed=self.hashed, **options)
         if not self.shown:
             cluster.forgo_notes()
         cluster.step_within(partial(_pin_to_one_cpu, self._students))
@@ -317,7 +323,9 @@ class ProtocolSubject(Subject):
 
     def simulate_scenario(self, spec: Specification, seed: int) -> Any:
         """Simulate the student's class with a specification's nodes, other classes and channels; return the cluster."""
-        return self.simulate(spec.nodes, seed, channels=spec.channels, others=spec.others)
+        return self.simulate(
+            spec.protocol if spec.roles else spec.nodes, seed, channels=spec.channels, others=spec.others
+        )
 
     def on_one_cpu(self) -> contextlib.AbstractContextManager[None]:
         """Pin the grader and the sandbox processes to one CPU, for a block in which they only take turns."""

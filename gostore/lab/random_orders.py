@@ -16,6 +16,7 @@ from gostore.check.api import check as judge
 from gostore.check.deliveries import Delivered
 from gostore.check.specification import Specification
 from gostore.core.errors import GoStoreError
+from gostore.explore.model.clients import route_request
 from gostore.lab.checks import Wrong
 
 ORDERS: Final = 25
@@ -72,9 +73,10 @@ async def _visit(cluster: Any, ask: Mapping[str, Sequence[Any]], crashes: int, r
 
     async def client(name: str, requests: Sequence[Any]) -> None:
         for request in requests:
-            kind, *arguments = (request,) if isinstance(request, str) else request
+            node, entry = route_request(name, request, cluster.nodes)
+            kind, *arguments = (entry,) if isinstance(entry, str) else entry
             try:
-                await cluster.ask(name.partition("/")[0], kind, *arguments, timeout_s=PATIENCE_S)
+                await cluster.ask(node, kind, *arguments, timeout_s=PATIENCE_S)
             except GoStoreError as error:
                 late.append(error.message)
                 return

@@ -139,7 +139,7 @@ class ProcessClusterBase(Cluster):
         record = read_record(self._place.root)
         self._foreign: list[str] = []
         if record is None:
-            names = list(self._contacts) or [f"n{number + 1}" for number in range(nodes or NODES_DEFAULT)]
+            names = list(self._contacts) or self._first_names(nodes or NODES_DEFAULT)
             members: dict[str, Any] = {name: {} for name in names}
             self._settings: dict[str, Any] = {}
             self._secret = secret or secrets.token_hex(16)
@@ -173,6 +173,10 @@ class ProcessClusterBase(Cluster):
         # The record keeps the old settings until the nodes have started with the new ones, which may be wrong.
         last_good = record["settings"] if record is not None and record["born"] else None
         self._proven: dict[str, Any] = last_good or _without_services(self._settings)
+
+    def _first_names(self, count: int) -> list[str]:
+        """Return the names of the nodes of a new cluster."""
+        return [f"n{number + 1}" for number in range(count)]
 
     @staticmethod
     def _check_shards(shards: int, born_with: int) -> None:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import weakref
+from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from gostore.client.connection import Connection
 from gostore.client.nodes import ProcessState
@@ -22,12 +23,13 @@ from gostore.core.errors import (
     Unreachable,
 )
 from gostore.core.events import Event
-from gostore.core.policy_slots import PolicySource
-from gostore.launch.cluster_dir import ClusterDirectory
+from gostore.launch.cluster_dir import FILES, ClusterDirectory
 from gostore.launch.process_cluster import ProcessClusterBase
-from gostore.protocol import auxiliary_programs, prepare, programs
+from gostore.protocol import auxiliary_programs, prepare_nodes
 from gostore.protocol.class_loading import Runnable
+from gostore.protocol.roles import role_of
 from gostore.protocol.saved_value import LIFE
+from gostore.protocol.value_classes import table_of
 from gostore.protocol.values import pack, unpack, unpack_embedded
 from gostore.recordings.input_log import delete_input_logs, read_input_logs
 from gostore.recordings.recording import Recording
@@ -36,6 +38,9 @@ from gostore.testbed.base import check_number
 from gostore.testbed.protocol_cluster import ProtocolCluster, attributes_in, unwrap_reply
 from gostore.testbed.recording_builder import recording_of
 from gostore.testbed.state_history import StateHistory, history_of_recording
+
+if TYPE_CHECKING:
+    from gostore.protocol import ProtocolArgument
 
 BEGIN_TIMEOUT_S: Final = 15.0
 
@@ -47,7 +52,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         self,
         place: ClusterDirectory,
         nodes: int | None,
-        protocol: type | PolicySource | Runnable,
+        protocol: ProtocolArgument,
         *,
         others: Mapping[str, Any] | None,
         channels: str,
@@ -56,10 +61,12 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         timeout_s: float,
     ) -> None:
         check_number("timeout_s", timeout_s)
-        self._program = prepare(protocol)
+        self._program, overrides, self._roles = prepare_nodes(protocol, others, channels)
         if services := auxiliary_programs(self._program):
             raise ConfigError(f"services = {list(services)}: only a simulated cluster has them; use gs.simulate(...)")
-        self._others_run = programs(others, channels)
+        self._others_run = overrides if self._roles is None else self._roles.others
+        self.classes = table_of((self._program, *overrides.values(), *(self._roles.programs if self._roles else ())))
+        nodes = nodes if self._roles is None else len(self._roles.names)
         self._known: dict[str, None] = {}
         """The names of all nodes on which the protocol has started, including removed ones."""
         self._left: Recording | None = None
@@ -71,6 +78,23 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         self._subscriptions.append(("messages", ("message",), -1.0))
         if unknown := [node for node in self._others_run if node not in self.nodes]:
             raise ConfigError(f"others: there is no node {unknown[0]!r}; there are {', '.join(self.nodes)}")
+        if (roles := self._roles) and Counter(role_of(node, roles.roles) for node in self.nodes) != Counter(
+            role_of(node, roles.roles) for node in roles.names
+        ):
+            raise ConfigError(f"{place.root} holds the nodes {', '.join(self.nodes)}; give the roles these counts")
+
+    def _first_names(self, count: int) -> list[str]:
+        if self._roles is None:
+            return super()._first_names(count)
+        if taken := [name for name in self._roles.names if name.lower() in FILES]:
+            raise ConfigError(
+                f"the role {taken[0]!r}: the cluster's directory has a file of this name; choose another one, or give "
+                "the role a count, which numbers its nodes"
+            )
+        return list(self._roles.names)
+
+    def _program_of(self, name: str) -> Runnable:
+        return self._others_run.get(name) or (self._roles.program_of(name) if self._roles else self._program)
 
     def _sources(self, policies: Mapping[str, type]) -> dict[str, Any]:
         if self._settings.get("policies") is not None and "protocol" not in self._settings["policies"]:
@@ -81,8 +105,8 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
 
     def _config(self, name: str, join: tuple[str, ...], **options: Any) -> NodeConfig:
         config = super()._config(name, join, **options)
-        other = self._others_run.get(name)
-        return config if other is None else replace(config, policies={"protocol": other.source.to_wire()})
+        own = self._program_of(name)
+        return config if own is self._program else replace(config, policies={"protocol": own.source.to_wire()})
 
     # recording
 
@@ -97,7 +121,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
 
     def original_programs(self) -> dict[str, Runnable]:
         """Return the user's protocol code of every node that has run, including the removed ones."""
-        return {name: self._others_run.get(name, self._program) for name in self._known}
+        return {name: self._program_of(name) for name in self._known}
 
     def state_history(self) -> StateHistory:
         """Return the history of the nodes' states so far, from their input logs."""
@@ -139,7 +163,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
 
     def _on_event(self, event: Event) -> None:
         if event.kind == "deliver":
-            cast(dict[str, Any], event.data)["value"] = unpack_embedded(event.data["value"])
+            cast(dict[str, Any], event.data)["value"] = unpack_embedded(event.data["value"], self.classes)
         super()._on_event(event)
 
     async def _begin(self, names: list[str]) -> None:
@@ -193,9 +217,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         await self._tell(name, "meet")  # It has missed the nodes that were added meanwhile.
 
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
-        if settings:
-            raise ConfigError(f"{next(iter(settings))}: a node of a protocol cluster has no settings")
-        added = await super()._add_node(name, settings)
+        added = await super()._add_node(self._new_name(name, settings, self._known), {})
         await self._meet(but=added)
         await self._begin([added])
         return added
@@ -210,7 +232,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
 
     async def _ask(self, node: str, operation: int, kind: str, args: tuple[Any, ...], timeout_s: float) -> Any:
         try:
-            data = pack(list(args))
+            data = pack(list(args), self.classes)
         except (TypeError, ValueError) as error:
             raise BadRequest(f"ask({node!r}, {kind!r}): {error}") from None
         if not self.life_of(node).alive:
@@ -225,7 +247,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
             why = self._failure_of(node) or f"{node} {self.why_ended(node)}"
             raise Unavailable(f"no answer to {kind}: {why}", definite=error.definite) from None
         ok = answer.value
-        return unwrap_reply(node, kind, ok, unpack(bytes(answer.data)))
+        return unwrap_reply(node, kind, ok, unpack(bytes(answer.data), self.classes))
 
     # inspection
 

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from gostore.core.errors import BadRequest
+from gostore.explore.model.clients import request_entry
 from gostore.play.game import Game, GameTokenStep
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack_foreign as unpack
@@ -22,7 +23,8 @@ def asks_of_run(cluster: Any) -> dict[str, list[Any]]:
     """Return the requests that each client sent in a run, in the format of the ``ask`` argument of ``gs.play``."""
     asks: dict[str, list[Any]] = {}
     for operation in cluster.history:
-        asks.setdefault(str(operation.process), []).append((operation.kind, *operation.argument["args"]))
+        client, node, args = str(operation.process), operation.argument["node"], operation.argument["args"]
+        asks.setdefault(client, []).append(request_entry(client, node, operation.kind, args, cluster.nodes))
     return asks
 
 
@@ -54,7 +56,8 @@ def asks_of_recording(recording: Recording, steps: Sequence[RecordedStep]) -> di
     for step in steps:
         if step.kind == REQUEST and step.what[1] < len(recording.asked):
             process = recording.asked[step.what[1]].process
-            asks.setdefault(process, []).append((step.what[2], *unpack(step.what[3])))
+            entry = request_entry(process, step.node, step.what[2], unpack(step.what[3]), recording.nodes)
+            asks.setdefault(process, []).append(entry)
     return asks
 
 

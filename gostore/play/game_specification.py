@@ -10,7 +10,7 @@ from gostore.explore.counterexample_token import Token
 from gostore.explore.search_config import parse_client_requests
 from gostore.play.property_status import has_property
 from gostore.play.request_discovery import ROUNDS, find_request_kinds, infer_check
-from gostore.protocol import prepare
+from gostore.protocol import prepare_nodes
 
 
 def completed_by_replay(spec: Specification, replayed: Specification) -> Specification:
@@ -48,9 +48,11 @@ def with_token(spec: Specification, token: Token) -> Specification:
 
 def with_defaults(spec: Specification, *, infers_check: bool) -> Specification:
     """Fill in the defaults of ``gs.play``: the requests that the protocol class handles, and a check that fits them."""
-    kinds = find_request_kinds(prepare(spec.protocol).source.source)
+    program, by_role, _ = prepare_nodes(spec.protocol, None, spec.channels, spec.names)
+    by_node = {name: find_request_kinds(by_role.get(name, program).source.source) for name in spec.names}
+    kinds = next(filter(None, by_node.values()), [])
     if spec.ask is None and kinds:
-        spec = spec.replace(ask=dict.fromkeys(spec.names, kinds * ROUNDS))
+        spec = spec.replace(ask={name: own * ROUNDS for name, own in by_node.items() if own})
     return spec.replace(check=infer_check(kinds)) if infers_check and not has_property(spec) else spec
 
 

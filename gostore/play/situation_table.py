@@ -16,6 +16,7 @@ import traitlets
 
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, GoStoreError
+from gostore.explore.model.clients import route_request
 from gostore.explore.model.global_state import Budget
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup, setup_for
@@ -24,6 +25,7 @@ from gostore.play.from_run import asks_of_run
 from gostore.play.game import with_invariant
 from gostore.play.player import Player, make_player
 from gostore.play.situation_search import count_situations, find_situation_steps, random_game
+from gostore.protocol.class_loading import has_role
 from gostore.viz.assets import build_widget_module
 from gostore.viz.cluster.view_model import plural
 from gostore.viz.static_image import live
@@ -168,18 +170,21 @@ def _scenario_of(run: Any, spec: Specification) -> Specification:
     """
     programs = run.programs()
     names = list(programs)
-    clients = [(client, requests) for client, requests in asks_of_run(run).items() if _node_of(client) in names]
+    gone = {str(operation.process) for operation in run.history if operation.argument["node"] not in names}
+    clients = [(client, requests) for client, requests in asks_of_run(run).items() if client not in gone]
     asks = {client: requests[:ASKED] for client, requests in clients[:CLIENTS]}
-    if len(asked := {_node_of(client) for client in asks}) == 1:
-        other = next((name for name in names if name not in asked), f"{names[0]}/2")
+    if len(asked := {route_request(client, request, names)[0] for client in asks for request in asks[client]}) == 1:
+        (node,) = asked
+        alike = (
+            name
+            for name in names
+            if name != node and (programs[name] is programs[node] or not has_role(programs[name]))
+        )
+        other = next(alike, f"{node}/2")
         asks.setdefault(other, next(iter(asks.values())))
     return spec.replace(
         protocol=programs[names[0]], nodes=names, others=dict(programs), channels=run.channels, ask=asks or spec.ask
     )
-
-
-def _node_of(client: str) -> str:
-    return client.partition("/")[0]
 
 
 def situations_of_search(found: Setup, always: Invariant | None, budget: Budget) -> Situations:

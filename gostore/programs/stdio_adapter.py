@@ -28,6 +28,8 @@ from gostore.protocol import prepare
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.saved_value import begin_incarnation
+from gostore.protocol.value_json import as_plain_json
+from gostore.protocol.value_walk import is_plain_value
 from gostore.protocol.values import pack, unpack
 from gostore.usercode.runtime.virtual_time import Clock
 
@@ -152,11 +154,11 @@ class StdioNode:
     def send(self, to: str, number: int, stamp: int, label: str, data: bytes) -> None:
         message = unpack(data)
         plain = isinstance(message, dict) and isinstance(message.get("type"), str) and _as_json(message) == message
-        self._print(to, message if plain else {"type": label, PACKED: data.hex()})
+        self._print(to, message if plain and is_plain_value(message) else {"type": label, PACKED: data.hex()})
 
     def reply(self, request: int, ok: bool, data: bytes) -> None:
         client, msg_id, kind = self._pending.pop(request)
-        value = unpack(data)
+        value = as_plain_json(unpack(data))
         if ok:
             fields = value if isinstance(value, dict) else {} if value is None else {"value": value}
             self._print(client, {"type": f"{kind}_ok", **fields, "in_reply_to": msg_id})

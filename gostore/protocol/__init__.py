@@ -17,6 +17,8 @@ if TYPE_CHECKING:
     from gostore.protocol.role_programs import RolePrograms
     from gostore.protocol.roles import Role
 
+    ProtocolArgument = type | Role | Mapping[str, type | Role] | PolicySource | Runnable
+
 CHANNELS: Final = ("lossy", "fifo")
 """The supported kinds of channel: ``lossy`` sends datagrams; ``fifo`` is ordered and reliable while both nodes are up.
 """

@@ -80,6 +80,7 @@ class Program:
         self._definitions: Mapping[str, object] = {}
         """The objects of the user's program from which the source was captured, by name."""
         self._originals: Mapping[str, type] = {}
+        self._in_roles: dict[bytes, Program] = {}
 
     @classmethod
     def of(cls, protocol: type, role: Mapping[str, Any] | None = None, also: Iterable[type] = ()) -> Self:
@@ -95,9 +96,15 @@ class Program:
         program._originals = shareable_classes(copied, protocol, source.source)
         return program
 
-    def in_role(self, role: bytes) -> Program:
-        """Return this class with the roles and parameters that :func:`packed_role` has serialized."""
-        program = Program(source_in_role(self.source, role))
+    def in_role(self, role: bytes | None) -> Program:
+        """Return this class with the roles and parameters that :func:`packed_role` has serialized, if any."""
+        if role is not None and role not in self._in_roles:
+            self._in_roles[role] = self.with_source(source_in_role(self.source, role))
+        return self if role is None else self._in_roles[role]
+
+    def with_source(self, source: PolicySource) -> Program:
+        """Compile a variant of this class's source that has the same classes of typed values."""
+        program = Program(source)
         program._definitions, program._originals = self._definitions, self._originals
         return program
 

@@ -7,7 +7,7 @@ every place that the source reaches: real processes, recordings, and the hash in
 from __future__ import annotations
 
 import inspect
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from gostore.core.errors import ConfigError, PolicyError
@@ -88,7 +88,12 @@ class RolePrograms:
             )
         return self._programs[role]
 
-    def new_node(self, name: str | None, role: Any, used: Mapping[str, Any]) -> str:
+    @property
+    def programs(self) -> list[Runnable]:
+        """The class of each role, including those that have no node yet."""
+        return list(self._programs.values())
+
+    def new_node(self, name: str | None, role: Any, used: Collection[str]) -> str:
         """Return the name for ``add_node(name, role=role)`` in a cluster that has had the nodes ``used``."""
         if role is not None and role not in self.roles:
             raise ConfigError(f"role = {role!r:.100}: the roles are {', '.join(self.roles)}")

@@ -20,6 +20,8 @@ NODES_MAX: Final = 10_000
 
 _ROLE_NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_-]{0,31}")
 _NUMBER: Final = re.compile(r"(?:[1-9][0-9]*)?")
+_RESERVED: Final = ("testbed",)
+"""The name under which the journal records injected faults."""
 _EXAMPLE: Final = "{'server': gs.role(Server, 3), 'client': Client}"
 
 
@@ -75,6 +77,8 @@ def roles_in(protocol: Any) -> dict[str, Role]:
             raise ConfigError(
                 f"the role {name!r:.100}: a name begins with a letter, and has at most 32 letters, digits, _ and -"
             )
+        if name.lower() in _RESERVED:
+            raise ConfigError(f"the role {name!r}: GoStore uses that name itself; choose another one")
         if isinstance(given, tuple | list | int | str):
             raise ConfigError(f"the role {name!r} is {given!r:.100}: expected a class or a role, as in {_EXAMPLE}")
     roles = {name: given if isinstance(given, Role) else Role(given) for name, given in protocol.items()}

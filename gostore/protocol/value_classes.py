@@ -64,6 +64,8 @@ class ClassTable:
     """Whether sets and typed values can be sent."""
 
     def __init__(self) -> None:
+        self.hook: Callable[[int, bytes], Any] | None = None
+        """The function with which :func:`~gostore.protocol.values.unpack` reads extensions, once it has been used."""
         self._encoders: dict[type, Encoder | None] = {}
         self._decoders: dict[tuple[int, str], Decoder] = {}
 
@@ -254,8 +256,11 @@ def _is_alike(one: type, other: type) -> bool:
     return code == code_of(other) and (code in (ENUM, MIXED_ENUM) or declared_fields(one) == declared_fields(other))
 
 
-def fields_of(value: Any) -> dict[str, Any] | None:
-    """Return the fields of a dataclass, a named tuple or a stand-in for one, by name; None for any other value."""
+def fields_of(value: Any, *, compared_only: bool = False) -> dict[str, Any] | None:
+    """Return the fields of a dataclass, a named tuple or a stand-in for one, by name; None for any other value.
+
+    ``compared_only`` omits the fields that are declared with ``compare=False``.
+    """
     cls = type(value)
     code = cls.__wire__[0] if issubclass(cls, StandIn) else code_of(cls)
     if code == NAMED_TUPLE:
@@ -263,9 +268,10 @@ def fields_of(value: Any) -> dict[str, Any] | None:
     if code != DATACLASS:
         return None
     if isinstance(value, StandIn):
-        marks = value.__header__.marks
-        return {name: part for (name, part), mark in zip(vars(value).items(), marks, strict=True) if mark != EXTRA}
-    return {name: getattr(value, name) for name in declared_fields(cls) if hasattr(value, name)}
+        marked = zip(vars(value).items(), value.__header__.marks, strict=True)
+        return {name: part for (name, part), mark in marked if not (mark if compared_only else mark == EXTRA)}
+    names = [name for name, word in declared_fields(cls).items() if name == word or not compared_only]
+    return {name: getattr(value, name) for name in names if hasattr(value, name)}
 
 
 # sending

@@ -80,19 +80,25 @@ def _check_limits(value: Any, data: bytes) -> None:
         raise ValueError(f"this value cannot be sent: {_TOO_DEEP}")
 
 
-def unpack(data: bytes, classes: ClassTable | None = None) -> Any:
+def unpack(data: bytes, classes: ClassTable = NO_CLASSES) -> Any:
     """Deserialize a value. A typed value whose class is not in ``classes`` becomes a stand-in.
 
     ``data`` need not be trusted. Raises ``ValueError`` or ``TypeError`` if it is malformed or nested too deeply, or if
     a typed value does not fit its class.
     """
-    hook = _without_classes if classes is None else partial(_extension, classes, 0)
+    if (hook := classes.hook) is None:
+        hook = classes.hook = partial(_extension, classes, 0)
     return msgpack.unpackb(data, ext_hook=hook, strict_map_key=False)
 
 
 def unpack_foreign(data: bytes, depth: int = 0) -> Any:
     """Deserialize data that :func:`pack` may not have produced, and that ``depth`` tuples enclose."""
     return msgpack.unpackb(data, ext_hook=partial(_extension, NO_CLASSES, depth), strict_map_key=False)
+
+
+def copy_value(value: Any, classes: ClassTable) -> Any:
+    """Return a value as it would arrive at a party that has ``classes`` and has sent it. Raises like :func:`pack`."""
+    return unpack(pack(value, classes), classes)
 
 
 def embed_packed(data: bytes) -> msgpack.ExtType:
@@ -102,7 +108,7 @@ def embed_packed(data: bytes) -> msgpack.ExtType:
     return msgpack.ExtType(EMBEDDED, data)
 
 
-def unpack_embedded(value: msgpack.ExtType, classes: ClassTable | None = None) -> Any:
+def unpack_embedded(value: msgpack.ExtType, classes: ClassTable = NO_CLASSES) -> Any:
     return unpack(value.data, classes)
 
 
@@ -245,9 +251,6 @@ def _extension(classes: ClassTable, depth: int, code: int, data: bytes) -> Any:
             raise ValueError(_TOO_DEEP) from None
     parts = msgpack.unpackb(data, ext_hook=partial(_extension, classes, depth + 1), strict_map_key=False)
     return tuple(parts) if code == TUPLE else _built(classes, code, parts)
-
-
-_without_classes: Final = partial(_extension, NO_CLASSES, 0)
 
 
 def _expand_packed(classes: ClassTable, part: Any) -> Opened | None:

@@ -37,7 +37,7 @@ def with_recorded_constants(program: Runnable, recorded_source: str) -> Runnable
     for line in program.source.source.split("\n"):
         assignment = line.partition(_CONDITION)[0]
         lines.append(assignment + _CONDITION + recorded[assignment] if assignment in recorded else line)
-    return Program(replace(program.source, source="\n".join(lines)))
+    return program.with_source(replace(program.source, source="\n".join(lines)))
 
 
 class _TimeUnpickler(pickle.Unpickler):

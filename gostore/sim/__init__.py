@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any, overload
 from gostore.lazy import lazy
 
 if TYPE_CHECKING:
-    from gostore.core.policy_slots import PolicySource
-    from gostore.protocol.class_loading import Runnable
+    from gostore.protocol import ProtocolArgument
+    from gostore.protocol.roles import Role
     from gostore.sim.cluster import SimCluster
     from gostore.sim.loop import Processor
     from gostore.sim.net import NetConfig
@@ -33,16 +33,27 @@ _HOMES = {
 }
 
 
+class _DefaultCount(int):
+    """A number of nodes that the user has not chosen, so that it does not conflict with roles."""
+
+    __slots__ = ()
+
+
+_DEFAULT_NODES = _DefaultCount(5)
+
+
 @overload
 def simulate(nodes: int = ..., *, protocol: None = None, **options: Any) -> SimCluster: ...
 @overload
-def simulate(nodes: int = ..., *, protocol: type | PolicySource | Runnable, **options: Any) -> SimProtocolCluster: ...
+def simulate(nodes: Mapping[str, type | Role], **options: Any) -> SimProtocolCluster: ...
+@overload
+def simulate(nodes: int = ..., *, protocol: ProtocolArgument, **options: Any) -> SimProtocolCluster: ...
 def simulate(
-    nodes: int = 5,
+    nodes: int | Mapping[str, type | Role] = _DEFAULT_NODES,
     *,
     seed: int | str = 0,
-    protocol: type | PolicySource | Runnable | None = None,
-    others: Mapping[str, type] | None = None,
+    protocol: ProtocolArgument | None = None,
+    others: Mapping[str, type | Role] | None = None,
     channels: str = "lossy",
     name: str = "gostore",
     placement: type | None = None,
@@ -64,7 +75,8 @@ def simulate(
     your calls determine everything that happens, so every run is reproducible.
 
     ``placement``, ``policies``, ``services``, ``settings``, ``timeout_s``, ``protocol``, ``others`` and ``channels``
-    have the same meaning as in :func:`gostore.launch.launch`.
+    have the same meaning as in :func:`gostore.launch.launch`. So has a mapping of roles in place of ``nodes``:
+    ``gs.simulate({"server": gs.role(Server, 3), "client": Client})``.
 
     ``latency`` sets the delay of messages between nodes, in seconds. It is a number, a list of measured times, a
     distribution of ``scipy.stats``, a function that takes any of ``rng``, ``sender``, ``receiver`` and ``message``, or
@@ -89,7 +101,11 @@ def simulate(
     from gostore.sim.base import SimOptions
 
     refuse_misspelled(simulate, settings)
-    nodes, seed = from_numpy_scalar(nodes), from_numpy_scalar(seed)
+    count, seed = int(nodes) if nodes is _DEFAULT_NODES else from_numpy_scalar(nodes), from_numpy_scalar(seed)
+    if isinstance(nodes, Mapping) or isinstance(protocol, Mapping):
+        from gostore.protocol import split_arguments
+
+        _, protocol = split_arguments(None if nodes is _DEFAULT_NODES else nodes, protocol)
     options = SimOptions(
         seed, name, net, processor, trace_sink, timeout_s, virtual_s_max, callbacks_max, latency, hashed
     )
@@ -103,12 +119,14 @@ def simulate(
         if names:
             own, settings["services"] = _as_classes(own, names)
         slots = {**(policies or {}), **own, **({"placement": placement} if placement is not None else {})}
-        return SimCluster(nodes, options, slots, settings)
-    from gostore.protocol import prepare, programs, refuse_store_options
+        return SimCluster(count, options, slots, settings)
+    from gostore.protocol import prepare_nodes, refuse_store_options
     from gostore.sim.protocol_cluster import SimProtocolCluster
 
     refuse_store_options(placement=placement, policies=policies, services=services, **settings)
-    return SimProtocolCluster(nodes, prepare(protocol), options, others=programs(others, channels), channels=channels)
+    program, overrides, roles = prepare_nodes(protocol, others, channels)
+    count = count if roles is None else len(roles.names)
+    return SimProtocolCluster(count, program, options, others=overrides, channels=channels, roles=roles)
 
 
 def _as_classes(own: dict[str, type], names: list[str]) -> tuple[dict[str, type], list[str]]:

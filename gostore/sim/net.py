@@ -157,6 +157,8 @@ class Network:
         self.drops: dict[str, int] = {}
         self.on_drop: Callable[[str, int, int, bytes], None] | None = None
         """Called for every lost datagram with the reason, the sender's index, the target's (0: none) and the data."""
+        self.client = CLIENT
+        """The name of the host that runs the user's calls."""
         self.latency: Draw | None = None
         """The user-defined latency model for messages between nodes, if any. It does not apply to clients."""
         self.message_of: Callable[[bytes], Any] | None = None
@@ -304,7 +306,7 @@ class Network:
 
     def draw_s(self, link: Link, source: Host, target: Host, data: bytes = b"") -> float:
         """Sample the latency of one packet from ``source`` to ``target``, in seconds."""
-        if self.latency is None or CLIENT in (source.name, target.name):
+        if self.latency is None or self.client in (source.name, target.name):
             return link.draw_s(source.rng)
         try:
             latency_s = self.latency(source.rng, source.name, target.name, lambda: self._value_of(data))

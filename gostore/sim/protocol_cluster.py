@@ -26,6 +26,8 @@ from gostore.protocol import auxiliary_programs, names_of, open_programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.message_labels import attributes_of
+from gostore.protocol.role_programs import RolePrograms
+from gostore.protocol.value_classes import table_of
 from gostore.protocol.values import pack, unpack
 from gostore.recordings.memory_input_log import MemoryInputLog
 from gostore.recordings.recorder import RecordingProtocol
@@ -56,6 +58,8 @@ from gostore.usercode.runtime.module_isolation import on_shared
 from gostore.usercode.runtime.resource_limits import ResourceLimits
 
 NODES_MAX: Final = 10_000
+OUTSIDE_CLIENT: Final = "the caller"
+"""The name of the machine that runs the user's calls if a node is called ``client``."""
 NOTED_MAX: Final = 100_000
 """A simulation stops logging inputs for a recording after this many callbacks. Each takes about 200 bytes."""
 NOTED_NODES_MAX: Final = 100
@@ -94,18 +98,24 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     heard = frozenset({"deliver", "node_failed", "node_started", "note"})
 
     def __init__(
-        self, nodes: int, program: Runnable, options: SimOptions, *, others: Mapping[str, Runnable], channels: str
-    ) -> None:
+        self, nodes: int, program: Runnable, options: SimOptions, *, others: Mapping[str, Runnable], channels: str,
+        roles: RolePrograms | None = None,
+    ) -> None:  # fmt: skip
         if type(nodes) is not int or not 1 <= nodes <= NODES_MAX:
             raise ConfigError(f"nodes = {nodes!r}: allowed are 1 to {NODES_MAX}")
         world = options.world()
-        world.net.message_of = lambda packet: unpack(cast(SimProtocolMessage, packet).parts[4])
+        names = names_of(program, nodes) if roles is None else roles.names
+        if world.net.client in (*names, *(roles.roles if roles else ())):
+            world.net.client = OUTSIDE_CLIENT
+        classes = table_of((program, *others.values(), *(roles.programs if roles else ())))
+        world.net.message_of = lambda packet: unpack(cast(SimProtocolMessage, packet).parts[4], classes)
         runner = _Runner(
             ResourceLimits(nodes), world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max
         )
         world.net.shuffle_ties()
         super().__init__(options, world, runner)
         self.protocol, self.channels = program.name, channels
+        self.classes, self._roles = classes, roles
         self._seed = self.history.seed = world.seed
         program, others, self._programs_end = open_programs(program, others)
         self._program = program
@@ -127,7 +137,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._watchers: list[Callable[[Mapping[str, Any]], object]] = []
         self.faults = ProtocolFaults(cast(Any, self))
         self.mail = MessageRouting(FifoChannels(world.net, deliver) if channels == "fifo" else None)
-        for name in names_of(program, nodes):
+        for name in names:
             self._add_place(name, others.get(name, program))
         # A program's services run on separate machines. They do not count as nodes, so no faults are injected into
         # them.
@@ -202,14 +212,13 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
                 record.driver.meet(self._names.besides(record.name))
 
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
-        if settings:
-            raise ConfigError(f"{next(iter(settings))}: a node of a protocol cluster has no settings")
+        name = self._new_name(name, settings, (*self._places, *self._removed))
         if len(self._places) >= NODES_MAX:
             raise BadRequest(f"there are {NODES_MAX} nodes already")
         number = len(self._places) + 1
         while name is None or name in self.sim.nodes:
             name, number = f"n{number}", number + 1
-        record = self._add_place(name, self._program)
+        record = self._add_place(name, self._roles.program_of(name) if self._roles else self._program)
         await cover_new_nodes(self.faults)
         self._names = NodeNames(self._places)
         self._power_on(record)
@@ -266,7 +275,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             failure = Unavailable(self._failure_of(node) or f"{node} does not run: it {self.why_ended(node)}")
             raise failure.with_traceback(record.raised if record.life is ProcessState.CRASHED else None)
         try:
-            data = pack(list(args))
+            data = pack(list(args), self.classes)
         except (TypeError, ValueError) as error:
             raise BadRequest(f"ask({node!r}, {kind!r}): {error}") from None
         self._last_request = number = self._last_request + 1
@@ -281,7 +290,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             raise self._unanswered(node, kind, timeout_s) from None
         finally:
             self._asked.pop(number, None)
-        return unwrap_reply(node, kind, ok, unpack(answer))
+        return unwrap_reply(node, kind, ok, unpack(answer, self.classes))
 
     def _latency_s(self, node: str) -> float:
         client = self.sim.client()

@@ -240,7 +240,7 @@ class NodeWire:
         self._cluster._on_reply(self._place.name, request, ok, data)
 
     def delivered(self, data: bytes) -> Any:
-        return unpack(data)
+        return unpack(data, self._cluster.classes)
 
     def asked(self) -> int:
         asked: int = self._cluster._last_request

@@ -256,11 +256,12 @@ class World:
             raise SimulationError(f"there is no node {name!r}; there are: {known}", seed=self.seed, time_s=self.now)
         return node
 
-    def client(self, name: str = CLIENT) -> SimNode:
+    def client(self, name: str | None = None) -> SimNode:
         """Return the simulated machine that runs the user's calls, creating it on first use.
 
         It has no main process, and its CPU time is free.
         """
+        name = name or self.net.client
         return self.nodes.get(name) or self.add_node(name, processor=Processor(0.0, 0.0))
 
     # -- machine faults; network faults are methods of ``net``

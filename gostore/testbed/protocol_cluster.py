@@ -7,7 +7,7 @@ import logging
 import weakref
 from abc import abstractmethod
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -16,11 +16,13 @@ from gostore.check.history import History, Outcome
 from gostore.client.nodes import ProcessState
 from gostore.client.status.snapshot import SCHEMA_VERSION
 from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
-from gostore.core.errors import BadRequest, NotSupported, RequestFailed, Timeout
+from gostore.core.errors import BadRequest, ConfigError, NotSupported, RequestFailed, Timeout
 from gostore.core.events import Event
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.lazy_views import load_view
 from gostore.protocol.class_loading import Runnable
+from gostore.protocol.role_programs import RolePrograms
+from gostore.protocol.value_classes import ClassTable
 from gostore.recordings.recording import Recording
 from gostore.testbed.base import STATUS_TIMEOUT_S, Cluster, check_number
 from gostore.usercode.runtime.error_reports import line_below, note_failure
@@ -108,6 +110,9 @@ class ProtocolCluster(Cluster):
     protocol: str
     """The name of the class that the nodes run."""
     channels: str
+    classes: ClassTable
+    """The user's own classes of typed values, in which replies and deliveries arrive."""
+    _roles: RolePrograms | None
 
     def __init__(self, name: str, runner: Runner) -> None:
         super().__init__(name, runner)
@@ -129,6 +134,19 @@ class ProtocolCluster(Cluster):
         """Number of the nodes' ``print`` outputs shown so far. Set it to :data:`PRINTED_MAX` to show no more."""
         self._busy: dict[str, None] = {}
         self._seed: int | str | None = None
+
+    def _new_name(self, name: str | None, settings: Mapping[str, Any], used: Collection[str]) -> str | None:
+        """Validate the arguments of ``add_node``, and return the node's name, or None for the next of n1, n2, ...
+
+        ``used`` has the names of all nodes that the cluster has had. Raises :class:`ConfigError`.
+        """
+        if unknown := [key for key in settings if key != "role"]:
+            raise ConfigError(f"{unknown[0]}: a node of a protocol cluster has no settings")
+        if self._roles is not None:
+            return self._roles.new_node(name, settings.get("role"), used)
+        if settings:
+            raise ConfigError("role: this cluster was started without roles, so all new nodes run the same class")
+        return name
 
     # requests
 

@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from gostore.core.errors import BadRequest
 from gostore.core.events import KINDS, Event
+from gostore.protocol.value_json import from_json_field, to_json_field
 
 FORMAT: Final = "gostore journal"
 VERSION: Final = 1
@@ -30,6 +31,8 @@ def write(path: Path, header: Mapping[str, Any], events: Iterable[Event]) -> Non
         file.write(json.dumps({"format": FORMAT, "version": VERSION, **header}) + "\n")
         for event in events:
             fields = dict(zip(_FIELDS, event.to_wire(), strict=True))
+            if event.kind == "deliver":
+                fields["data"] = {name: to_json_field(part) for name, part in event.data.items()}
             file.write(json.dumps(fields, default=encode_json_fallback) + "\n")
 
 
@@ -81,6 +84,11 @@ def _event(path: Path, number: int, line: bytes) -> Event:
         }:  # fmt: skip
             if kind not in KINDS:
                 raise _format_error(path, number, f"one of the kinds {', '.join(sorted(KINDS))}", f"the kind {kind!r}")
+            if kind == "deliver":
+                try:
+                    data = {name: from_json_field(part) for name, part in data.items()}
+                except ValueError:
+                    raise _format_error(path, number, "a delivered value", _shown(line)) from None
             return Event(node, seq, kind, stamp, float(time_s), tuple(cause) if cause else None, data)
     raise _format_error(path, number, _EVENT, _shown(line))
 

@@ -14,7 +14,7 @@ from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, request_events, simplest
 from gostore.lab.sandbox.client import RemoteProgram
 from gostore.protocol.node import CancelTimer, Reply, Send, SetTimer, Write
-from gostore.protocol.values import pack, unpack
+from gostore.protocol.values import map_scalars
 
 HONEST = ["n1", "n2", "n3"]
 LIAR = "n4"
@@ -78,7 +78,7 @@ class LiarCore:
                 case Send(to, label, data) if to == LIAR:
                     yield from self.sorted_out(number, core.message(LIAR, data))
                 case Send(to, label, data) if to in (face.says if asked else face.supports):
-                    yield Send(to, label, pack(replaced(unpack(data), {LIAR: face.name})))
+                    yield Send(to, label, replaced(data, {LIAR: face.name}))
                 case SetTimer(name, seconds):
                     yield SetTimer((number, name), seconds)
                 case CancelTimer(name):
@@ -89,19 +89,18 @@ class LiarCore:
                     yield action
 
     def read(self, face, data):
-        return pack(replaced(unpack(data), {text: face.text for text in (YES, NO) if text != face.text}))
+        return replaced(data, {text: face.text for text in (YES, NO) if text != face.text})
 
 
-def replaced(value, words):
-    """The same value with other words in it."""
-    if isinstance(value, str):
-        for word, other in words.items():
+def replaced(data, words):
+    """The same serialized value with other words in it."""
+
+    def change(value):
+        for word, other in words.items() if isinstance(value, str) else ():
             value = value.replace(word, other)
-    elif isinstance(value, dict):
-        return {replaced(key, words): replaced(item, words) for key, item in value.items()}
-    elif isinstance(value, list | tuple):
-        return type(value)(replaced(item, words) for item in value)
-    return value
+        return value
+
+    return map_scalars(data, change)
 
 
 def play(say, rng, said, faces=(), hint="", jitter_s=0.0, slow=(), twice=0.0, off=False):

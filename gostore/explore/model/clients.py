@@ -1,12 +1,13 @@
 """The clients in the model: their progress through their requests, and the monitor's state for the replies.
 
-Each client sends its requests one after the other, at arbitrary times. If the node that should reply crashes, the
-request ends without a reply. It may or may not have taken effect, and the client continues with its next request.
+Each client sends its requests one after the other, at arbitrary times, to any nodes. If the node that should
+reply crashes, the request ends without a reply. It may or may not have taken effect, and the client continues with its
+next request.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from gostore.explore.model.monitors import PlannedRequest, PropertyMonitor, Rejection
@@ -14,6 +15,24 @@ from gostore.explore.model.transitions import VisibleEffects
 
 REQUESTS_MAX: Final = 1_000
 """The maximum number of requests per client. Request ``k`` of client ``i`` has the number ``i * REQUESTS_MAX + k``."""
+
+
+def route_request(client: str, request: Any, names: Collection[str]) -> tuple[str, Any]:
+    """Return the node to which an entry of the argument ``ask`` goes, and the entry without that node.
+
+    ``("n2", "read")`` names its node. Any other entry goes to the node after which its client is named.
+    """
+    if isinstance(request, list | tuple):
+        match request:
+            case [str(node), str(), *_] if node in names:
+                return node, request[1:]
+    return client.partition("/")[0], request
+
+
+def request_entry(client: str, node: str, kind: str, args: Sequence[Any], names: Collection[str]) -> tuple[Any, ...]:
+    """Return the entry of the argument ``ask`` with which ``client`` sends a request to ``node``."""
+    is_implied = client.partition("/")[0] == node and kind not in names
+    return (kind, *args) if is_implied else (node, kind, *args)
 
 
 class ClientState(NamedTuple):
@@ -86,6 +105,10 @@ class Clients:
     def request(self, number: int, client: int) -> int:
         """Return the number of the request that ``client`` would send next in the client state ``number``."""
         return client * REQUESTS_MAX + self.fronts[number].at[client] // 2
+
+    def next_request(self, number: int, client: int) -> PlannedRequest:
+        """Return the request that ``client`` would send next in the client state ``number``."""
+        return self.asks[client][self.fronts[number].at[client] // 2]
 
     def asked(self, number: int, client: int) -> int:
         """Return the client state that follows when ``client`` sends its next request."""

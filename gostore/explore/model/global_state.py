@@ -276,7 +276,7 @@ class Rules:
             if left.crashes > 1 and self.network != "fifo" and self.may_cut_restart(number):
                 yield Step("crash", node)
         for client in self.clients.can_ask(world.clients):
-            node = self.clients.asks[client][0].node
+            node = self.clients.next_request(world.clients, client).node
             if self.nodes.states[world.nodes[node]].app >= 0:
                 yield from self._with_cuts(world, Step("request", node, client))
 
@@ -515,7 +515,14 @@ class Rules:
         outcome, observed = self.nodes.after(state, Event("request", PEEK)), self.clients.judge.observed
         if outcome.failed is not None and not observed.peek_error:
             observed.peek_error = self.explain(self.nodes.states[state].node, outcome.failed).partition("\n")[0]
-        answer = next((unpack(data) for request, ok, data in outcome.told.replies if request == PEEK and ok), None)
+        answer = next(
+            (
+                unpack(data, self.clients.judge.classes)
+                for request, ok, data in outcome.told.replies
+                if request == PEEK and ok
+            ),
+            None,
+        )
         observed.peek_answered |= answer is not None
         return answer
 

@@ -25,6 +25,7 @@ from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.request_mapping import NAMES, WITHDRAW, as_model
 from gostore.core.errors import BadRequest
 from gostore.explore.model.observations import AssumptionRevised, DeliveryState, Observations
+from gostore.protocol.value_classes import NO_CLASSES, ClassTable
 from gostore.protocol.values import short, unpack
 
 WAITS: Final = "waits for the answer to"
@@ -57,6 +58,8 @@ class PropertyMonitor:
     first: Any = None
     judges_end = False
     """Whether :meth:`at_end` can report a violation."""
+    classes: ClassTable = NO_CLASSES
+    """The user's classes of typed values, in which a model or a check receives replies and deliveries."""
 
     def __init__(self, observed: Observations | None = None) -> None:
         self.observed = observed or Observations()
@@ -135,7 +138,7 @@ class LinearizabilityMonitor(PropertyMonitor):
         if (request, ok, data) not in self._answers:
             call = None
             if ok:
-                operation = replace(self.operations[request], outcome=Outcome.OK, result=unpack(data))
+                operation = replace(self.operations[request], outcome=Outcome.OK, result=unpack(data, self.classes))
                 call = self._model.call(operation)
             self._answers[request, ok, data] = call
         return self._answers[request, ok, data]
@@ -281,7 +284,7 @@ class DeliveryMonitor(PropertyMonitor):
         return self._judge(known)
 
     def _deliveries(self, known: DeliveryState) -> list[_Delivery]:
-        return [_Delivery(self._names[node], unpack(data)) for node, values in known for data in values]
+        return [_Delivery(self._names[node], unpack(data, self.classes)) for node, values in known for data in values]
 
     def _judge(self, known: DeliveryState) -> str:
         if known not in self._judged:

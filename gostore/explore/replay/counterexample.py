@@ -20,7 +20,7 @@ from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
 from gostore.explore.token_properties import describe_missing
 from gostore.lazy_views import load_view
-from gostore.protocol import prepare, programs
+from gostore.protocol import prepare_nodes
 from gostore.viz.spacetime.violation import events_of
 
 SEEDS_MAX: Final = 32
@@ -176,7 +176,7 @@ def replay(token: str, protocol: Any, **fields: Any) -> CounterexampleReplay:
     if given.protocol is None:
         raise BadRequest("this token is from gs.explore and needs the class: gs.replay(token, Turn)")
     parsed = Token.parse(token)
-    program, overrides = prepare(given.protocol), programs(given.others, parsed.channels)
+    program, overrides, _ = prepare_nodes(given.protocol, given.others, parsed.channels, parsed.names)
     if unknown := [node for node in overrides if node not in parsed.names]:
         raise BadRequest(f"others: the token has no node {unknown[0]!r}; it has {', '.join(parsed.names)}")
     used = tuple(overrides.get(name, program) for name in parsed.names)

@@ -194,6 +194,7 @@ class Director:
             seed=seed,
             virtual_s_max=VIRTUAL_S_MAX,
         )
+        self.cluster.classes = found.classes
         self.cluster.printed = PRINTED_MAX  # suppress the nodes' printed output; the diagram shows it
         self.cluster.mail.carrier = self._carrier
         # The input logs lack the clocks and random numbers of the search, so the states are observed as the run goes.
@@ -277,7 +278,7 @@ class Director:
                 await asyncio.sleep(max(self.due[name, step.what] - cluster.sim.now, 0.0))
                 cluster.fire(name, step.what)
             case "request":
-                client = self.token.asks[step.what]
+                client = self.found.asks[step.what]
                 index = sum(task.get_name() == client[0].client for task in self._asked)
                 ask = client[index]
                 coroutine = cluster.ask(name, ask.kind, *ask.args, client=ask.client, timeout_s=ASK_TIMEOUT_S)

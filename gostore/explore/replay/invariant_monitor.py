@@ -70,4 +70,6 @@ class RecordedInvariant:
         state = copies.adopt(self._config.names.index(name), driver)
         replies = copies.after(state, Event("request", PEEK)).told.replies
         self._copies = copies if len(copies.states) < COPIES_MAX else None
-        return next((unpack(data) for request, ok, data in replies if request == PEEK and ok), None)
+        return next(
+            (unpack(data, self._config.classes) for request, ok, data in replies if request == PEEK and ok), None
+        )

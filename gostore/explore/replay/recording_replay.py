@@ -24,7 +24,7 @@ from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.replay.replay_cluster import MOMENT_S, Divergence, RecordedCluster
 from gostore.explore.replay.result import ReplayResult
 from gostore.explore.replay.turning_point import turning_point_of
-from gostore.protocol import auxiliary_programs, prepare, programs
+from gostore.protocol import auxiliary_programs, prepare_nodes
 from gostore.protocol.class_loading import Runnable
 from gostore.recordings.recording import RecordedStep, Recording, as_recording
 
@@ -198,7 +198,7 @@ def replay_recording(recording: Recording | str | os.PathLike[str], protocol: An
             f"a recording needs the class that its nodes ran: gs.replay(recording, {loaded.protocol}). "
             "Its source code is in recording.sources"
         )
-    program, overrides = prepare(spec.protocol), programs(spec.others, loaded.channels)
+    program, overrides, _ = prepare_nodes(spec.protocol, spec.others, loaded.channels, loaded.nodes)
     if unknown := [node for node in overrides if node not in loaded.nodes]:
         raise BadRequest(f"others: the recording has no node {unknown[0]!r}; it has {', '.join(loaded.nodes)}")
     used = dict.fromkeys(loaded.nodes, program) | auxiliary_programs(program) | overrides

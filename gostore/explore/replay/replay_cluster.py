@@ -33,7 +33,8 @@ from gostore.protocol.driver import Driver, Timer
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write, label_of
 from gostore.protocol.saved_value import SavedValue
-from gostore.protocol.values import unpack_foreign as unpack
+from gostore.protocol.value_classes import table_of
+from gostore.protocol.values import unpack
 from gostore.recordings.checkpoints import ModuleVariables, restore_app
 from gostore.recordings.clock_constants import with_recorded_constants
 from gostore.recordings.memory_input_log import MemoryInputLog
@@ -117,7 +118,7 @@ class _ReplayProgram:
             return self._program.core(name, peers, life=life, rng=rng, clock=clock, saved=saved, note=note)
         life, _, saved, state, facts, *copied = start_step.what
         if saved is not None:
-            unpack(saved)  # validate the nesting depth, because the protocol will decode it without that check
+            unpack(saved)  # report a damaged value as such, not as a failure of the protocol
         program = self._program
         if not facts["virtual"] and name in cluster.played.sources:
             program = with_recorded_constants(program, cluster.played.sources[name][1])
@@ -239,6 +240,7 @@ class RecordedCluster(SimProtocolCluster):
             others=replaying, channels="lossy",
         )  # fmt: skip
         self._programs_end += ends
+        self.classes = table_of(programs.values())
         self.channels = recording.channels
         self._prepare_debugging()
         self.printed = PRINTED_MAX  # suppress the nodes' printed output; the diagram shows it
@@ -554,7 +556,7 @@ class RecordedCluster(SimProtocolCluster):
     # the client history
 
     def _invoke(self, index: int, asked: RecordedRequest) -> None:
-        argument = {"node": asked.node, "args": unpack(asked.args)}
+        argument = {"node": asked.node, "args": unpack(asked.args, self.classes)}
         if not isinstance(argument["args"], list | str):  # a string describes arguments that could not be sent
             raise TypeError("the arguments of a request are not a list")
         if index in self._named:
@@ -583,9 +585,9 @@ class RecordedCluster(SimProtocolCluster):
         answer = self._answers.get(index)
         if asked.outcome == "ok":
             if index not in self._stepped:  # the request is older than the node's input log
-                self.history.ok(operation, unpack(asked.result))
+                self.history.ok(operation, unpack(asked.result, self.classes))
             elif answer is not None and answer[0]:
-                self.history.ok(operation, unpack(answer[1]))
+                self.history.ok(operation, unpack(answer[1], self.classes))
             elif answer is not None:
                 self.history.fail(operation, str(unpack(answer[1])))
         elif asked.outcome == "fail":

@@ -8,6 +8,7 @@ violation.
 
 from __future__ import annotations
 
+import copy
 from typing import Any, Final
 
 from gostore.check.specification import Specification
@@ -94,11 +95,13 @@ def _entries_for(token: Token, walk: Walk, step: Step) -> Steps:
 def _reproduces(schedule: Steps, config: Setup, always: Invariant | None) -> bool:
     """Return whether simulating ``schedule`` violates the same check or invariant as the counterexample."""
     programs: Any = dict(zip(config.names, config.programs, strict=True))
-    others = {name: program for name, program in programs.items() if program is not programs["n1"]}
+    first: Any = copy.copy(config.programs[0])
+    first.names = config.names
     with (
         collecting(),  # do not report node failures here; the search has already reported them
-        simulate(len(programs), protocol=programs["n1"], others=others, channels=config.channels, seed=SEED) as cluster,
+        simulate(len(programs), protocol=first, others=programs, channels=config.channels, seed=SEED) as cluster,
     ):
+        cluster.classes = config.classes
         if always is not None:
             cluster.always(always)
         try:

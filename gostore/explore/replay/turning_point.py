@@ -21,6 +21,7 @@ from gostore.core.confidence_intervals import proportion_interval
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.explore.diagnosis.recoverability import DRAWN, RecoverabilitySearch
 from gostore.explore.diagnosis.turning_point import NETWORKS_OF, TurningPoint
+from gostore.explore.model.clients import request_entry
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step
 from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search_config import Setup, setup_for
@@ -117,8 +118,9 @@ class RecordedTurningPointSearch:
             raise _refusal(f"the run depends on {gone[0]}, which is not a node of the cluster after step {moment}")
         asks: dict[str, list[Any]] = {}
         for request in cluster.later_requests():
-            if request.node in members and request.process.partition("/")[0] == request.node:
-                asks.setdefault(request.process, []).append((request.kind, *unpack(request.args)))
+            if request.node in members:
+                entry = request_entry(request.process, request.node, request.kind, unpack(request.args), members)
+                asks.setdefault(request.process, []).append(entry)
         try:
             return setup_for(repeated.spec.replace(nodes=tuple(cluster.nodes), others=members, ask=asks), cluster)
         except ConfigError as error:

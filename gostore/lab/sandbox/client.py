@@ -12,6 +12,7 @@ treated as blocked forever.
 
 from __future__ import annotations
 
+import copy
 import json
 import re
 from collections.abc import Callable, Hashable, Iterable
@@ -25,7 +26,7 @@ from gostore.lab.sandbox.connection import Limits, SandboxConnection
 from gostore.lab.sandbox.remote_search import RemoteCallbacks
 from gostore.lab.sandbox.reply_decoding import StudentError, action_of
 from gostore.lab.sandbox.set_codec import Members, pack_with_sets, unpack_with_sets
-from gostore.protocol.class_loading import StartArguments
+from gostore.protocol.class_loading import StartArguments, source_in_role
 from gostore.protocol.node import Action, Core, Failed, Reply
 from gostore.protocol.state_observer import Observation
 from gostore.protocol.values import pack, short
@@ -332,24 +333,32 @@ class RemoteProgram:
         self.actions = 0
         """The number of actions that all nodes have performed in this run."""
         self.answers_bytes = 0
+        self.role: bytes | None = None
+        """The serialized roles of the cluster and the parameters of this class, if there are any."""
+
+    def in_role(self, role: bytes) -> RemoteProgram:
+        """Return this class with the roles and parameters that ``role`` holds."""
+        program = copy.copy(self)
+        program.role, program.source = role, source_in_role(self.source, role)
+        return program
 
     def callbacks(self, answers: str, shared: set[tuple[str, str]], clock: bool) -> RemoteCallbacks:
         """Return the object through which the model checker runs the student's callbacks in the sandbox process.
 
         See :class:`gostore.explore.model.object_states.RemoteProgramHost` for the arguments.
         """
-        return RemoteCallbacks(self.student, answers, shared, clock)
+        return RemoteCallbacks(self.student, answers, shared, clock, self.role)
 
     def core(self, name: str, peers: tuple[str, ...], **start: Unpack[StartArguments]) -> Core:
         rng: Any = start["rng"]
-        known = start["life"], rng.getstate(), start["saved"]
+        known = start["life"], rng.getstate(), start["saved"], self.role
         return RemoteCore(self, name, peers, Clock.of(start["clock"]), *known)  # type: ignore[return-value]
 
 
 class RemoteCore:
     """A proxy for the runtime (:class:`gostore.protocol.node.Core`) of one node incarnation in the sandbox.
 
-    ``start`` holds the incarnation number, the random generator's state and the saved value, which that process needs.
+    ``start`` holds the incarnation number, the random generator's state, the saved value and the role.
     """
 
     saves_repeat = True

@@ -44,10 +44,10 @@ class SearchHost:
         self._nodes = nodes
         self._apps: list[LocalCallbacks] = []
 
-    def begin(self, answers: str, shared: list[list[str]], clock: bool) -> int:
+    def begin(self, answers: str, shared: list[list[str]], clock: bool, role: bytes | None = None) -> int:
         """Set up the sandbox's side of a new model-checking run, and return the number that identifies it."""
         names = {(owner, name) for owner, name in shared}
-        self._apps.append(LocalCallbacks([self._program] * NODES_MAX, FixedRandom(answers), names, clock))
+        self._apps.append(LocalCallbacks([self._program.in_role(role)] * NODES_MAX, FixedRandom(answers), names, clock))
         return len(self._apps) - 1
 
     def start(self, search: int, node: int, name: str, peers: list[str], *rest: Any) -> Any:
@@ -89,9 +89,16 @@ class RemoteCallbacks:
     sandbox.
     """
 
-    def __init__(self, student: SandboxProcess, answers: str, shared: set[tuple[str, str]], clock: bool) -> None:
+    def __init__(
+        self,
+        student: SandboxProcess,
+        answers: str,
+        shared: set[tuple[str, str]],
+        clock: bool,
+        role: bytes | None = None,
+    ) -> None:
         self._student = student
-        self._search = student.ask("search", "begin", answers, [list(name) for name in sorted(shared)], clock)
+        self._search = student.ask("search", "begin", answers, [list(name) for name in sorted(shared)], clock, role)
         self._known: set[str] = set()
 
     def start(

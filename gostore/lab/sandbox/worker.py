@@ -269,13 +269,15 @@ class Runner:
 
     # Requests for protocol nodes
 
-    def ask_start(self, node: str, peers: list[str], life: int, state: list[Any], saved: bytes | None) -> list[Any]:
+    def ask_start(
+        self, node: str, peers: list[str], life: int, state: list[Any], saved: bytes | None, role: bytes | None = None
+    ) -> list[Any]:
         rng = generator_of(state, random.Random(0))
         if isinstance(rng, FixedRandom):
             self._answers[node] = rng
         notes: list[Action] = []
         try:
-            core = self._program.core(
+            core = self._program.in_role(role).core(
                 node, tuple(peers), life=life, rng=rng, clock=self._moment.clock, saved=saved,
                 note=lambda text: notes.append(Note(text)),
             )  # fmt: skip

@@ -110,7 +110,7 @@ def _names(events: Iterable[Event]) -> list[str]:
     for event in events:
         if event.kind in ("member", "master"):
             names[str(event.data["member"])] = None
-        elif event.node not in OUTSIDERS and not event.node.startswith("client"):
+        elif event.kind == "node_started" or (event.node not in OUTSIDERS and not event.node.startswith("client")):
             names[event.node] = None
     return sorted(names, key=natural_sort_key)
 
