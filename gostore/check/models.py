@@ -87,8 +87,10 @@ def freeze(value: Any) -> FrozenValue:
 
     A named tuple or an ``IntEnum`` member counts as its plain value. Raises :class:`BadRequest` for any other type.
     """
-    if value is None or isinstance(value, str | bytes) or type(value) is int:
+    if value is None or type(value) in (str, int, bytes):
         return value
+    if isinstance(value, str | bytes):
+        return str.__str__(value) if isinstance(value, str) else bytes(value)
     if isinstance(value, bool):
         return ("boolean", value)
     if isinstance(value, float):

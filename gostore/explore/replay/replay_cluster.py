@@ -33,7 +33,6 @@ from gostore.protocol.driver import Driver, Timer
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write, label_of
 from gostore.protocol.saved_value import SavedValue
-from gostore.protocol.value_classes import table_of
 from gostore.protocol.values import unpack
 from gostore.recordings.checkpoints import ModuleVariables, restore_app
 from gostore.recordings.clock_constants import with_recorded_constants
@@ -103,6 +102,7 @@ class _ReplayProgram:
     def __init__(self, program: Runnable, cluster: Callable[[], RecordedCluster], names: tuple[str, ...]) -> None:
         self._program, self._cluster, self.names = program, cluster, names
         self.name, self.source = program.name, program.source
+        self.user_classes = getattr(program, "user_classes", None)
 
     def core(
         self, name: str, peers: tuple[str, ...], *, life: int, rng: Any, clock: Callable[[], float],
@@ -240,7 +240,6 @@ class RecordedCluster(SimProtocolCluster):
             others=replaying, channels="lossy",
         )  # fmt: skip
         self._programs_end += ends
-        self.classes = table_of(programs.values())
         self.channels = recording.channels
         self._prepare_debugging()
         self.printed = PRINTED_MAX  # suppress the nodes' printed output; the diagram shows it
