@@ -36,7 +36,7 @@ TABLE: Final = {
     "import time; time.sleep(1e6)": "me.timer",
     "import socket; socket.socket()": "me.send",
     "open('/tmp/gostore-is-not-written', 'w')": "me.save",
-    "self.me.send('n2', {1, 2})": "send sorted",
+    "self.me.send('n2', range(2))": "send list",
     "1 / 0": "division by zero",
     "self.send('n2', 'x')": r"no attribute 'send'; did you mean self\.me\.send\?",
     "self.sent('n2', 'x')": r"no attribute 'sent'\n",

@@ -148,8 +148,8 @@ def test_errors_of_requests() -> None:
             cluster.ask_sync("n1", "sub")
         with pytest.raises(BadRequest, match="no node 'n9'"):
             cluster.ask_sync("n9", "get")
-        with pytest.raises(BadRequest, match="send sorted"):
-            cluster.ask_sync("n1", "add", {1, 2})
+        with pytest.raises(BadRequest, match="send list"):
+            cluster.ask_sync("n1", "add", range(2))
         cluster.faults.kill_sync("n2")
         with pytest.raises(Unavailable, match="n2 does not run"):
             cluster.ask_sync("n2", "get")

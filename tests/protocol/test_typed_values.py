@@ -368,7 +368,7 @@ def test_a_class_with_state_is_not_shared_between_nodes() -> None:
 
 @pytest.mark.parametrize("world", [gs.simulate, gs.launch])
 def test_classes_of_one_name_in_two_modules(world: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    prefix = world.__name__.rpartition('.')[2]
+    prefix = world.__name__.rpartition(".")[2]
     for name in ("one", "two", "late"):
         cls = "Late" if name == "late" else "Ack"
         text = f"import dataclasses\n@dataclasses.dataclass\nclass {cls}:\n    def home(self): return {name!r}\n"

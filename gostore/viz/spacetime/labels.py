@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from gostore.core.events import Event
 from gostore.protocol.message_labels import text_of_content
+from gostore.protocol.value_text import stable_repr
 from gostore.viz.cluster.fault_labels import fault_words
 from gostore.viz.cluster.view_model import format_bytes, plural
 from gostore.viz.svg_colors import printable
@@ -142,7 +143,7 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "altered": lambda d: f'has its message to {d["to"]} altered to "{d["text"]}"',
     "request": lambda d: f"is asked: {d['name']} {', '.join(d['args'])}".rstrip(),
     "reply": describe_reply_event,
-    "deliver": lambda d: f"delivers {d['value']}",
+    "deliver": lambda d: f"delivers {d['value'] if isinstance(d['value'], str) else stable_repr(d['value'], 2_000)}",
     "saved": lambda d: f"has saved {format_bytes(d['bytes'])}",
     "note": lambda d: f"prints {printable(d['text'])}",
     "node_failed": lambda d: f"failed in {d['callback']}: {d['error']}" + (f", line {d['line']}" if d["line"] else ""),
