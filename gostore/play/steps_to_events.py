@@ -146,7 +146,7 @@ class GameJournal:
             self.contents[id(self.events[-1])] = message.data
         for request, ok, data in outcome.told.replies:
             client, request_index = divmod(request, REQUESTS_MAX)
-            value = unpack(data)
+            value = unpack(data, rules.clients.judge.classes)
             operation = self._open.pop(request, None)
             kind = operation.kind if operation is not None else rules.clients.asks[client][request_index].kind
             self._add(name, "reply", time_s, operation=request, name=kind, value=short(value), ok=ok)
@@ -157,7 +157,7 @@ class GameJournal:
                 else:
                     self.history.fail(operation, str(value), time_s=time_s)
         for data in outcome.told.delivered:
-            self._add(name, "deliver", time_s, value=unpack(data))
+            self._add(name, "deliver", time_s, value=unpack(data, rules.clients.judge.classes))
         if outcome.failed is not None:
             self._add(name, "node_failed", time_s, callback=outcome.failed.callback, error=str(outcome.failed.error),
                       line=0, text="")  # fmt: skip
