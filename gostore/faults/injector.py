@@ -247,7 +247,7 @@ class Faults(SyncTwins, ABC):
         before = self._effects(self.links() if fault is None else fault.links)
         self._active = [other for other in self._active if fault is not None and other is not fault]
         self._rules = {active: self._rules[active] for active in self._active}
-        self._publish("heal", {"fault": fault.kind} if fault is not None else {})
+        self._publish("heal", {"fault": fault.kind, "of": dict(fault.arguments)} if fault is not None else {})
         await self._change(before)
 
     heal_sync = sync_twin(heal)

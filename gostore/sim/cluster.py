@@ -21,7 +21,7 @@ from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.config import NodeConfig
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Timeout, Unavailable
-from gostore.core.events import Event
+from gostore.core.events import Event, Events
 from gostore.faults.injector import cover_new_nodes
 from gostore.node import Node
 from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
@@ -246,6 +246,9 @@ class SimCluster(SimulatedCluster, Testbed):
     async def _subscribe(self, name: str, subscription: str, categories: Sequence[str], messages_a_s: float) -> bool:
         self._listen(self.sim.node(name), categories, messages_a_s)
         return True
+
+    def _event_buses(self) -> dict[str, Events]:
+        return {name: self.sim.node(name).env.events for name in self.running()}
 
     def watch_client(self) -> None:
         """Also record the ``send`` and ``recv`` events of the simulated client machine, from which the user calls."""

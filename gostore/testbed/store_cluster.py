@@ -19,10 +19,14 @@ from gostore.client.status.raft_groups import merged_groups
 from gostore.client.status.snapshot import NodeFacts, snapshot
 from gostore.client.status.wait_conditions import Missing, Statuses, successful_statuses
 from gostore.core.errors import BadRequest, GoStoreError, Timeout, Unavailable, Unreachable
-from gostore.core.events import Event
+from gostore.core.events import Event, Events
 from gostore.core.sync_wrappers import Runner, sync_twin
+from gostore.testbed import write_following
 from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, Cluster
+from gostore.testbed.write_following import NO_VALUE, WRITE_TIMEOUT_S
 from gostore.testbed.write_probe import CONTENT, WriteOutcome, describe_failed_write
+from gostore.trace.followed_write import FollowedWrite
+from gostore.trace.rumour import Rumour, find_rumour
 from gostore.usercode.capture.from_object import policy_source
 from gostore.usercode.runtime.error_reports import note_failure
 
@@ -228,6 +232,46 @@ class Testbed(Cluster):
         return WriteOutcome(True, f"{node} has written the file.")
 
     try_write_sync = sync_twin(try_write)
+
+    async def follow_write(
+        self,
+        target: str,
+        value: Any = NO_VALUE,
+        *,
+        container: str | None = None,
+        via: str | None = None,
+        timeout_s: float = WRITE_TIMEOUT_S,
+    ) -> FollowedWrite:
+        """Perform one write, and return its hops from the client to the replicas and back, each with a caption.
+
+        ``target`` is the path of a file, starting with ``/``, or a key. With a ``value`` (and for a key a
+        ``container``), this is the write of ``fs.write`` or ``db.set``. Without one, no existing data changes: a new
+        file gets sample content, an existing file is copied to a temporary name, and a key is written in the container
+        ``gostore.followed``. ``via`` names the node that the client asks.
+
+        A write that fails or exceeds ``timeout_s`` is reported in the result, which is then false. Raises
+        :class:`BadRequest` for invalid arguments.
+        """
+        return await write_following.follow_write(self, target, value, container, via, timeout_s)
+
+    follow_write_sync = sync_twin(follow_write)
+
+    def follow_rumour(self, node: str | None = None, state: str | None = None, *, epoch: int | None = None) -> Rumour:
+        """Return how the latest membership change has spread so far: who knows it, from whom and since when.
+
+        ``node``, ``state`` (``"offline"``, ``"online"``, ...) and ``epoch`` select another change. Raises
+        :class:`NotFound` if :attr:`events` has no such change.
+        """
+        return find_rumour(self.events, node, state, epoch, shared_clock=self.shares_clock)
+
+    @property
+    def shares_clock(self) -> bool:
+        """Whether all nodes run on this machine, so that the ``time_s`` of their events can be compared."""
+        return self.world in ("processes", "simulation")
+
+    def _event_buses(self) -> Mapping[str, Events] | None:
+        """Return the event bus of each running node if the nodes are in this process, otherwise None."""
+        return None
 
     async def rest_url(self) -> str:
         """Return the URL of a running node's REST interface. Raises :class:`Unavailable` if there is none."""

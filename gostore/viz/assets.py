@@ -16,9 +16,9 @@ from gostore.core.glossary import MEANINGS
 HOME: Final = Path(__file__).parent / "static" / "view"
 SCRIPTS: Final = (
     "base", "words", "stage", "nodes", "columns", "ring", "links", "pulses", "panels", "consensus", "election",
-    "rewind", "scenes", "beside", "view", "places", "mount",
+    "rewind", "scenes", "beside", "clock", "walkthrough", "arrows", "view", "tools", "places", "mount",
 )  # fmt: skip
-STYLES: Final = ("frame", "stage", "panels", "consensus", "words", "rewind", "lecture", "scenes")
+STYLES: Final = ("frame", "stage", "panels", "consensus", "words", "rewind", "walkthrough", "lecture", "scenes")
 
 
 @cache

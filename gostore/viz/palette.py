@@ -9,6 +9,9 @@ of similar lightness.
 from __future__ import annotations
 
 import colorsys
+import re
+import zlib
+from collections.abc import Sequence
 from typing import Final
 
 OKABE_ITO: Final = ("#0072B2", "#E69F00", "#009E73", "#CC79A7", "#56B4E9", "#D55E00")
@@ -30,6 +33,25 @@ TEXTURES: Final = 8
 def identities(count: int) -> list[tuple[str, int]]:
     """Return (colour, texture) for ``count`` nodes in launch order. The pairs repeat after 40 nodes."""
     return [(IDENTITIES[i % len(IDENTITIES)], i // len(IDENTITIES) % TEXTURES) for i in range(count)]
+
+
+def node_identities(names: Sequence[str], *, by_name: bool = False) -> list[tuple[str, int]]:
+    """Return (colour, texture) for each node. ``n1``, ``n2``, ... have the first, second, ... of :func:`identities`.
+
+    The other nodes take the free ones in order. With ``by_name`` they choose by a hash of the name instead, so that
+    neither the order of ``names`` matters nor, except for collisions, which other nodes there are.
+    """
+    pairs = identities(len(IDENTITIES) * TEXTURES)
+    slots = {name: (int(name[1:]) - 1) % len(pairs) for name in names if re.fullmatch(r"n[1-9][0-9]{0,8}", name)}
+    taken = set(slots.values())
+    for name in sorted(names) if by_name else names:
+        if name not in slots:
+            if len(taken) == len(pairs):
+                taken.clear()
+            first = zlib.crc32(name.encode()) if by_name else 0
+            slots[name] = next(slot for i in range(len(pairs)) if (slot := (first + i) % len(pairs)) not in taken)
+            taken.add(slots[name])
+    return [pairs[slots[name]] for name in names]
 
 
 def colors(count: int) -> list[str]:

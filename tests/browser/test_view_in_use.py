@@ -205,7 +205,7 @@ def test_a_recorded_run_lists_what_has_happened_so_far(
         run.append(source.event("testbed", "fault", fault=word, arguments={"node": "n2"}))
     film = build_playback(run)
     page = opened({"picture": film["frames"][0]["picture"], "ring": {"owners": [], "arcs": []}, "film": film})
-    assert events(page) == ["n1, n2, n3 are ready, epoch 1"]
+    assert events(page) == ["n1, n2 and n3 are ready to serve"]
     bar = query(page, ".gs-range")[0]
     bar.send_keys(tools.Keys.PAGE_DOWN * 3)
     assert events(page)[0] == "n2 is killed"

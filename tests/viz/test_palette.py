@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from gostore.viz.palette import OKABE_ITO, colors
+from gostore.viz.palette import OKABE_ITO, colors, identities, node_identities
 
 
 @pytest.mark.parametrize("count", [0, 1, 5, 6, 7, 12, 20, 40, 100])
@@ -28,3 +28,11 @@ def test_many_colours_are_about_equally_light() -> None:
     found = [luminance(color) for color in colors(40)]
     assert min(found) > 0.12, "too dark for the dark theme"
     assert max(found) < 0.5, "too light for the light theme"
+
+
+def test_a_node_of_a_class_has_one_colour_whatever_the_order_of_arrival() -> None:
+    names = ["n1", "n2", "n3", *(f"student {number}" for number in range(37))]
+    projector = dict(zip(names, node_identities(names, by_name=True), strict=True))
+    assert dict(zip(names[::-1], node_identities(names[::-1], by_name=True), strict=True)) == projector
+    assert len(set(projector.values())) == 40
+    assert node_identities(["n3", "client", "n1"]) == [identities(3)[i] for i in (2, 1, 0)]

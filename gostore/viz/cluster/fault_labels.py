@@ -65,7 +65,7 @@ def _skew(arguments: Mapping[str, Any]) -> str:
     clock = f"the clock of {node} is " + (
         f"{abs(offset_s):g} s {'fast' if offset_s > 0 else 'slow'}" if offset_s else "right"
     )
-    return clock + (f" and gains {drift * 100:g} %" if drift else "")
+    return clock + (f" and {'gains' if drift > 0 else 'loses'} {abs(drift) * 100:g} %" if drift else "")
 
 
 def _slow_disk(arguments: Mapping[str, Any]) -> str:

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from gostore.viz.cluster.partitions import replica_shortfall
+from gostore.viz.cluster.raft_panel import LEADERLESS
 from gostore.viz.cluster.recent_events import CUTS
 from gostore.viz.cluster.state import GONE, DisplayState
 
@@ -51,8 +52,13 @@ def _story(moment: DisplayState) -> tuple[str, str]:
     online, stopped = moment.named("online"), moment.named("stopped")
     head = f"{number_of(len(online)).capitalize()} node{_s(online)}, all well."
     away = f" {names_of(stopped)} {_is(stopped)} stopped." if stopped else ""
+    if leaderless := [group for group in moment.groups if group["state"] in LEADERLESS]:
+        head = f"{number_of(len(online)).capitalize()} node{_s(online)} {_is(online)} online"
+        lacks = f"{_count(len(leaderless), 'group').lower()} {'has' if len(leaderless) == 1 else 'have'} no leader"
+        stuck = any(group["state"] == "no quorum" for group in leaderless)
+        return f"{head}, but {lacks}.", f"Writes there wait {'for a majority' if stuck else 'for an election'}.{away}"
     if moment.master is None:
-        return head, f"A master is being elected.{away}"
+        return head.replace(", all well", f" {_is(online)} online"), f"A master is being elected.{away}"
     return head, f"{moment.master} is the master: it keeps the list of members.{away}"
 
 

@@ -15,7 +15,7 @@ The snapshot (``testbed.snapshot()``) is a dictionary of JSON values:
 ``replicas``          the number of replicas
 ``shards``            the number of shards
 ``placement``         the name of the placement class
-``world``             the backend, such as ``processes`` or ``simulated``
+``world``             the backend, such as ``processes`` or ``simulation``
 ``nodes``             in launch order; each has ``name``, ``state`` and, if known, ``alive``, ``paused``, ``suspect``
                       (the nodes that suspect it), ``stale``, ``roles``, ``epoch``, ``incarnation``, ``address``,
                       ``rest``, ``pid``, ``shards`` (those it leads), ``shards_held``, ``chunks``, ``bytes``,
@@ -51,13 +51,16 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.core.value_flattening import plain_fields
 from gostore.viz.cluster.partitions import PartitionSide
 from gostore.viz.cluster.state import LOOKS, moment_of
-from gostore.viz.palette import identities
+from gostore.viz.palette import node_identities
 
 if TYPE_CHECKING:
     import networkx as nx
 
 TOKENS: Final = 1 << 64
 """Number of positions on the ring. Ring tokens are 64-bit integers."""
+
+CLASSROOM: Final = "classroom"
+"""The name of the cluster of ``gs.classroom``. Each notebook of a class has learned of its nodes in another order."""
 
 
 class ClusterGraph:
@@ -77,7 +80,8 @@ class ClusterGraph:
         positions = dict(
             zip(order_around_ring([node["name"] for node in nodes], sides), circle(len(nodes)), strict=True)
         )
-        for node, (color, texture) in zip(nodes, identities(len(nodes)), strict=True):
+        styles = node_identities([node["name"] for node in nodes], by_name=snapshot.get("name") == CLASSROOM)
+        for node, (color, texture) in zip(nodes, styles, strict=True):
             name = node["name"]
             fields = {key: value for key, value in node.items() if key != "name"}
             style = {"color": color, "texture": texture, "pos": positions[name], "look": LOOKS[moment.states[name]]}

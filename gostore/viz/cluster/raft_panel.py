@@ -19,7 +19,7 @@ NAMED_MAX: Final = 3
 """Maximum number of unhealthy groups that the panel's headline lists by name."""
 
 _WORDS: Final = {"election": "election", "leaderless": "no leader", "no quorum": "no quorum", "unknown": "unknown"}
-_TROUBLE: Final = ("no quorum", "election", "leaderless")
+LEADERLESS: Final = ("no quorum", "election", "leaderless")
 _STANDING: Final = ("pre-candidate", "candidate")
 
 Group = Mapping[str, Any]
@@ -62,7 +62,7 @@ def terms_led(groups: Sequence[Group], node: str) -> str:
 
 def count_leaderless(groups: Sequence[Group]) -> int:
     """Return the number of Raft groups that have no leader."""
-    return sum(group["state"] in _TROUBLE for group in groups)
+    return sum(group["state"] in LEADERLESS for group in groups)
 
 
 def single_voter_groups(about: Mapping[str, Any], nodes: int) -> list[str]:
@@ -94,7 +94,7 @@ def _headline(groups: Sequence[Group]) -> str:
 
 
 def _trouble(groups: Sequence[Group], alone: Sequence[str]) -> str:
-    by_state = [(_WORDS[state], [group["name"] for group in groups if group["state"] == state]) for state in _TROUBLE]
+    by_state = [(_WORDS[state], [group["name"] for group in groups if group["state"] == state]) for state in LEADERLESS]
     return " · ".join(
         f"{word}: {format_group_names(names)}" for word, names in [*by_state, ("one voter", alone)] if names
     )

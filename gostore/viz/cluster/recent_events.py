@@ -93,8 +93,7 @@ class RecentEvents:
             if event.data["fault"] in CUTS:
                 cuts.append(event)
             elif event.data["fault"] == "heal":
-                kind = (event.data.get("arguments") or {}).get("fault")
-                cuts = [cut for cut in cuts if kind not in (None, cut.data["fault"])]
+                cuts = [cut for cut in cuts if not is_healed(cut.data, event.data.get("arguments") or {})]
         return cuts
 
     def cut(self, node: str) -> Event | None:
@@ -124,6 +123,16 @@ class RecentEvents:
             return fault
         over = self.last("fault", before=won, fault="resume" if fault.data["fault"] == "pause" else "heal")
         return fault if over is None or over.stamp < fault.stamp else None
+
+
+def is_healed(fault: Mapping[str, Any], heal: Mapping[str, Any]) -> bool:
+    """Return whether a ``heal`` event with the arguments ``heal`` ends the fault whose event has the data ``fault``.
+
+    A heal without arguments ends all faults. Otherwise it names the kind of fault and, except in journals of earlier
+    releases, its arguments as ``of``. A heal that names a node is that node's part of another event.
+    """
+    arguments = fault.get("arguments") or {}
+    return "node" not in heal and heal.get("fault") in (None, fault["fault"]) and heal.get("of", arguments) == arguments
 
 
 def affected_nodes(arguments: Mapping[str, Any], nodes: Sequence[str] = ()) -> list[str]:

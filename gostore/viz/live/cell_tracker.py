@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import contextlib
+import sys
 from collections.abc import Callable
 from typing import Any
 
@@ -17,13 +17,23 @@ class CellTracker:
         self.running = False
         self._changed = changed
         self._events: Any = None
-        with contextlib.suppress(ImportError):
+        self._shell: Any = None
+        if "IPython" in sys.modules:
             from IPython.core.interactiveshell import InteractiveShell
 
             if InteractiveShell.initialized():
-                self._events = InteractiveShell.instance().events
+                self._shell = InteractiveShell.instance()
+                self._events = self._shell.events
                 self._events.register("pre_run_cell", self._begin)
                 self._events.register("post_run_cell", self._end)
+
+    @property
+    def executing(self) -> bool:
+        """Whether a cell's code is being executed, even if the cell began before this tracker was created.
+
+        Unlike ``running``, this is also right in JupyterLite, which does not report the end of a cell that awaits.
+        """
+        return self._shell is not None and self._shell.displayhook.exec_result is not None
 
     def _begin(self, *_: object) -> None:
         self.running = True

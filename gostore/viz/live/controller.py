@@ -6,6 +6,9 @@ One sends the counts to the front end, at most ten times per second. The other t
 state change, and sets ``picture`` (the view model) and ``ring`` (the drawing data of the token ring). These two
 attributes hold the whole state, so a page that is opened late or reloaded can start from them. While no page is
 visible, nothing is sent. A bounded backlog of updates is kept and sent later, so that the user can rewind through it.
+
+A simulated cluster has a clock (:mod:`gostore.viz.live.simulation_clock`), which the first thread advances. The third
+attribute, ``walkthrough``, holds a write or a rumour that is being followed (:mod:`gostore.viz.live.following`).
 """
 
 from __future__ import annotations
@@ -17,17 +20,20 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.core.errors import NotSupported
 from gostore.core.events import Event
 from gostore.viz.cluster.animation import frame_signature
 from gostore.viz.cluster.networkx_graph import ClusterGraph
-from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents
+from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, format_clock
 from gostore.viz.cluster.view_model import Picture, cluster_picture, ring_of
 from gostore.viz.live.cell_tracker import CellTracker
 from gostore.viz.live.event_downsampling import Gauges, Sampler, apply_states, with_traffic
 from gostore.viz.live.event_ticker import LINES_MAX, SHOWN
+from gostore.viz.live.following import SAMPLE_PATH, Following
 from gostore.viz.live.key_markers import file_mark, key_mark, shown_mark
 from gostore.viz.live.lecture_demos import FAILS, DemoRunner
 from gostore.viz.live.periodic import pump_of_view
+from gostore.viz.live.simulation_clock import SimulationClock
 
 if TYPE_CHECKING:
     from gostore.viz.live.cluster_interface import ViewSource
@@ -56,13 +62,20 @@ closed or the laptop is asleep.
 """
 ACTIONS: Final = ("kill", "restart", "cut", "heal")
 """The fault actions that the front end may request. They require a source that has ``faults``."""
+TRAITS: Final = ("ring", "picture", "walkthrough")
+"""The attributes that hold the state of the front end."""
+SLOW: Final = 0.1
+"""Below this speed, a simulation's time is displayed in milliseconds."""
+CELL_GAP_S: Final = 0.2
+"""Seconds after the start or end of a cell for which a simulation's clock waits. It then rests during "Run all"."""
 
 
-class LiveViewController:
+class LiveViewController(Following):
     """Keeps the state of a live view up to date and handles messages from its front end.
 
-    Subclasses supply the attributes ``picture`` (the view model) and ``ring`` (the drawing data of the token ring), and
-    the methods ``send`` and ``send_state``, which pass a message or these attributes to the front end.
+    Subclasses supply the attributes ``picture`` (the view model), ``ring`` (the drawing data of the token ring) and
+    ``walkthrough``, and the methods ``send`` and ``send_state``, which pass a message or these attributes to the front
+    end.
     """
 
     picture: Any
@@ -92,6 +105,7 @@ class LiveViewController:
         """Maps the id of each displayed copy of the view to (whether it is visible, time of its last report)."""
         self._cell_s = time.monotonic()
         """The time at which a cell last started or finished. Pages cannot report their visibility while a cell runs."""
+        self._cell_event_s = -CELL_GAP_S
         self._was_seen = True
         self._missed: deque[dict[str, Any]] = deque(maxlen=MISSED_MAX)
         self._recent_events: deque[Event] = deque(maxlen=EVENTS_MAX)
@@ -106,6 +120,8 @@ class LiveViewController:
         self._gauges.add(self._snapshot)
         self._cells = CellTracker(self._on_cell)
         self._director = DemoRunner(source, self._draw)
+        sleep = getattr(source, "sleep_sync", None) if self._snapshot.get("world") == "simulation" else None
+        self._clock = None if sleep is None else SimulationClock(sleep, self._is_cell_active)
 
     def _start(self) -> None:
         """Subscribe to the cluster's events and start the threads that send updates to the live view's front end."""
@@ -162,9 +178,45 @@ class LiveViewController:
         self._track_location(lambda: file_mark(path, self._source.locate_file_sync(path)))
 
     def show_nothing(self) -> None:
-        """Remove the marker of a key or file from the live view's token ring."""
-        self._locator = None
-        self._set_mark(None)
+        """Remove the marker of a key or file from the live view's token ring, and close a followed write or rumour."""
+        self._close_walkthrough()
+        self._locate("")
+
+    def play(self, speed: float | None = None) -> None:
+        """Let a simulated cluster's time pass while the view is on screen and no cell runs.
+
+        ``speed``: virtual seconds per real second, up to 100. Raises :class:`BadRequest` for an invalid speed, and
+        :class:`NotSupported` for a real cluster.
+        """
+        self._simulation_clock().play(speed)
+        self._draw()
+
+    def pause(self) -> None:
+        """Stop a simulated cluster's time. Raises :class:`NotSupported` for a real cluster."""
+        self._simulation_clock().pause()
+        self._show_now()
+
+    def step(self, seconds: float | None = None) -> None:
+        """Pause a simulated cluster and advance it by ``seconds``; by default by 0.1 s times the speed.
+
+        Raises :class:`BadRequest` for an invalid time, and :class:`NotSupported` for a real cluster.
+        """
+        self._simulation_clock().step(seconds)
+        self._show_now()
+
+    def _simulation_clock(self) -> SimulationClock:
+        if self._clock is None:
+            raise NotSupported("only the time of a simulated cluster can be controlled; use gs.simulate(...)")
+        return self._clock
+
+    def _is_cell_active(self) -> bool:
+        return self._cells.executing or time.monotonic() < self._cell_event_s + CELL_GAP_S
+
+    def _show_now(self) -> None:
+        """Update the view at once. A simulation answers without delay, so this need not be left to the threads."""
+        self._send_tick(at_once=True)
+        self._refresh()
+        self._snapshots.nudge()  # in case the thread is about to draw an older snapshot
 
     def close(self) -> None:
         """Cancel the event subscription and stop the live view's threads. Calling it again has no effect."""
@@ -186,11 +238,17 @@ class LiveViewController:
     # -- in the view's threads
 
     def _tick(self) -> None:
+        advanced = self._clock is not None and self._clock.advance(visible=self.seen)
+        if self._clock is not None and self.picture["clock"] not in (None, self._clock.shown()):
+            self._snapshots.nudge()
+        self._send_tick(at_once=advanced)
+
+    def _send_tick(self, *, at_once: bool = False) -> None:
         with self._counting:
             self._quiet_s += self._update_s
-            if self._sampler.quiet and self._quiet_s < QUIET_UPDATE_S:
+            if self._sampler.quiet and self._quiet_s < QUIET_UPDATE_S and not at_once:
                 return
-            if not self._sampler.quiet:
+            if at_once or not self._sampler.quiet:
                 self._snapshots.interval_s = SNAPSHOT_S
             self._quiet_s = 0.0
             quiet, time_s = self._sampler.quiet, self._sampler.time_s
@@ -203,6 +261,8 @@ class LiveViewController:
                     self._snapshot = {**snapshot, "time_s": max(snapshot.get("time_s", 0.0), time_s)}
                     self._draw()
             self._snapshots.nudge()
+            if any(event.kind == "member" for event in states):
+                self._extend_rumour()
         message = {"type": "tick", "pulses": pulses, "lines": lines, "time_s": time_s}
         if self.seen:
             # Send even if nothing happened, so that the front end can distinguish an idle cluster from a dead kernel.
@@ -255,7 +315,7 @@ class LiveViewController:
 
     def _end(self) -> None:
         if not self._ended:
-            self._tick()  # send the events since the last tick
+            self._send_tick()  # send the events since the last tick
         with self._drawing:
             if self._ended:
                 return
@@ -283,6 +343,12 @@ class LiveViewController:
         )
         picture["scenes"] = DemoRunner.titles(self._source) if picture["can"] else []
         picture["scene"] = self._director.shown
+        running = picture["status"] == "live"
+        picture["follows"] = running and hasattr(self._source, "follow_write_sync")
+        picture["clock"] = clock = self._clock.shown() if running and self._clock is not None else None
+        if clock is not None:
+            picture["status"] = "live" if clock["playing"] else "paused"
+            picture["uptime"] = format_clock(picture["time_s"] + 1e-9, digits=3 if clock["speed"] < SLOW else 2)
         return picture, ring_of(graph)
 
     def _draw(self) -> None:
@@ -307,7 +373,10 @@ class LiveViewController:
         self._on_visibility_change()
 
     def _on_cell(self) -> None:
-        self._cell_s = time.monotonic()
+        self._cell_s = self._cell_event_s = time.monotonic()
+        if self._clock is not None:
+            with self._clock.lock:  # the cell begins when the clock's current advance is over
+                pass
         self._on_visibility_change()
 
     def _on_visibility_change(self) -> None:
@@ -317,11 +386,11 @@ class LiveViewController:
             self._missed.clear()
             if missed:
                 self.send({"type": "missed", "frames": missed})
-            self.send_state(["ring", "picture"])
+            self.send_state(list(TRAITS))
             self._snapshots.nudge()
 
     def receive(self, content: Any) -> None:
-        """Handle a message from the live view's page: a visibility report, a lookup, a demo command or a fault."""
+        """Handle a message from the live view's page: a visibility report, or the use of one of its controls."""
         match content:
             case {"type": "sight"}:
                 self._set_visibility(str(content.get("view"))[:64], content.get("seen") is True)
@@ -331,29 +400,51 @@ class LiveViewController:
                 self._play(content)
             case {"type": "act"}:
                 self._act(str(content.get("what")), str(content.get("node")))
+            case {"type": "clock", "do": "play" | "pause" | "step" | "speed" as what} if self._clock is not None:
+                self._perform(what, "", lambda: self._set_clock(what, content.get("speed")))
+            case {"type": "follow", "what": "write"}:
+                target = str(content.get("text", "")).strip()[:MARK_TEXT_MAX] or SAMPLE_PATH
+                self._perform("write", "", lambda: self.follow_write(target))
+            case {"type": "follow", "what": "rumour"}:
+                node, epoch = content.get("node"), content.get("epoch")
+                self._perform("rumour", "", lambda: self.follow_rumour(node, epoch=epoch))
+            case {"type": "follow", "what": "nothing"}:
+                self._close_walkthrough()
+
+    def _set_clock(self, what: str, speed: Any) -> None:
+        if what == "speed":
+            self._simulation_clock().set_speed(speed)
+        else:
+            getattr(self._simulation_clock(), what)()
 
     def _act(self, what: str, node: str) -> None:
-        """Inject or undo the fault that the user clicked in the live view.
-
-        A real cluster needs a thread, as a restart takes seconds.
-        """
+        """Inject or undo the fault that the user clicked in the live view."""
         faults = getattr(self._source, "faults", None)
         if faults is None or what not in ACTIONS:
             return
         fault = {"cut": "isolate"}.get(what, what)
+        self._perform(what, node, lambda: getattr(faults, f"{fault}_sync")(*([] if what == "heal" else [node])))
 
-        def act() -> None:
+    def _perform(self, what: str, node: str, action: Callable[[], object]) -> None:
+        """Perform the action of a control, and report its end to the page.
+
+        A real cluster needs a thread, as a restart takes seconds. A simulation needs none, and a browser has none.
+        """
+
+        def perform() -> None:
             try:
-                getattr(faults, f"{fault}_sync")(*([] if what == "heal" else [node]))
+                action()
                 self.send({"type": "done", "what": what, "node": node, "error": ""})
-            except FAILS as error:
+            except (*FAILS, AssertionError) as error:
                 self.send({"type": "done", "what": what, "node": node, "error": str(error)})
             self._snapshots.nudge()
 
-        if self._snapshot.get("world") == "simulated":
-            act()
-        else:
-            threading.Thread(target=act, name=f"gostore-view-{what}", daemon=True).start()
+        if self._clock is None:
+            threading.Thread(target=perform, name=f"gostore-view-{what}", daemon=True).start()
+            return
+        with self._clock.lock:
+            perform()
+        self._show_now()
 
     def _play(self, content: Mapping[str, Any]) -> None:
         match content.get("do"):
@@ -369,7 +460,8 @@ class LiveViewController:
     def _locate(self, text: str) -> None:
         try:
             if not text:
-                self.show_nothing()
+                self._locator = None
+                self._set_mark(None)
             elif text.startswith("/"):
                 self.show_file(text)
             else:

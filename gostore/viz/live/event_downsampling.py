@@ -28,7 +28,7 @@ GAUGE_POINTS_MAX: Final = 60
 """Number of data points that a gauge keeps: the last minute, at one point per second."""
 
 # The remote functions that replicate data between nodes, by service.
-_REPLICATION: Final = {"db": ("replicate",), "chunks": ("put", "put_all", "get"), "raft": ("messages",)}
+_REPLICATION: Final = {"db": ("replicate",), "chunks": ("put", "put_all", "get")}
 # Services that carry the view's own requests, whose messages are not shown.
 _WATCHING: Final = ("admin", "journal")
 
@@ -52,7 +52,9 @@ class Sampler:
         match event.kind:
             # A response names no service, and its request was already shown.
             case "recv" if data["service"] not in _WATCHING and data.get("frame") != "response":
-                self._count(data["from"], event.node, kind_of(data["service"], data["function"]), at_s)
+                self._count(
+                    data["from"], event.node, kind_of(data["service"], data["function"], data.get("entries", 0)), at_s
+                )
             case "drop" if data["peer"]:
                 self._count(event.node, data["peer"], "drop", at_s)
             case "chunk_copied":
@@ -73,7 +75,7 @@ class Sampler:
 
     @property
     def quiet(self) -> bool:
-        """Whether the only activity since the last :meth:`take` was membership gossip and failure detection."""
+        """Whether the only activity since the last :meth:`take` was heartbeats and membership gossip."""
         return not self._states and not self.ticker.changed and all(kind == "gossip" for _, _, kind in self._links)
 
     def take(self) -> tuple[list[list[Any]], list[dict[str, Any]], list[Event]]:
@@ -94,8 +96,13 @@ class Sampler:
         return pulses, self.ticker.take(), states
 
 
-def kind_of(service: str, function: str) -> str:
-    """Classify a message for its animation: ``gossip`` (membership), ``copy`` (replication) or ``call``."""
+def kind_of(service: str, function: str, entries: int = 0) -> str:
+    """Classify a message for its animation: ``gossip`` (a heartbeat), ``copy`` (replicated data) or ``call``.
+
+    A frame of Raft messages is a copy only if it has log ``entries``. Otherwise it has heartbeats, votes or replies.
+    """
+    if service == "raft":
+        return "copy" if entries else "gossip"
     if service == "cls":
         return "gossip"
     return "copy" if function in _REPLICATION.get(service, ()) else "call"
@@ -103,8 +110,8 @@ def kind_of(service: str, function: str) -> str:
 
 # gauge -> (label, the node counters that it sums)
 GAUGES: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
-    "calls": ("calls/s", ("calls",)),
-    "gossip": ("gossip/s", ("gossip",)),
+    "calls": ("requests/s", ("calls",)),
+    "gossip": ("heartbeats/s", ("gossip",)),
     "commits": ("commits/s", ("commits",)),
     "missing": ("copies missing", ()),
 }

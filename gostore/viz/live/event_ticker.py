@@ -1,21 +1,23 @@
 """The live view's event ticker, which describes events in words and merges similar ones into one line.
 
-Every node publishes each membership change, but the ticker shows a single line ("n4 is offline ... seen by n1 n2").
+Every node publishes each membership change, but the ticker shows a single line ("n4 is ...; 3 nodes know it").
 Frequent kinds of events (files written, transactions aborted) share one line with a count for a short time.
 """
 
 from __future__ import annotations
 
+import re
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 from gostore.core.events import KINDS, Event
 from gostore.core.hlc import stamp_wall_ms
 from gostore.viz.cluster.fault_labels import fault_words
+from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.recent_events import format_clock
-from gostore.viz.cluster.view_model import format_bytes, plural
+from gostore.viz.cluster.view_model import copies, format_bytes, plural
 from gostore.viz.spacetime.labels import describe_diagram_event
 
 LINES_MAX: Final = 60
@@ -119,13 +121,15 @@ class Ticker:
 
     def _shown(self, line: Line) -> dict[str, Any]:
         since_ms = line.stamp_ms - (self.started_ms or line.stamp_ms)
+        category = line.event.category
         return {
             "id": line.id,
             "ms": line.stamp_ms,
             "t": round(since_ms / 1000, 3),
             "time": format_clock(since_ms / 1000, digits=2),
             "mark": mark_of(line.event),
-            "tag": line.event.category,
+            "tag": category,
+            "topic": "Raft" if line.event.kind.startswith("raft_") else _TOPICS.get(category, category),
             "text": describe(line),
             "nodes": list(dict.fromkeys(line.subjects + line.nodes)),
         }
@@ -138,7 +142,9 @@ def describe(line: Line) -> str:
         text = f"{event.node} {describe_diagram_event(event)}"
     else:
         text = words(event.data, event.node, _are(line.subjects), line.nodes)
-    return f"{text} and {line.count - 1:,} more" if event.kind in _FREQUENT and line.count > 1 else text
+    if event.kind in _FREQUENT and line.count > 1:
+        return f"{text} (the last of {plural(line.count, _FREQUENT[event.kind])})"
+    return text
 
 
 def mark_of(event: Event) -> str:
@@ -162,10 +168,24 @@ def mark_of(event: Event) -> str:
     return ""
 
 
-_FREQUENT = (
-    "conflict", "fs_write", "fs_delete", "repair_started", "repair_done", "shard_primary", "shard_synced",
-    "raft_leader", "raft_snapshot", "raft_configuration", "transaction_recovered",
-)  # fmt: skip
+_FREQUENT: Final = {
+    "conflict": "abort",
+    "fs_write": "write",
+    "fs_delete": "deletion",
+    "fs_move": "move",
+    "repair_started": "repair",
+    "repair_done": "repair",
+    "shard_primary": "report",
+    "shard_synced": "transfer",
+    "raft_leader": "election",
+    "raft_snapshot": "snapshot",
+    "raft_configuration": "change",
+    "transaction_recovered": "transaction",
+}
+"""The kinds of events that share a line for a short time, each with the noun by which the line counts them."""
+
+_TOPICS: Final = {"cls": "members", "db": "database", "fs": "files", "storage": "disk"}
+"""The words that label a line, for the categories whose names are abbreviations."""
 
 
 _NEWS: Final[dict[str, tuple[str, ...]]] = {
@@ -190,31 +210,34 @@ def _key(event: Event) -> tuple[tuple[Any, ...], float]:
 
 
 def _are(names: list[str]) -> str:
-    """Return the names as the subject of a sentence, with the verb: ``n1 is`` or ``n1, n2 are``."""
+    """Return the names as the subject of a sentence, with the verb: ``n1 is`` or ``n1 and n2 are``."""
     return f"{_some(names)} {'is' if len(names) == 1 else 'are'}"
 
 
-def _seen(nodes: list[str]) -> str:
-    return f"seen by {_by(nodes)}"
+def _know(nodes: list[str]) -> str:
+    return f"{_by(nodes)} {'knows' if len(nodes) == 1 else 'know'} it"
 
 
 def _by(nodes: list[str]) -> str:
     return _some(nodes) if len(nodes) <= 3 else f"{len(nodes)} nodes"
 
 
-def _some(names: list[str]) -> str:
-    shown = ", ".join(names[:5])
-    return shown if len(names) <= 5 else f"{shown} and {len(names) - 5} more"
+def _some(names: Sequence[str]) -> str:
+    return names_of(names, 5) if names else "no node"
+
+
+def _group(data: Mapping[str, Any]) -> str:
+    return "the masters' group" if data["group"] == "masters" else str(data["group"])
+
+
+def _member(are: str, state: str) -> str:
+    if state == "left":
+        return re.sub(r"(is|are)$", lambda verb: "has left" if verb[0] == "is" else "have left", are)
+    return f"{are} {_MEMBER.get(state, state)}"
 
 
 def _ms(seconds: float) -> str:
     return f"{seconds * 1000:.1f}" if seconds < 0.01 else f"{seconds * 1000:.0f}"
-
-
-def _plain(value: Any) -> str:
-    if isinstance(value, list | tuple):
-        return "{" + ", ".join(_plain(item) for item in value) + "}"
-    return str(value)
 
 
 _MEMBER: Final = {"offline": "declared offline"}
@@ -224,34 +247,40 @@ _Words = Callable[[Mapping[str, Any], str, str, list[str]], str]
 # kind -> function of (data, publisher, subject with "is" or "are", publishers) that returns the line's text. Other
 # kinds use their label from the space-time diagram.
 _WORDS: Final[dict[str, _Words]] = {
-    "lost_majority": lambda d, n, *_: f"{n} continues without {_plain(d['lost'])}: writes may be lost",
-    "node_ready": lambda d, _, are, __: f"{are} ready, epoch {d['epoch']}",
+    "node_started": lambda d, n, *_: f"{n} has started" + ("" if d["incarnation"] == 1 else " again"),
+    "lost_majority": lambda d, n, *_: f"{n} continues without {_some(d['lost'])}, so writes may be lost",
+    "node_ready": lambda d, _, are, __: f"{are} ready to serve",
     "node_stopping": lambda d, n, *_: f"{n} stops: {d['reason']}",
-    "member": lambda d, _, are, nodes: (
-        f"{are} {_MEMBER.get(str(d['state']).lower(), d['state'])}, epoch {d['epoch']}; {_seen(nodes)}"
+    "member": lambda d, _, are, nodes: f"{_member(are, str(d['state']).lower())} in epoch {d['epoch']}; {_know(nodes)}",
+    "suspect": lambda d, _, __, nodes: f"{d['member']} does not answer, and is suspected by {_by(nodes)}",
+    "refute": lambda d, _, __, nodes: f"{d['member']} has refuted the suspicion; {_know(nodes)}",
+    "master": lambda d, _, __, nodes: f"{d['member']} is the master since epoch {d['epoch']}; {_know(nodes)}",
+    "wal_recovered": lambda d, n, *_: (
+        f"{n} has read {plural(d['records'], 'record')} from its log"
+        + (f", and dropped an incomplete one of {format_bytes(d['torn_bytes'])}" if d["torn_bytes"] else "")
     ),
-    "suspect": lambda d, _, __, nodes: f"{d['member']} suspected by {_by(nodes)}",
-    "refute": lambda d, _, __, nodes: f"{d['member']} is alive, incarnation {d['incarnation']}; {_seen(nodes)}",
-    "master": lambda d, _, __, nodes: f"{d['member']} is the master, epoch {d['epoch']}; {_seen(nodes)}",
-    "wal_recovered": lambda d, n, *_: f"{n} read its log: {plural(d['records'], 'record')}, torn {d['torn_bytes']} B",
-    "disk_failed": lambda d, n, *_: f"{n}: disk failed at {d['what']}: {d['error']}",
-    "conflict": lambda d, n, *_: f"{n} aborted a transaction: conflict on {d['container']}/{d['key']}",
-    "shard_synced": lambda d, n, *_: f"{n} copied shard {d['shard']} from {d['source']}, {format_bytes(d['bytes'])}",
-    "raft_snapshot": lambda d, n, *_: f"{n} installed a snapshot of {d['group']}, {format_bytes(d['bytes'])}",
-    "raft_configuration": lambda d, *_: f"{d['group']} is held by {_plain(d['voters'])}",
+    "disk_failed": lambda d, n, *_: f"the disk of {n} has failed at {d['what']}: {d['error']}",
+    "conflict": lambda d, n, *_: f"{n} aborted a transaction, as {d['key']} in {d['container']} had changed",
+    "shard_primary": lambda d, n, *_: f"{n} serves shard {d['shard']}, whose replicas are on {_some(d['replicas'])}",
+    "shard_synced": lambda d, n, *_: f"{n} copied shard {d['shard']} from {d['source']} ({format_bytes(d['bytes'])})",
+    "raft_leader": lambda d, n, *_: f"{n} is elected leader of {_group(d)} in term {d['term']}",
+    "raft_snapshot": lambda d, n, *_: f"{n} caught up on {_group(d)} with a snapshot of {format_bytes(d['bytes'])}",
+    "raft_configuration": lambda d, *_: f"the voters of {_group(d)} are now {_some(d['voters'])}",
     "transaction_recovered": lambda d, n, *_: (
-        f"{n} resolves a transaction that its coordinator abandoned, shard {d['shard']}: {d['outcome']}"
+        f"{n} ends an abandoned transaction in shard {d['shard']} with the decision to {d['outcome']}"
     ),
-    "fs_write": lambda d, *_: (
-        f"write {d['path']} v{d['version']}, {format_bytes(d['size'])} in {_ms(d['duration_s'])} ms"
+    "fs_write": lambda d, n, *_: f"{n} wrote {d['path']} ({format_bytes(d['size'])}) in {_ms(d['duration_s'])} ms",
+    "fs_delete": lambda d, n, *_: (
+        f"{n} deleted {d['path']}" + (f" with {d['entries'] - 1:,} entries in it" if d["entries"] > 1 else "")
     ),
-    "fs_delete": lambda d, *_: f"delete {d['path']}, {d['entries']} entries",
-    "repair_started": lambda d, n, *_: f"{n} repairs {plural(d['missing'], 'chunk')}, epoch {d['epoch']}",
-    "repair_done": lambda d, n, *_: f"{n} copied {plural(d['copied'], 'chunk')}, {format_bytes(d['bytes'])}",
+    "fs_move": lambda d, n, *_: f"{n} moved {d['path']} to {d['target']}",
+    "repair_started": lambda d, n, *_: f"{n} begins to make {copies(d['missing'])} of chunks that have too few",
+    "repair_done": lambda d, n, *_: f"{n} has finished its repair, and copied {plural(d['copied'], 'chunk')}",
     "fault": lambda d, *_: fault_words(d),
-    "policy_installed": lambda d, _, __, nodes: f"{d['slot']} is {d['name']} on {_by(nodes)}",
-    "policy_failed": lambda d, _, __, nodes: f"{d['slot']} {d['name']} failed on {_some(nodes)}: {d['error']}",
+    "policy_installed": lambda d, _, __, nodes: f"the class {d['name']} now decides the {d['slot']} on {_by(nodes)}",
+    "policy_failed": lambda d, _, __, nodes: f"the {d['slot']} class {d['name']} failed on {_by(nodes)}: {d['error']}",
     "request": lambda d, n, *_: f"a client asks {n}: {d['name']}({', '.join(map(str, d['args']))})",
-    "note": lambda d, n, *_: f"{n}: {d['text']}",
-    "task_failed": lambda d, n, *_: f"{n}: task {d['task']} failed: {d['error']}",
+    "note": lambda d, n, *_: f"{n} prints: {d['text']}",
+    "altered": lambda d, n, *_: f"a fault changes a message from {n} to {d['to']} into {d['text']}",
+    "task_failed": lambda d, n, *_: f"the task {d['task']} has failed on {n}: {d['error']}",
 }

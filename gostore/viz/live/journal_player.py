@@ -18,7 +18,7 @@ from gostore.core.events import Event
 from gostore.core.hlc import stamp_wall_ms
 from gostore.viz.cluster.animation import AnimationFrames
 from gostore.viz.cluster.networkx_graph import ClusterGraph
-from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents
+from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, is_healed
 from gostore.viz.cluster.svg import svg_of
 from gostore.viz.cluster.view_model import cluster_picture, plural
 from gostore.viz.live.event_downsampling import Sampler, apply_states
@@ -164,15 +164,18 @@ def _apply_fault(
             case "pause" | "resume":
                 node["paused"] = word == "pause"
     if word == "heal":
-        return []
+        return [link for link in links if not is_healed(link["cause"], arguments)]
     groups = [list(group) for group in arguments.get("groups", ())]
     if word == "isolate" and node is not None:
         groups = [[node["name"]], [name for name in nodes if name != node["name"]]]
+        groups = groups[::-1] if arguments.get("direction") == "in" else groups
+    one_way = arguments.get("one_way") or arguments.get("direction") in ("in", "out")
+    fault = {"fault": word, "arguments": dict(arguments)}
     return links + [
-        {"from": a, "to": b, "blocked": True}
+        {"from": a, "to": b, "blocked": True, "cause": fault}
         for i, group in enumerate(groups)
         for j, other in enumerate(groups)
-        if i != j and not (arguments.get("one_way") and i)
+        if i != j and not (one_way and i)
         for a in group
         for b in other
     ]

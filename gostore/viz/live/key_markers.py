@@ -18,17 +18,17 @@ Mark = dict[str, Any]
 def key_mark(key: str, found: Mapping[str, Any]) -> Mark:
     """Return the marker that shows a key's token and replicas on the live view's ring.
 
-    The marker is ``{"name", "owners", "ticks": [{"turn", "owners", "main"}]}``, where ``turn`` is the token's position
-    as a fraction of the ring.
+    The marker is ``{"name", "owners", "ranks", "ticks": [{"turn", "owners", "main"}]}``, where ``turn`` is the token's
+    position as a fraction of the ring. ``ranks`` is the preference list, by which the view numbers the ``owners``.
     """
     owners = list(found["owners"])
-    return {"name": key, "owners": owners, "ticks": [_tick(found["token"], owners, main=True)]}
+    return {"name": key, "owners": owners, "ranks": owners, "ticks": [_tick(found["token"], owners, main=True)]}
 
 
 def file_mark(path: str, found: Mapping[str, Any]) -> Mark:
     """Return the marker of a file on the live view's token ring: the nodes that hold it, and a tick for each chunk.
 
-    An empty file is marked at the position of its metadata.
+    The ranks are those of the first chunk. A file without chunks is marked at the position of its metadata.
     """
     chunks = list(found.get("chunks", ()))
     if not chunks:
@@ -36,10 +36,13 @@ def file_mark(path: str, found: Mapping[str, Any]) -> Mark:
     holders: dict[str, None] = {}
     ticks = []
     for chunk in chunks[:CHUNKS_MARKED_MAX]:
-        held = list(chunk.get("held") or chunk["owners"])
+        holding = chunk.get("held") or chunk["owners"]
+        held = [name for name in dict.fromkeys([*chunk["owners"], *holding]) if name in holding]
         holders.update(dict.fromkeys(held))
         ticks.append(_tick(chunk["token"], held, main=len(chunks) == 1))
-    return {"name": path, "owners": list(holders), "ticks": ticks, "chunks": len(chunks)}
+    ranks = list(chunks[0]["owners"])
+    owners = [name for name in dict.fromkeys([*ranks, *holders]) if name in holders]
+    return {"name": path, "owners": owners, "ranks": ranks, "ticks": ticks, "chunks": len(chunks)}
 
 
 def shown_mark(mark: Mark | None, picture: Mapping[str, Any]) -> Mark | None:
@@ -52,9 +55,9 @@ def shown_mark(mark: Mark | None, picture: Mapping[str, Any]) -> Mark | None:
     away = {node["id"] for node in picture["nodes"] if node["look"] == "gone"}
     owners = [owner for owner in mark["owners"] if owner not in away]
     ticks = [{**tick, "owners": [owner for owner in tick["owners"] if owner not in away]} for tick in mark["ticks"]]
-    parts = f", in {mark['chunks']:,} chunks" if mark.get("chunks", 1) > 1 else ""
+    parts = f", in {mark['chunks']:,} chunks; the numbers are for the first" if mark.get("chunks", 1) > 1 else ""
     words = f"{name} is on {names_of(owners, len(owners))}{parts}" if owners else f"No node that runs holds {name}"
-    return {"words": words, "owners": owners, "ticks": ticks}
+    return {"words": words, "owners": owners, "ranks": mark["ranks"], "ticks": ticks}
 
 
 def _tick(token: str, owners: Sequence[str], *, main: bool) -> dict[str, Any]:

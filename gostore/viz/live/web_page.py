@@ -1,7 +1,7 @@
 """The live view as a standalone web page, for clusters without a notebook (``gostore up``).
 
 The page uses the widget's front end, fed by server-sent events (HTML Living Standard, section 9.2). These carry the
-traits ``ring`` and ``picture`` whenever they change, and the widget's messages. The page is served on the loopback
+widget's traits whenever they change, and its messages. The page is served on the loopback
 interface, under an unguessable path.
 """
 
@@ -10,15 +10,14 @@ from __future__ import annotations
 import asyncio
 import json
 import secrets
-from collections.abc import Callable
 from typing import Any, Final, Self
 
 from aiohttp import web
 
 from gostore.testbed import SEEN, Testbed
 from gostore.viz.assets import script, style
-from gostore.viz.live.cluster_interface import ViewSource
-from gostore.viz.live.controller import UPDATE_S, LiveViewController
+from gostore.viz.live.controller import TRAITS
+from gostore.viz.live.page_controller import PageController
 
 HOST: Final = "127.0.0.1"
 READERS_MAX: Final = 16
@@ -28,7 +27,6 @@ and receives the whole state.
 """
 
 BODY_SIZE_BYTES_MAX: Final = 8 * 1024
-TRAITS: Final = ("ring", "picture")
 
 _HTML: Final = """<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><title>GoStore</title>
@@ -72,29 +70,6 @@ connect();
 """
 
 
-class _PageController(LiveViewController):
-    """A live view controller that passes its state changes and messages to a callback instead of a widget."""
-
-    def __init__(self, source: ViewSource, publish: Callable[[dict[str, Any]], None]) -> None:
-        self._publish = publish
-        self._prepare(source, UPDATE_S)
-        self.picture, self.ring = self._drawn()
-        self._start()
-
-    def __setattr__(self, name: str, value: Any) -> None:
-        """Set an attribute and, if it holds the live view's drawing data, send the new value to the open browsers."""
-        super().__setattr__(name, value)
-        if name in TRAITS:
-            self.send_state([name])
-
-    def send(self, content: Any, buffers: Any = None) -> None:
-        self._publish({"message": content})
-
-    def send_state(self, key: Any = None) -> None:
-        if self.seen:
-            self._publish({"traits": {name: getattr(self, name) for name in key or TRAITS}})
-
-
 class LiveViewServer:
     """An HTTP server for the live view: ``async with LiveViewServer(cluster) as server: server.url``.
 
@@ -110,7 +85,7 @@ class LiveViewServer:
     async def __aenter__(self) -> Self:
         self._loop = asyncio.get_running_loop()
         await self._source.watch(*SEEN)
-        self._view = await asyncio.to_thread(_PageController, self._source, self._publish)
+        self._view = await asyncio.to_thread(PageController, self._source, self._publish)
         app = web.Application(client_max_size=BODY_SIZE_BYTES_MAX)
         base = f"/{self._secret}"
         app.add_routes(
@@ -165,7 +140,7 @@ class LiveViewServer:
         queue: asyncio.Queue[str | None] = asyncio.Queue(BACKLOG_MAX)
         self._readers[queue] = None
         try:
-            first = {"traits": {"ring": self._view.ring, "picture": self._view.picture}}
+            first = {"traits": {name: getattr(self._view, name) for name in TRAITS}}
             line: str | None = json.dumps(first)
             while line is not None:
                 await response.write(f"data: {line}\n\n".encode())

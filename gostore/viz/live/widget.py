@@ -61,6 +61,10 @@ class PictureView(FallbackWidget):
         """Return the SVG that a notebook shows without a kernel. Subclasses may animate it."""
         return self.svg()
 
+    def _bundle(self) -> dict[str, Any]:
+        # A notebook shows the HTML. An export to PDF cannot, and takes the SVG.
+        return {**super()._bundle(), "image/svg+xml": svg_of(self.picture, self.ring, stable=True)}
+
     def _repr_mimebundle_(self, **kwargs: Any) -> tuple[dict[str, Any], dict[str, Any]] | None:
         bundle = super()._repr_mimebundle_(**kwargs)
         if bundle is None:
@@ -76,6 +80,8 @@ class ClusterView(PictureView, LiveViewController):
     view stops updating when the cluster stops or :meth:`close` is called. Errors from the first call of
     ``source.snapshot_sync()`` propagate.
     """
+
+    walkthrough = traitlets.Dict().tag(sync=True)
 
     def __init__(self, source: ViewSource, *, update_s: float = UPDATE_S) -> None:
         self._prepare(source, update_s)

@@ -97,7 +97,7 @@ def test_gauges_turn_counters_into_rates() -> None:
     gauges.add(counted(13, {"n1": (2, 10)}))
     assert list(gauges.points["calls"]) == [0, 150, 150, 30, 30], "a point a second, however rare the snapshots"
     assert list(gauges.points["missing"]) == [0, 4, 4, 0, 0]
-    assert gauges.shown()[0] == {"id": "calls", "label": "calls/s", "text": "30", "points": [0, 150, 150, 30, 30]}
+    assert gauges.shown()[0] == {"id": "calls", "label": "requests/s", "text": "30", "points": [0, 150, 150, 30, 30]}
 
 
 @given(st.lists(st.tuples(st.floats(0.01, 5), st.integers(0, 10**6)), max_size=100))

@@ -15,7 +15,7 @@ def value_of(field: str) -> object:
     """Something a node might publish in a field of this name."""
     if field in ("path", "member", "error", "reason", "slot", "name", "task", "what", "source", "chunk", "key"):
         return f"some {field}"
-    if field in ("args", "keys", "online", "replicas"):
+    if field in ("args", "keys", "online", "replicas", "lost", "voters"):
         return ["'milk'", "2"]
     if field == "arguments":
         return {"nodes": ["n1", "n2"], "rate": 0.5}
@@ -63,8 +63,8 @@ def test_news_that_reaches_all_is_one_line(feed: ModuleType) -> None:
     ticker.add(source.event("n1", "member", member="n4", state="online", epoch=9, path=["n1"]))
     lines = ticker.lines()
     assert [line["text"] for line in lines] == [
-        "n4 is declared offline, epoch 8; seen by n1, n2, n3",
-        "n4 is online, epoch 9; seen by n1",
+        "n4 is declared offline in epoch 8; n1, n2 and n3 know it",
+        "n4 is online in epoch 9; n1 knows it",
     ]
     assert lines[0]["nodes"] == ["n4", "n1", "n2", "n3"], "whom it is about comes first"
     assert lines[0]["time"] == "00:00.00"
@@ -77,8 +77,8 @@ def test_all_who_come_online_together_are_one_line(feed: ModuleType) -> None:
             ticker.add(source.event(name, "member", member=member, state="online", epoch=5, path=["n1"]))
         ticker.add(source.event(name, "node_ready", epoch=5))
     assert [line["text"] for line in ticker.lines()] == [
-        "n1, n2 are online, epoch 5; seen by n1, n2",
-        "n1, n2 are ready, epoch 5",
+        "n1 and n2 are online in epoch 5; n1 and n2 know it",
+        "n1 and n2 are ready to serve",
     ]
 
 
@@ -97,7 +97,8 @@ def test_a_line_grows_in_its_place(feed: ModuleType) -> None:
     ticker.add(source.event("n2", "suspect", member="n4", incarnation=1))
     (second,) = ticker.take()
     assert first["id"] == second["id"]
-    assert (first["text"], second["text"]) == ("n4 suspected by n1", "n4 suspected by n1, n2")
+    assert first["text"] == "n4 does not answer, and is suspected by n1"
+    assert second["text"] == "n4 does not answer, and is suspected by n1 and n2"
     assert ticker.take() == []
 
 
@@ -108,7 +109,7 @@ def test_frequent_events_share_a_line_for_a_while(feed: ModuleType) -> None:
         ticker.add(source.event("n1", "fs_write", path=f"/f{i}", size=10, version=1, chunks=0, duration_s=0.001))
     lines = ticker.lines()
     assert 4 <= len(lines) <= 6
-    assert lines[0]["text"] == "write /f20 v1, 10 B in 1.0 ms and 20 more"
+    assert lines[0]["text"] == "n1 wrote /f20 (10 B) in 1.0 ms (the last of 21 writes)"
 
 
 def test_lines_are_bounded_and_the_newest_stay(feed: ModuleType) -> None:
@@ -144,6 +145,7 @@ def test_times_count_from_the_clusters_start(feed: ModuleType) -> None:
         ("delay", {"delay_s": 0.5, "target": ["n3"]}, "messages to n3 take 0.5 s longer"),
         ("loss", {"probability": 0.1, "source": ["n1"], "target": ["n2"]}, "10 % of messages from n1 to n2 are lost"),
         ("skew", {"node": "n1", "offset_s": -60.0, "drift": 0.0}, "the clock of n1 is 60 s slow"),
+        ("skew", {"node": "n1", "offset_s": 0, "drift": -0.02}, "the clock of n1 is right and loses 2 %"),
         ("slow_disk", {"node": "n1", "sync_s": 0}, "the disk of n1 syncs as usual"),
         ("full_disk", {"node": "n1", "free_bytes": 0}, "the disk of n1 is full"),
     ],

@@ -117,7 +117,7 @@ def test_a_cells_output_is_a_picture_that_needs_no_kernel_and_is_written_anew(
     )
     view._ipython_display_()
     data, update = shown[0]
-    assert sorted(data) == ["text/html", "text/plain"], "a widget without its kernel is an error on the screen"
+    assert sorted(data) == ["image/svg+xml", "text/html", "text/plain"], "a widget without its kernel is an error"
     assert f'data-view="{view.place}"' in data["text/html"]
     encoded = data["text/html"].split("base64,")[1].split('"')[0]
     assert b"n5" in base64.b64decode(encoded)
@@ -140,7 +140,7 @@ def test_the_picture_is_there_before_anything_happens(view: ClusterView) -> None
 def test_the_ticker_begins_with_what_happened_before(cluster: Cluster, feed: ModuleType) -> None:
     cluster.past = [feed.Feed().event("n1", "node_ready", epoch=7)]
     view = ClusterView(cluster)
-    assert [line["text"] for line in view.picture["ticker"]] == ["n1 is ready, epoch 7"]
+    assert [line["text"] for line in view.picture["ticker"]] == ["n1 is ready to serve"]
     # The same event, delivered as well, is the same line.
     cluster.publish(cluster.past[0])
     assert len(view._sampler.ticker.lines()) == 1

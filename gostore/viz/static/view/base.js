@@ -1,9 +1,10 @@
 // The live view's front end: plain DOM, SVG and one canvas, with no libraries, external URLs or build step.
 //
-// Theory of operation. The model holds two traits, which Python (gostore.viz.cluster.view_model) sends ready to draw:
+// Theory of operation. The model holds three traits, which Python (gostore.viz.cluster.view_model) sends ready to draw:
 //   picture  names, labels, colours, positions, the gauges' points and the ticker's lines; it changes about once per
 //            second, and immediately when a node's state changes
 //   ring     the token arcs; it is large, and changes only with the epoch
+//   walkthrough  the steps of a write or a rumour that is being followed, or {}
 // There is also a stream of custom messages {type: "tick", pulses: [[from, to, kind, count]...], lines: [...]}: ten per
 // second while the cluster is active, one per second while the only traffic is failure detection. A page that is opened
 // late needs only the traits. A lost tick costs a few pulses (animated messages), never state.

@@ -1,6 +1,7 @@
 // The Raft panel: one row per group. Rows are updated in place, so the layout stays fixed when a leader changes.
 // The glossary term that a click on a replica explains. Keyboard users reach the same terms in the panel's header.
 const CELL_WORDS = { learner: "learner", leaving: "changes", leader: "leader", snapshot: "snapshot" };
+const CONSENSUS_WINDOW_PX = 1100; // in a lower window, the view would not fit with the rows
 
 class Consensus {
   constructor(colorOf, onPick) {
@@ -13,8 +14,21 @@ class Consensus {
     this.list = html("ol", { class: "gs-groups-list", tabindex: 0, "aria-label": "Consensus groups" });
     const key = (look, member, name, lag = "") => html("span", { class: "gs-replica", "data-look": look, "data-member": member }, html("i", { style: `width: ${look === "snapshot" ? 37 : 100}%` }), html("span", { class: "gs-replica-name" }, name), html("span", { class: "gs-lag" }, lag));
     const legend = html("div", { class: "gs-groups-legend" }, learn(html("span", {}, "term"), "term"), learn(html("span", {}, "committed"), "commit"), learn(html("span", {}, "copies of the log:"), "consensus"), learn(key("leader", "voter", "leads"), "leader"), learn(key("follower", "voter", "lacks", "\u22123"), "lag"), learn(key("snapshot", "voter", "snapshot", "37 %"), "snapshot"), learn(key("probe", "learner", "+learns"), "learner"), learn(key("follower", "leaving", "leaves"), "changes"));
-    const head = html("div", { class: "gs-groups-head" }, learn(html("h3", {}, "Consensus"), "consensus"), this.words, this.trouble, this.note, legend);
+    this.toggle = html("button", { class: "gs-button gs-groups-toggle" });
+    this.toggle.addEventListener("click", () => {
+      this.wanted = this.element.dataset.open !== "true";
+      this.fit();
+    });
+    const head = html("div", { class: "gs-groups-head" }, learn(html("h3", {}, "Consensus"), "consensus"), this.words, this.trouble, this.note, legend, this.toggle);
     this.element = html("section", { class: "gs-consensus" }, head, this.list);
+  }
+
+  // Show the rows if the user has asked for them, and otherwise if the window is high enough.
+  fit() {
+    const open = this.wanted ?? window.innerHeight >= CONSENSUS_WINDOW_PX;
+    put(this.element, { "data-open": open });
+    put(this.toggle, { "aria-expanded": open });
+    say(this.toggle, open ? "Hide groups" : "Show groups");
   }
 
   apply(panel) {

@@ -73,9 +73,10 @@ extend(
       say(parts.name, data.label);
       say(parts.state, data.state);
       this.placeLabel(node);
-      const rank = this.asked ? this.asked.indexOf(id) : -1;
-      parts.group.classList.toggle("gs-asked", rank >= 0);
-      parts.group.classList.toggle("gs-aside", this.asked !== null && rank < 0);
+      const asked = this.asked?.includes(id) ?? false;
+      // A holder keeps its place in the preference list when a node before it is down or lacks its copy.
+      const rank = asked ? (this.asked === this.tokens?.owners ? this.tokens.ranks : this.asked).indexOf(id) : -1;
+      parts.group.classList.toggle("gs-asked", asked);
       put(parts.rank, { transform: `translate(${px(r * 0.8)} ${px(-r * 0.8)})`, visibility: rank >= 0 ? "inherit" : "hidden" });
       say(parts.rank.lastChild, String(rank + 1));
     }

@@ -62,7 +62,7 @@ class Ticker {
       }
       row.line = line;
       say(row.time, line.time);
-      say(row.tag, line.tag);
+      say(row.tag, line.topic ?? line.tag);
       put(row.tag, { "data-tag": line.tag });
       say(row.text, line.text);
       put(row.item, { title: line.text });

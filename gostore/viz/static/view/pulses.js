@@ -13,7 +13,7 @@ extend(
         sight ||= a === CLIENT || b === CLIENT;
         // A dropped message is animated on the link, but does not count towards its width.
         if (kind !== "drop") this.link(a, b).rates[kind] += count;
-        if (this.still.matches || document.hidden || !this.width) continue;
+        if (this.walking || this.still.matches || document.hidden || !this.width) continue;
         const key = `${a}\n${b}\n${kind}`;
         if (now - (this.sent.get(key) ?? -Infinity) < PULSE_EVERY_MS || this.pulses.length >= PULSES_MAX) continue;
         const curve = this.curve(a, b);

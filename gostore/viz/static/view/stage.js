@@ -29,9 +29,9 @@ class Stage {
     this.svg.append(textures(this.id));
     // The canvas lies between two SVG layers, so that pulses never cover text.
     this.front = svg("svg", { class: "gs-svg gs-front", role: "presentation" });
-    for (const name of ["ring", "moved", "held", "links", "faults", "walls", "mark", "client", "nodes"]) {
+    for (const name of ["ring", "moved", "held", "links", "faults", "walls", "mark", "client", "arrows", "nodes", "roles"]) {
       this.layers[name] = svg("g", { class: `gs-${name}` });
-      (name === "client" || name === "nodes" ? this.front : this.svg).append(this.layers[name]);
+      (["client", "arrows", "nodes", "roles"].includes(name) ? this.front : this.svg).append(this.layers[name]);
     }
     this.canvas = html("canvas", { class: "gs-canvas", "aria-hidden": "true" });
     this.tip = html("div", { class: "gs-tip", role: "tooltip", hidden: "" });
@@ -145,6 +145,7 @@ class Stage {
     this.drawFixed();
     this.drawLinks();
     this.drawMark();
+    this.drawWalk();
     this.pulses.length = 0;
   }
 

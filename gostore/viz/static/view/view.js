@@ -3,7 +3,7 @@
 const TOLD_MS = 8000;
 const LAYOUTS = ["page", "beside", "lecture"];
 // Keyboard shortcuts that work anywhere in the view: key -> selector of the button that it presses.
-const KEYS = { w: ".gs-ask-why", k: "[data-act=kill]", r: "[data-act=restart]", c: "[data-act=cut]", h: "[data-act=heal]", p: ".gs-play", l: ".gs-to-lecture", s: ".gs-to-scenes", e: ".gs-to-election" };
+const KEYS = { w: ".gs-ask-why", k: "[data-act=kill]", r: "[data-act=restart]", c: "[data-act=cut]", h: "[data-act=heal]", p: ".gs-play", l: ".gs-to-lecture", s: ".gs-to-scenes", e: ".gs-to-election", t: ".gs-clock-toggle", n: ".gs-clock-step" };
 const KEY_OF = Object.fromEntries(Object.entries(KEYS).map(([key, selector]) => [selector, key]));
 
 class View {
@@ -34,6 +34,8 @@ class View {
     this.election = new Election((id) => this.stage.nodes.get(id)?.data.color ?? "var(--gs-gone)", (id) => this.select(id));
     this.scenes = new Scenes((message) => this.model.send(message), this.bar);
     this.join = html("section", { class: "gs-join", hidden: "" }, html("span", {}, "Join from your own notebook:"), html("code", {}));
+    this.clock = new ClockControls((message) => this.model.send(message));
+    this.walk = new WalkthroughPlayer((walkthrough, index) => this.showWalk(walkthrough, index), (message) => this.model.send(message));
     this.buildHead();
     this.buildAsk();
     this.buildActions();
@@ -45,13 +47,15 @@ class View {
       this.scenes.menu,
       this.scenes.element,
       this.why.element,
+      this.walk.element,
       this.join,
       this.detail.element,
       html("section", { class: "gs-gauges" }, html("h3", {}, "Last minute"), this.gauges.element),
       html("section", { class: "gs-events" }, learn(html("h3", {}, "Events"), "events"), this.ticker.element),
     );
-    const main = html("div", { class: "gs-main" }, this.stage.element, this.election.element, this.legend.element, this.ask);
-    this.frame = html("div", { class: "gs-frame" }, this.head, this.story, main, side, this.actions, this.bar.element, this.consensus.element, this.legend.list, this.spoken, this.edge.element);
+    const main = html("div", { class: "gs-main" }, this.stage.element, this.election.element);
+    const tools = html("div", { class: "gs-tools" }, this.ask, this.actions);
+    this.frame = html("div", { class: "gs-frame" }, this.head, this.story, main, side, this.legend.element, tools, this.bar.element, this.consensus.element, this.legend.list, this.spoken, this.edge.element);
     this.root.append(this.frame);
     this.root.addEventListener("keydown", (event) => this.key(event));
     this.root.addEventListener("click", (event) => this.explain(event.target.closest("[data-term]")));
@@ -95,68 +99,12 @@ class View {
     this.lecture = button("to-lecture", "Lecture", "Fill the screen, legible from the back row", () => this.setLayout(this.layout === "lecture" ? "page" : "lecture"));
     this.toScenes = button("to-scenes", "Scenes", "Scenes that need no code (key s)", () => this.inLecture(() => this.scenes.toggle()));
     this.toElection = button("to-election", "Consensus", "The ring, or one consensus group in large letters (key e)", () => this.inLecture(() => this.setElection(!this.root.dataset.election)));
-    const name = html("div", { class: "gs-title" }, this.title, this.facts);
-    this.head = html("header", { class: "gs-head" }, name, this.chips, this.status, this.pause, this.beside, this.lecture);
+    const name = html("div", { class: "gs-title" }, html("div", { class: "gs-title-line" }, this.title, this.status), this.facts);
+    this.head = html("header", { class: "gs-head" }, name, this.chips, this.clock.element, this.pause, this.beside, this.lecture);
     this.bar.words.append(html("div", { class: "gs-modes" }, this.toElection, this.toScenes));
     this.storyHead = html("b", {});
     this.storyMore = html("span", {});
     this.story = html("p", { class: "gs-story" }, this.storyHead, " ", this.storyMore);
-  }
-
-  buildAsk() {
-    this.input = html("input", { type: "text", maxlength: 1024, placeholder: "key or /path", "aria-label": "A key, or a file's path", spellcheck: "false" });
-    this.answer = html("output", { class: "gs-answer" });
-    const button = html("button", { class: "gs-button", type: "submit" }, "Show");
-    this.ask = html("form", { class: "gs-ask" }, html("span", {}, "Where is"), this.input, button, this.answer);
-    this.ask.addEventListener("submit", (event) => {
-      event.preventDefault();
-      say(this.answer, this.input.value ? "asking…" : "");
-      // The kernel handles requests only between cells. The event stream is not affected, as it has its own thread.
-      clearTimeout(this.askTimer);
-      this.askTimer = setTimeout(() => {
-        if (this.answer.textContent === "asking…") say(this.answer, "asking… waiting for the running cell");
-      }, ASK_MS);
-      this.model.send({ type: "locate", text: this.input.value });
-    });
-  }
-
-  // Build the buttons that inject a fault into the selected node, so that a lecture needs no code.
-  buildActions() {
-    this.target = html("span", { class: "gs-target", role: "status" });
-    const words = { kill: "Kill the process at once, as a crash would", restart: "Restart it with its data", cut: "Block all messages to and from it", heal: "Heal all network faults" };
-    this.buttons = Object.entries(words).map(([what, about]) => {
-      const found = html("button", { class: "gs-button", "data-act": what, title: `${about} (key ${KEY_OF[`[data-act=${what}]`]})` }, what);
-      found.addEventListener("click", () => {
-        this.tell(`${what}${what === "heal" ? "" : ` ${this.selected}`}…`);
-        this.model.send({ type: "act", what, node: this.selected });
-      });
-      return found;
-    });
-    const ask = html("button", { class: "gs-button gs-ask-why", title: "Explain its state (key w)" }, "why?");
-    ask.addEventListener("click", () => this.askWhy());
-    this.actions = html("section", { class: "gs-actions", "aria-label": "Do something to a node" }, this.target, ask, ...this.buttons);
-  }
-
-  // Show the result of a click for a while, so that the next picture does not overwrite it at once.
-  tell(words) {
-    this.toldUntil = performance.now() + TOLD_MS;
-    this.aim(words);
-  }
-
-  aim(words) {
-    say(this.target, words);
-    put(this.target, { title: words }); // the text may be truncated
-  }
-
-  drawActions() {
-    const can = this.picture.can ?? [];
-    for (const button of this.buttons) {
-      const what = button.dataset.act;
-      button.hidden = !can.includes(what);
-      button.disabled = (what !== "heal" && this.selected === null) || this.bar.t !== null;
-    }
-    const node = this.stage.nodes.get(this.selected)?.data;
-    if (performance.now() >= this.toldUntil) this.aim(node ? `${node.label}: ${node.state}` : "Choose a node");
   }
 
   askWhy() {
@@ -171,12 +119,14 @@ class View {
   key(event) {
     // Keep the notebook from treating keys typed here as commands.
     event.stopPropagation();
-    if (this.scenes.key(event)) return;
+    if (this.scenes.key(event) || this.walk.key(event)) return;
     const plain = !event.ctrlKey && !event.metaKey && !event.altKey && !event.target.matches("input[type=text]");
     if (plain && KEYS[event.key]) {
       event.preventDefault();
-      this.root.querySelector(KEYS[event.key]).click();
+      const button = this.root.querySelector(KEYS[event.key]);
+      if (!button.closest(".gs-sim-clock[hidden]")) button.click();
     } else if (event.key === "Escape" && !this.why.element.hidden) this.why.hide(() => this.stage.focusNode());
+    else if (event.key === "Escape" && this.walk.data) this.walk.close.click();
     else if (event.key === "Escape" && this.layout !== "page") this.setLayout("page");
     else if ((event.key === "Enter" || event.key === " ") && event.target.matches(".gs-word:not(button)")) {
       event.preventDefault();
@@ -236,12 +186,14 @@ class View {
     this.stage.zoom = this.layout === "lecture" ? Math.max((28 / 11) * hall, 1) : 1;
     this.root.style.setProperty("--u", `${this.layout === "lecture" ? Math.max(hall, 0.5) : 1}px`);
     this.root.style.setProperty("--k", this.stage.zoom);
+    this.consensus.fit();
     if (this.root.isConnected) this.stage.layout();
   }
 
   start() {
     const onPicture = () => this.onPicture();
     const onRing = () => this.onRing();
+    const onWalk = () => this.walk.apply(this.model.get("walkthrough"));
     const onMessage = (message) => this.onMessage(message);
     const onVisible = () => this.look();
     const onFullscreen = () => {
@@ -251,6 +203,7 @@ class View {
     };
     this.model.on("change:picture", onPicture);
     this.model.on("change:ring", onRing);
+    this.model.on("change:walkthrough", onWalk);
     this.model.on("msg:custom", onMessage);
     this.observer = new ResizeObserver(() => this.resize());
     this.observer.observe(this.stage.element);
@@ -267,6 +220,7 @@ class View {
     document.addEventListener("fullscreenchange", onFullscreen);
     this.onRing();
     this.onPicture();
+    onWalk();
     if (this.recorded) {
       for (const frame of this.recorded.frames) this.film.add(frame);
       for (const line of this.recorded.lines) this.film.note(line);
@@ -280,6 +234,8 @@ class View {
       this.model.send({ type: "sight", view: this.id, seen: false });
       this.model.off("change:picture", onPicture);
       this.model.off("change:ring", onRing);
+      this.model.off("change:walkthrough", onWalk);
+      this.walk.halt();
       this.model.off("msg:custom", onMessage);
       this.observer.disconnect();
       this.theme.disconnect();
@@ -321,13 +277,6 @@ class View {
     else if (message.type === "tick") this.onTick(message);
   }
 
-  // Handle the result of a fault action. Success shows in the picture; an error is displayed for a while.
-  onDone({ error }) {
-    this.toldUntil = 0;
-    if (error) this.tell(error);
-    else this.drawActions();
-  }
-
   record(message) {
     const { picture, ring, pulses, lines } = message;
     this.film.add({ t: message.time_s ?? this.film.end, ...(picture ? { picture, ring } : { pulses: pulses ?? [], lines: lines ?? [] }) });
@@ -354,12 +303,20 @@ class View {
       for (const line of picture.ticker) this.film.note(line);
       this.film.add({ t: picture.time_s ?? 0, picture, ring: this.model.get("ring") });
       this.scenes.apply(picture);
+      this.clock.apply(picture.clock);
+      this.pause.hidden = Boolean(picture.clock); // a simulation pauses its time instead of its picture
       this.bar.meanwhile(this.storyOf(picture).head);
       this.toScenes.hidden = !picture.scenes?.length;
       this.join.hidden = !picture.join;
       say(this.join.lastChild, picture.join ? `gs.join("${picture.join}")` : "");
     }
     if (!this.paused && this.bar.t === null) this.apply(picture);
+  }
+
+  showWalk(walkthrough, index) {
+    put(this.root, { "data-walking": Boolean(walkthrough) });
+    if (walkthrough && !this.stage.walking) this.why.hide();
+    this.stage.walk(walkthrough, index);
   }
 
   // Draw the frame that the time bar has selected.
@@ -386,11 +343,12 @@ class View {
     this.root.dataset.kind = picture.kind ?? "store";
     say(this.title, picture.title);
     put(this.title, { title: picture.name });
-    this.showFacts([...picture.facts, picture.uptime ? `up ${picture.uptime}` : ""].filter(Boolean));
+    this.showFacts([...picture.facts, picture.uptime ? `${picture.clock ? "time" : "up"} ${picture.uptime}` : ""].filter(Boolean));
     this.showChips(picture.chips);
     const story = this.storyOf(picture);
     say(this.storyHead, story.head);
-    say(this.storyMore, story.more);
+    const waits = picture.status === "paused" && !picture.clock.held;
+    say(this.storyMore, waits ? `${story.more} Press Play to let time pass.` : story.more);
     this.stage.apply(picture);
     this.gauges.apply(picture.gauges);
     this.consensus.apply(picture.consensus);
@@ -437,8 +395,9 @@ class View {
     if (this.recorded) [status, words] = ["recorded", "recorded"];
     else if (this.paused) [status, words] = ["paused", "paused"];
     else if (this.bar.t !== null) [status, words] = ["paused", "the past"];
-    else if (status === "live" && silent > NEWS_MS) [status, words] = ["lost", `no news for ${Math.floor(silent / 1000)} s`];
+    else if (status !== "stopped" && silent > NEWS_MS) [status, words] = ["lost", `no news for ${Math.floor(silent / 1000)} s`];
     else if (this.picture.note) [status, words] = ["lost", this.picture.note];
+    else if (this.picture.clock) [status, words] = ClockControls.status(this.picture.clock);
     put(this.status, { "data-status": status, title: words });
     put(this.root, { "data-status": status });
     say(this.status, words);
@@ -454,7 +413,7 @@ class View {
     const head = this.storyOf(now).head;
     if (news.length) say(this.spoken, `${news.map((node) => `${node.label} is ${node.state}`).join(", ")}. ${head}`);
     else if (head !== this.storyOf(before).head) say(this.spoken, head);
-    if (before.status !== now.status) say(this.spoken, `The cluster is ${now.status}`);
+    if (before.status !== now.status && !now.clock) say(this.spoken, `The cluster is ${now.status}`);
   }
 
   showDetail() {

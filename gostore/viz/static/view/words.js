@@ -26,7 +26,7 @@ const WORDS = {
   color: ["colours", "A colour, with its texture, always means one node. Vermilion always means a fault. Everything else is distinguished by shape and label."],
   call: ["request", "A dot: one node or client asks another for something."],
   copy: ["copy", "A square: data being replicated, either log entries or chunks of a file."],
-  gossip: ["heartbeat", "A diamond: nodes ask each other whether they are alive, and pass on news of the members."],
+  gossip: ["heartbeat", "A diamond: nodes ask each other whether they are alive, and pass on news of the members (gossip). Raft messages without log entries look the same; the gauge does not count those."],
   dropped: ["dropped", "A cross: the message did not arrive."],
   wall: ["partition", glossary("partition", "The dashed wall marks it.")],
   majority: ["majority", glossary("majority")],
@@ -53,8 +53,8 @@ const WORDS = {
   process: ["process", "The id (PID) of the node's operating system process."],
   address: ["address", "Where other nodes reach this one: host and port."],
   rest: ["REST", "Where programs reach the cluster's files over HTTP."],
-  events: ["events", "What has happened, the newest first. The tag names the component. cls: the list of members. db: the database. fs: files. storage: disks. repair: copies. fault: injected faults. policy: a class that was installed in a policy slot. protocol: your own class."],
-  status: ["live", "live: this is the cluster now. the past: the time bar was moved back. no news: the notebook's kernel sends nothing. Either the computer is busy, or the kernel was restarted, which ends its clusters."],
+  events: ["events", "What has happened, the newest first. The tag names the component. members: the list of members. Raft: elections and replicas of a group. repair: copies of chunks. fault: injected faults. policy: a class that was installed in a policy slot. protocol: your own class."],
+  status: ["live", "live: this is the cluster now. time runs, time stands still: a simulation advances only while you play or step it, or while a cell waits for it. the past: the time bar was moved back. no news: the notebook's kernel sends nothing. Either the computer is busy, or the kernel was restarted, which ends its clusters."],
   busy: ["machine overloaded", "The computer is too busy for the nodes: answers come late, and healthy nodes may be suspected."],
 };
 
@@ -90,9 +90,18 @@ class Answer {
     this.title.focus({ preventScroll: true });
   }
 
+  // Show an error instead of an explanation.
+  report(title, text) {
+    this.term = null;
+    this.element.hidden = this.text.hidden = false;
+    this.meaning.hidden = true;
+    say(this.title, title);
+    say(this.text, text);
+  }
+
   // Update the open explanation for a new picture.
   show(picture) {
-    if (this.element.hidden) return;
+    if (this.element.hidden || this.term === null) return;
     const node = this.about.startsWith("node:") && picture.nodes.find((one) => `node:${one.id}` === this.about);
     const [name, meaning] = WORDS[node ? STATE_WORDS[node.state] : this.term] ?? ["", ""];
     const [title, text] = picture.answers?.[this.about] ?? (this.about ? ["Why?", "No information about it is available."] : [name, ""]);

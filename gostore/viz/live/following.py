@@ -1,0 +1,72 @@
+"""The part of the live view's controller that follows a write or a rumour."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.core.errors import NotFound, NotSupported
+from gostore.viz.cluster.recent_events import EVENTS_MAX
+from gostore.viz.live.walkthrough import rumour_walkthrough, write_walkthrough
+
+if TYPE_CHECKING:
+    from gostore.trace.followed_write import FollowedWrite
+    from gostore.trace.rumour import Rumour
+    from gostore.viz.live.cluster_interface import ViewSource
+
+SAMPLE_PATH: Final = "/sample.txt"
+"""The file whose write is followed if the user names none."""
+
+_ids: Final = itertools.count(1)
+
+
+class Following:
+    """A mixin that sets the attribute ``walkthrough`` (:mod:`gostore.viz.live.walkthrough`); ``{}`` shows none."""
+
+    walkthrough: Any
+    _source: ViewSource
+    _rumour: Rumour | None = None
+
+    def follow_write(self, target: str = SAMPLE_PATH, *value: Any, **options: Any) -> FollowedWrite:
+        """Perform one write, play its hops in slow motion, and return them.
+
+        The arguments and errors are those of ``cluster.follow_write``. Raises :class:`NotSupported` unless the cluster
+        runs the store.
+        """
+        write: FollowedWrite = self._store_method("follow_write_sync")(target, *value, **options)
+        self._rumour = None
+        self.walkthrough = write_walkthrough(write, next(_ids))
+        return write
+
+    def follow_rumour(self, node: str | None = None, state: str | None = None, *, epoch: int | None = None) -> Rumour:
+        """Play in slow motion how a membership change has spread, and return it. By default this is the latest change.
+
+        The arguments and errors are those of ``cluster.follow_rumour``. Raises :class:`NotSupported` unless the cluster
+        runs the store.
+        """
+        rumour: Rumour = self._store_method("follow_rumour")(node, state, epoch=epoch)
+        self._show_rumour(rumour, next(_ids))
+        return rumour
+
+    def _close_walkthrough(self) -> None:
+        self._rumour = None
+        self.walkthrough = {}
+
+    def _extend_rumour(self) -> None:
+        """Add the nodes that the displayed rumour has reached since it was traced."""
+        shown, number = self._rumour, self.walkthrough.get("id")
+        if shown is not None and number is not None:
+            with contextlib.suppress(NotFound):  # the journal has dropped its events
+                rumour = self._store_method("follow_rumour")(shown.member, epoch=shown.epoch)
+                if self._rumour is shown:
+                    self._show_rumour(rumour, number)
+
+    def _show_rumour(self, rumour: Rumour, number: int) -> None:
+        self._rumour = rumour
+        self.walkthrough = rumour_walkthrough(rumour, number, self._source.journal.recent(EVENTS_MAX, kinds=["member"]))
+
+    def _store_method(self, name: str) -> Any:
+        if not hasattr(self._source, name):
+            raise NotSupported("only a cluster that runs the store has writes and rumours; use cluster.space_time()")
+        return getattr(self._source, name)

@@ -1,0 +1,97 @@
+"""The clock of a simulated cluster in its live view: play, pause, step and speed.
+
+A simulation advances only while the program waits for something in it. While the clock plays, the view does that: at
+each update it sleeps in the simulation for the real time that has passed, multiplied by the speed. The clock yields to
+a running cell, so that virtual time never passes between two statements of the user's code.
+"""
+
+from __future__ import annotations
+
+import math
+import threading
+import time
+from collections.abc import Callable
+from typing import Any, Final
+
+from gostore.core.errors import BadRequest
+
+SPEEDS: Final = (0.01, 0.1, 0.5, 1.0, 2.0, 5.0, 10.0)
+"""The speeds that the view offers, in virtual seconds per real second."""
+SPEED_MAX: Final = 100.0
+
+STEP_S: Final = 0.1
+"""Virtual seconds of one step at speed 1. A step scales with the speed."""
+
+SLICE_S_MAX: Final = 0.25
+"""Real seconds that one update makes up for at most. On a slow machine the clock falls behind and stays responsive."""
+
+
+class SimulationClock:
+    """Advances a simulation by calling ``sleep`` with virtual seconds. ``is_held()`` tells whether a cell is running.
+
+    Hold :attr:`lock` for anything else that advances the simulation.
+    """
+
+    def __init__(self, sleep: Callable[[float], None], is_held: Callable[[], bool]) -> None:
+        self.lock = threading.RLock()
+        self.playing = False
+        self.speed = 1.0
+        self._sleep = sleep
+        self._is_held = is_held
+        self._advanced_s = 0.0
+        self._error = ""
+
+    def play(self, speed: float | None = None) -> None:
+        """Let virtual time pass from the next update on. Raises :class:`BadRequest` for an invalid speed."""
+        if speed is not None:
+            self.set_speed(speed)
+        self._advanced_s, self._error, self.playing = time.monotonic(), "", True
+
+    def pause(self) -> None:
+        """Stop the clock. No virtual time passes after this method has returned."""
+        self.playing = False
+        with self.lock:
+            pass
+
+    def set_speed(self, speed: Any) -> None:
+        if isinstance(speed, bool) or not isinstance(speed, int | float) or not 0 < speed <= SPEED_MAX:
+            raise BadRequest(f"speed = {speed!r:.40}: expected a number above 0 and up to {SPEED_MAX:g}")
+        self.speed = float(speed)
+
+    def step(self, seconds: Any = None) -> None:
+        """Pause, and advance by ``seconds`` or by one step. Errors of the simulation propagate."""
+        seconds = STEP_S * self.speed if seconds is None else seconds
+        if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 < seconds < math.inf:
+            raise BadRequest(f"seconds = {seconds!r:.40}: expected a number above 0")
+        self.pause()
+        with self.lock:
+            self._sleep(seconds)
+
+    def advance(self, *, visible: bool) -> bool:
+        """Make up for the real time since the last call, if the clock plays. Return whether virtual time has passed.
+
+        The clock waits while no page is ``visible``. An error, such as a violated invariant, pauses it.
+        """
+        if not self.playing:
+            return False
+        with self.lock:
+            now_s = time.monotonic()
+            elapsed_s, self._advanced_s = min(now_s - self._advanced_s, SLICE_S_MAX), now_s
+            if not (self.playing and visible) or self._is_held():
+                return False
+            try:
+                self._sleep(elapsed_s * self.speed)
+            except Exception as error:  # no caller could handle it, so the view shows it
+                self.playing, self._error = False, str(error)
+            return True
+
+    def shown(self) -> dict[str, Any]:
+        """Return the clock's state for the front end."""
+        return {
+            "playing": self.playing,
+            "held": self._is_held(),
+            "speed": self.speed,
+            "speeds": sorted({*SPEEDS, self.speed}),
+            "step_s": round(STEP_S * self.speed, 9),
+            "error": self._error,
+        }

@@ -1,0 +1,95 @@
+"""Converts a followed write or rumour to a *walkthrough*: the steps that the live view plays in slow motion.
+
+A walkthrough is a dictionary of JSON values. Each of its ``steps`` has a ``label``, a ``time``, a ``caption``,
+``arrows`` (``[source, target, kind]``), ``roles`` (node -> word), and ``failed``. The front end restarts its player
+when ``id`` changes; otherwise it keeps its position, as when a rumour reaches another node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Final
+
+from gostore.core.events import Event
+from gostore.trace.followed_write import FollowedWrite, format_duration
+from gostore.trace.rumour import Rumour, is_decision
+
+CHOICES_MAX: Final = 20
+"""The number of recent membership changes from which the user can choose."""
+
+LABELS: Final = {
+    "request": "Client to coordinator",
+    "lookup": "Lookup",
+    "prepare": "Preparation",
+    "chunks": "Chunks to their replicas",
+    "stored": "Replicas confirm",
+    "leader": "To the shard's leader",
+    "retry": "No leader reached",
+    "vote": "Two-phase commit",
+    "replicate": "Leader to followers",
+    "majority": "Majority",
+    "no majority": "No majority",
+    "reply": "Leader to coordinator",
+    "acknowledgement": "Acknowledgement",
+    "failure": "No acknowledgement",
+}
+"""The heading of each stage of a write."""
+
+_FAILED: Final = ("retry", "no majority", "failure")
+_OUTCOMES: Final = {"acknowledged": "acknowledged", "failed": "failed", "unknown": "outcome unknown"}
+
+Walkthrough = dict[str, Any]
+
+
+def write_walkthrough(write: FollowedWrite, number: int) -> Walkthrough:
+    """Return the walkthrough of a write, with the id ``number``."""
+    steps = [
+        {
+            "label": LABELS[hop.stage],
+            "time": format_duration(hop.time_s),
+            "caption": hop.caption,
+            "arrows": [list(arrow) for arrow in hop.arrows],
+            "roles": dict(hop.roles),
+            "failed": hop.stage in _FAILED or (bool(hop.arrows) and all(arrow.kind == "lost" for arrow in hop.arrows)),
+        }
+        for hop in write.hops
+    ]
+    summary = f"{_OUTCOMES[write.outcome].capitalize()} after {steps[-1]['time']}."
+    return {
+        "id": number,
+        "kind": "write",
+        "title": f"Writing {write.subject}",
+        "steps": steps,
+        "note": " ".join([summary, *write.notes]),
+    }
+
+
+def rumour_walkthrough(rumour: Rumour, number: int, events: Iterable[Event]) -> Walkthrough:
+    """Return the walkthrough of a rumour, with its ``curve`` and the ``choices`` of other changes among ``events``."""
+    steps = [
+        {
+            "label": f"{arrival.source} → {arrival.node}" if arrival.source else f"{arrival.node} knows",
+            "time": format_duration(arrival.time_s),
+            "caption": rumour.caption(arrival),
+            "arrows": [] if arrival.source is None else [[arrival.source, arrival.node, "rumour"]],
+            "roles": {},
+            "failed": False,
+            "informed": arrival.node,
+        }
+        for arrival in rumour.arrivals
+    ]
+    changes = sorted({(e.data["epoch"], e.data["member"], e.data["state"]) for e in events if is_decision(e)})
+    shown = {*changes[-CHOICES_MAX:], (rumour.epoch, rumour.member, rumour.state)}
+    return {
+        "id": number,
+        "kind": "rumour",
+        "title": f"Who knows that {rumour.news}?",
+        "steps": steps,
+        "note": rumour.summary,
+        "curve": [list(point) for point in rumour.curve],
+        "members": len(rumour.arrivals) + len(rumour.uninformed),
+        "chosen": [rumour.member, rumour.epoch],
+        "choices": [
+            [member, epoch, f"epoch {epoch}: {member} {state}"] for epoch, member, state in sorted(shown)[::-1]
+        ],
+    }

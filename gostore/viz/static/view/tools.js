@@ -1,0 +1,88 @@
+// -- the view's row of tools: locate or follow a key or file, follow a rumour, and inject a fault
+
+extend(
+  View,
+  class {
+    buildAsk() {
+      this.input = html("input", { type: "text", maxlength: 1024, placeholder: "key or /path", "aria-label": "A key, or a file's path", spellcheck: "false" });
+      const where = html("button", { class: "gs-button gs-where", type: "submit", title: "Mark the nodes that hold this key or file" }, "Where?");
+      const follow = (what, about, waiting, more) => {
+        const found = html("button", { class: `gs-button gs-follow-${what}`, type: "button", title: about }, `Follow a ${what}`);
+        found.addEventListener("click", () => this.request(waiting, { type: "follow", what, ...more() }));
+        return found;
+      };
+      this.followers = [
+        follow("write", "Write this key or file once, and watch each hop. Your data stays as it is.", "writing…", () => ({ text: this.input.value })),
+        follow("rumour", "Watch how the latest membership change has spread, or that of the selected node", "looking…", () => ({ node: this.selected })),
+      ];
+      this.ask = html("form", { class: "gs-ask" }, this.input, where, ...this.followers);
+      this.ask.addEventListener("submit", (event) => {
+        event.preventDefault();
+        say(this.answer, this.input.value ? "asking…" : "");
+        // The kernel handles requests only between cells. The event stream is not affected, as it has its own thread.
+        clearTimeout(this.askTimer);
+        this.askTimer = setTimeout(() => {
+          if (this.answer.textContent === "asking…") say(this.answer, "asking… waiting for the running cell");
+        }, ASK_MS);
+        this.model.send({ type: "locate", text: this.input.value });
+      });
+      this.answer = html("output", { class: "gs-answer" });
+      const unmark = html("button", { class: "gs-button gs-close gs-unmark", "aria-label": "Remove the mark", title: "Remove the mark" }, "×");
+      unmark.addEventListener("click", () => this.model.send({ type: "locate", text: "" }));
+      this.stage.element.append(html("div", { class: "gs-marked" }, this.answer, unmark));
+    }
+
+    // Build the buttons that inject a fault into the selected node, so that a lecture needs no code.
+    buildActions() {
+      this.target = html("span", { class: "gs-target", role: "status" });
+      const words = { kill: "Kill the process at once, as a crash would", restart: "Restart it with its data", cut: "Block all messages to and from it", heal: "Heal all network faults" };
+      this.buttons = Object.entries(words).map(([what, about]) => {
+        const found = html("button", { class: "gs-button", "data-act": what, title: `${about} (key ${KEY_OF[`[data-act=${what}]`]})` }, what);
+        found.addEventListener("click", () => this.request(`${what}${what === "heal" ? "" : ` ${this.selected}`}…`, { type: "act", what, node: this.selected }));
+        return found;
+      });
+      const ask = html("button", { class: "gs-button gs-ask-why", title: "Explain its state (key w)" }, "why?");
+      ask.addEventListener("click", () => this.askWhy());
+      this.actions = html("section", { class: "gs-actions", "aria-label": "Do something to a node" }, this.target, ask, ...this.buttons);
+    }
+
+    // Send the message of a control, and show `waiting` until the kernel reports that it is done.
+    request(waiting, message) {
+      this.tell(waiting);
+      this.toldUntil = Infinity;
+      this.model.send(message);
+    }
+
+    // Show the result of a click for a while, so that the next picture does not overwrite it at once.
+    tell(words) {
+      this.toldUntil = performance.now() + TOLD_MS;
+      this.aim(words);
+    }
+
+    aim(words) {
+      say(this.target, words);
+      put(this.target, { title: words }); // the text may be truncated
+    }
+
+    // Handle the result of an action. Success shows in the picture; an error is displayed for a while.
+    onDone({ error, what }) {
+      this.toldUntil = 0;
+      if (error) this.tell(error);
+      else this.drawActions();
+      // The row has too little room for these errors, which say what to do instead.
+      if (error && (what === "write" || what === "rumour")) this.why.report(`Cannot follow this ${what}`, error);
+    }
+
+    drawActions() {
+      const can = this.picture.can ?? [];
+      for (const button of this.buttons) {
+        const what = button.dataset.act;
+        button.hidden = !can.includes(what);
+        button.disabled = (what !== "heal" && this.selected === null) || this.bar.t !== null;
+      }
+      for (const button of this.followers) button.disabled = !this.picture.follows || this.bar.t !== null;
+      const node = this.stage.nodes.get(this.selected)?.data;
+      if (performance.now() >= this.toldUntil) this.aim(node ? `${node.label}: ${node.state}` : "Choose a node");
+    }
+  },
+);
