@@ -21,35 +21,37 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, Final
 
+from course_files import write_files
+from course_store import start_store
+
+from gostore.viz.assets import script, style
+from gostore.viz.cluster.networkx_graph import ClusterGraph
+from gostore.viz.cluster.svg import svg_of
+from gostore.viz.cluster.view_model import cluster_picture, ring_of
+
 HERE: Final = Path(__file__).parent
 ROOT: Final = HERE.parents[1]
-
-NOTEBOOKS: Final = ("04", "06", "12")
-"""Those that need neither processes nor packages which are only in ``OWN``."""
 
 PUBLIC: Final = ("README.md", "lab.toml", "checks.py")
 """What students get of a lab. Its solutions are not on the site."""
 
 OWN: Final = ("cryptography",)
 
-SERVED: Final = ("pyodide.mjs", "pyodide.asm.mjs", "pyodide.asm.wasm", "python_stdlib.zip")
+SERVED: Final = {
+    "pyodide.mjs": "core.js",
+    "pyodide.asm.mjs": "pyodide.asm.js",
+    "pyodide.asm.wasm": "pyodide.asm.wasm",
+    "python_stdlib.zip": "python_stdlib.zip",
+}
+"""Pyodide's files and their names on the site. nginx and other hosts send ``.mjs`` with a type that browsers refuse."""
+
 REPLACED: Final = ("ipykernel", "jupyterlab_widgets", "widgetsnbextension")
 """The kernel for browsers has its own, or the page needs none."""
 
 UNUSED: Final = re.compile(r"(^|/)tests/|^[^/]+\.data/|^jedi/third_party/(django-stubs|typeshed/stubs)/")
 """Of other packages: their tests, files for JupyterLab, which the page has, and the types of libraries not in it."""
 
-FIRST: Final = "\n".join(
-    (
-        "**This notebook runs in your browser.** Python is part of this page, and your work stays in this browser, on "
-        "this device.",
-        "",
-        '"Save as a file", above, keeps a copy, which you can hand in.',
-        "",
-        "What needs real processes says so. If a cell never ends, or Python has crashed: a button appears below that "
-        "starts it again. Your text stays.",
-    )
-)
+SCRIPTS: Final = ("busy.js", "start.js", "store.js", "store_worker.js")
 
 
 def write_gostore(folder: Path) -> None:
@@ -69,13 +71,14 @@ def write_gostore(folder: Path) -> None:
 
 
 def write_packages(tools: Path, wheels: Iterable[Path], target: Path) -> None:
-    """All packages in one file, which ``python.mjs`` reads, with byte code for those with which a page begins."""
+    """All packages in one file, which ``python.js`` reads, with byte code for those with which a page begins."""
     with tempfile.TemporaryDirectory() as place:
         folder = Path(place)
         for file in wheels:
             with zipfile.ZipFile(file) as wheel:
                 wheel.extractall(folder, [n for n in wheel.namelist() if not UNUSED.search(n)])
         write_gostore(folder)
+        shutil.copy(HERE / "course_store.py", folder)
         run = ["node", HERE / "run.mjs", tools, folder, "", HERE / "compile.py"]
         subprocess.run([*map(str, run)], check=True)
         library = folder / "library"
@@ -110,10 +113,9 @@ def write_python(tools: Path, folder: Path, libraries: Path | None) -> None:
     """Python for browsers, with GoStore and what it needs."""
     folder.mkdir(parents=True)
     core = tools / "node_modules" / "pyodide"
-    for name in SERVED:
-        shutil.copy(core / name, folder)
-    (folder / "pyodide.mjs").rename(folder / "core.mjs")
-    shutil.copy(HERE / "python.mjs", folder / "pyodide.mjs")  # JupyterLite loads what has this name
+    for name, served in SERVED.items():
+        shutil.copy(core / name, folder / served)
+    shutil.copy(HERE / "python.js", folder / "pyodide.js")  # jupyter-lite.json names it
     extension = tools / "lite/share/jupyter/labextensions/@jupyterlite/pyodide-kernel-extension/static/pypi"
     own = sorted(extension.glob("*.whl"))
     others = [file for file in sorted((tools / "wheels").glob("*.whl")) if not file.name.startswith(REPLACED)]
@@ -126,34 +128,13 @@ def write_python(tools: Path, folder: Path, libraries: Path | None) -> None:
     )
 
 
-def write_notebooks(folder: Path) -> dict[str, list[tuple[str, str]]]:
-    """The notebooks and labs, each with a first cell about the page it is on; kind -> (file, title)."""
-    found: dict[str, list[tuple[str, str]]] = {"notebooks": [], "labs": []}
-    folder.mkdir()
-    for file in (*sorted((ROOT / "notebooks").glob("*.ipynb")), *sorted((ROOT / "labs").glob("*/*.ipynb"))):
-        kind = file.relative_to(ROOT).parts[0]
-        if kind == "notebooks" and file.name[:2] not in NOTEBOOKS:
-            continue
-        book = json.loads(file.read_text(encoding="utf-8"))
-        title = re.search(r"^# (.+)", "".join(book["cells"][0]["source"]), re.M)
-        book["cells"].insert(1, {"cell_type": "markdown", "id": "in-a-tab", "metadata": {}, "source": FIRST})
-        for cell in book["cells"]:
-            if cell["cell_type"] == "code":
-                cell["outputs"], cell["execution_count"] = [], None
-                cell["metadata"]["trusted"] = True
-        book["metadata"]["kernelspec"] = {"display_name": "Python (Pyodide)", "language": "python", "name": "python"}
-        place = Path(file.name)
-        if kind == "labs":
-            place = Path(file.parent.name) / file.name
-            (folder / place.parent).mkdir()
-            shutil.copy(file.with_name("README.md"), folder / place.parent)  # the notebook links to it
-        (folder / place).write_text(json.dumps(book, indent=1, ensure_ascii=False), encoding="utf-8")
-        found[kind].append((place.as_posix(), title[1] if title else file.stem))
-    return found
-
-
 def write_index(target: Path, found: dict[str, list[tuple[str, str]]]) -> None:
-    """The page with all of them."""
+    """Write the first page: a running store, its picture for the time until it runs, and links to all notebooks."""
+    with start_store() as cluster:
+        graph = ClusterGraph(cluster.snapshot_sync())
+    still = svg_of(cluster_picture(graph), ring_of(graph), stable=True)
+    for name, text in (("store.svg", still), ("view.js", script()), ("view.css", style())):
+        (target / "static" / name).write_text(text, encoding="utf-8")
     parts = []
     for kind, title in (("notebooks", "Notebooks"), ("labs", "Labs")):
         rows = "".join(
@@ -166,7 +147,8 @@ def write_index(target: Path, found: dict[str, list[tuple[str, str]]]) -> None:
 
 def add_help(target: Path) -> None:
     """Let the pages with notebooks say what to do when Python does not answer."""
-    shutil.copy(HERE / "busy.js", target / "static")
+    for name in SCRIPTS:
+        shutil.copy(HERE / name, target / "static")
     for page in (target / "notebooks" / "index.html", target / "lab" / "index.html"):
         text = page.read_text(encoding="utf-8")
         assert text.count("</body>") == 1
@@ -177,28 +159,20 @@ def add_help(target: Path) -> None:
 def main(tools: Path, target: Path, libraries: Path | None = None) -> None:
     with tempfile.TemporaryDirectory() as place:
         lite = Path(place)
-        write_python(tools, lite / "static" / "pyodide", libraries)
-        found = write_notebooks(lite / "files")
+        found = write_files(lite / "files")
         for name in ("jupyter-lite.json", "overrides.json"):
             shutil.copy(HERE / name, lite)
         shutil.rmtree(target, ignore_errors=True)
-        build = [
-            tools / "lite/bin/jupyter",
-            "lite",
-            "build",
-            "--contents",
-            "files",
-            "--apps",
-            "notebooks",
-            "--apps",
-            "lab",
-        ]
+        # A link to a file opens the app "tree", which passes it on to "notebooks" or "edit".
+        apps = ["--apps", "notebooks", "--apps", "lab", "--apps", "tree", "--apps", "edit"]
+        build = [tools / "lite/bin/jupyter", "lite", "build", "--contents", "files", *apps]
         answer = subprocess.run(
             [*map(str, build), "--no-sourcemaps", "--output-dir", str(target)],
             cwd=lite, capture_output=True, text=True, check=False,
         )  # fmt: skip
         if answer.returncode:
             sys.exit(f"JupyterLite could not build the site:\n{answer.stdout[-3000:]}{answer.stderr[-3000:]}")
+    write_python(tools, target / "static" / "pyodide", libraries)
     write_index(target, found)
     add_help(target)
     size = sum(file.stat().st_size for file in target.rglob("*") if file.is_file())

@@ -2,7 +2,11 @@
 //
 // Says what to do when a cell does not end: it may be an endless loop, or Python has run out of memory or of stack.
 // Python runs beside the page, so the page still answers, and the text of the notebook is safe.
+// It also says why Python did not start, asks the browser to keep the student's work, and offers corrected notebooks.
+import { watchStart } from "./start.js";
+
 const AFTER_MS = 20_000;
+const LOADING = "Python is loading.";
 
 const style = document.createElement("style");
 // The spinner is drawn sixty times a second, and takes as much of a small processor as Python's start.
@@ -21,8 +25,15 @@ stuck.append(
   Object.assign(document.createElement("button"), { textContent: "Start Python again", onclick: restart }),
   "Your text stays.",
 );
-const loading = Object.assign(document.createElement("span"), { textContent: "Python is loading." });
-note.append(stuck, loading);
+const loading = Object.assign(document.createElement("span"), { textContent: LOADING });
+const started = watchStart((why) => (loading.textContent = `Python has not started. ${why}`));
+const corrected = Object.assign(document.createElement("span"), { hidden: true });
+corrected.append(
+  "This notebook has been corrected since you began. Your version stays as it is.",
+  Object.assign(document.createElement("button"), { textContent: "Open the corrected notebook", onclick: openCorrected }),
+  Object.assign(document.createElement("button"), { textContent: "Not now", onclick: () => corrections.delete(context()) }),
+);
+note.append(stuck, loading, corrected);
 document.head.append(style);
 document.body.append(note);
 
@@ -30,6 +41,10 @@ const busySince = new WeakMap();
 
 function session() {
   return window.jupyterapp?.shell.currentWidget?.sessionContext;
+}
+
+function context() {
+  return window.jupyterapp?.shell.currentWidget?.context;
 }
 
 function restart() {
@@ -56,12 +71,47 @@ function saveInOrder(context) {
   context.save = () => (last = last.catch(() => {}).then(save));
 }
 
+// Without this, a browser may delete the site's data when its disk is short. It may also refuse, so notebooks warn of it.
+navigator.storage?.persist?.();
+
+// JupyterLite names a downloaded file after its whole path, which would double the name of a lab.
+document.addEventListener("click", ({ target }) => target.download && (target.download = target.download.split("/").pop()), true);
+
+// A notebook that was saved in this browser hides the one on the site, even after a teacher has corrected that.
+const compared = new WeakSet();
+const corrections = new WeakMap(); // context -> the site's notebook
+
+async function compare(context) {
+  if (!context?.path.endsWith(".ipynb") || !context.isReady || compared.has(context)) return;
+  compared.add(context);
+  const answer = await fetch(new URL(`../files/${context.path}`, import.meta.url), { cache: "no-cache" });
+  const book = answer.ok && (await answer.json().catch(() => null)); // the student may have created this notebook
+  if (book && book.metadata?.gostore_edition !== context.model.getMetadata("gostore_edition")) corrections.set(context, book);
+}
+
+async function openCorrected() {
+  const { commands, serviceManager: { contents } } = window.jupyterapp;
+  const content = corrections.get(context());
+  const path = context().path.replace(/\.ipynb$/, `_corrected_${content.metadata.gostore_edition.slice(0, 4)}.ipynb`);
+  corrections.delete(context());
+  const exists = await contents.get(path, { content: false }).then(() => true, () => false);
+  if (!exists) await contents.save(path, { type: "notebook", format: "json", content });
+  commands.execute("docmanager:open", { path });
+}
+
 setInterval(() => {
   for (const widget of window.jupyterapp?.shell.widgets("main") ?? []) saveInOrder(widget.context);
   observe(session());
   const status = session()?.session?.kernel?.status;
   const since = busySince.get(session());
   stuck.hidden = !since || Date.now() - since < AFTER_MS;
-  loading.hidden = status === "idle" || status === "busy";
-  note.hidden = stuck.hidden && loading.hidden;
+  const runs = status === "idle" || status === "busy";
+  if (runs) {
+    started.succeed();
+    loading.textContent = LOADING;
+  }
+  loading.hidden = runs || (context() && !context().path.endsWith(".ipynb"));
+  compare(context());
+  corrected.hidden = !corrections.has(context()) || !stuck.hidden || !loading.hidden;
+  note.hidden = stuck.hidden && loading.hidden && corrected.hidden;
 }, 1000);

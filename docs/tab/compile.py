@@ -9,6 +9,8 @@ import sys
 from pathlib import Path
 from zipfile import ZipFile
 
+import course_store
+
 import gostore as gs
 
 
@@ -26,6 +28,7 @@ with gs.simulate(2, protocol=Echo) as cluster:
     cluster.ask_sync("n1", "enter")
 gs.check(cluster.history, "lock")
 gs.lab("07")
+course_store.start_store().stop_sync()
 
 import piplite.piplite  # noqa: E402, F401
 import pyodide_kernel  # noqa: E402, F401 - last, as it takes over what is printed

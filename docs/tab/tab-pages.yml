@@ -1,4 +1,5 @@
 # Publishes the course in a browser tab on GitHub Pages. Copy this file to .github/workflows/.
+# On GitHub's free plan, Pages needs a public repository, and this one has the labs' solutions: see docs/tab.md.
 name: GoStore in a browser tab
 on:
   push:
@@ -16,10 +17,10 @@ jobs:
       name: github-pages
       url: ${{ steps.deployment.outputs.page_url }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: make tab
-      - uses: actions/upload-pages-artifact@v3
+      - uses: actions/upload-pages-artifact@v5
         with:
           path: build/tab
       - id: deployment
-        uses: actions/deploy-pages@v4
+        uses: actions/deploy-pages@v5

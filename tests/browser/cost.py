@@ -90,7 +90,7 @@ def measure(nodes: int, seconds: float, picture: Path | None = None) -> dict[str
                 found["in sight"] = meter()
                 if picture is not None:
                     browser.save_screenshot(str(picture))
-                pause = page.find(".gs-pause, .gs-head .gs-button")[0]
+                pause = page.find(".gs-pause")[0]
                 pause.click()
                 time.sleep(2)
                 found["paused"] = meter()

@@ -354,7 +354,7 @@ def test_a_key_lights_up_its_replicas_in_their_order(opened: Open, feed: ModuleT
 
 def test_paused_it_stands_still_and_resumed_it_shows_the_present(opened: Open, feed: ModuleType) -> None:
     page = opened(scene(feed, feed.snapshot(5)))
-    button = query(page, ".gs-head .gs-button")[0]
+    button = query(page, ".gs-pause")[0]
     button.click()
     assert button.get_attribute("aria-pressed") == "true"
     assert query(page, ".gs-status")[0].text == "paused"
@@ -368,7 +368,7 @@ def test_a_stopped_cluster_says_so_and_there_is_nothing_to_pause(opened: Open, f
     page = opened(scene(feed, feed.snapshot(5)))
     put(page, scene(feed, feed.snapshot(5, running=False)))
     assert query(page, ".gs-status")[0].text == "stopped"
-    assert not query(page, ".gs-head .gs-button")[0].is_enabled()
+    assert not query(page, ".gs-pause")[0].is_enabled()
 
 
 def test_silence_is_said(tools: ModuleType, opened: Open, feed: ModuleType) -> None:

@@ -1,0 +1,116 @@
+"""Adapts the notebooks, the labs' tasks and the pages that they link to for the course in a browser tab.
+
+A code cell that launches processes simulates them instead. A cell whose metadata has ``tab_source`` gets that text.
+Links lead to the copies on the site; a link to a file that the site lacks becomes the file's name.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import posixpath
+import re
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any, Final
+
+ROOT: Final = Path(__file__).resolve().parents[2]
+
+NOTEBOOKS: Final = ("01", "04", "06", "12")
+"""The notebooks that need neither real processes, nor pandas or matplotlib."""
+
+FIRST: Final = (
+    "**This notebook runs in your browser.** To run a cell, click into it and press *Shift+Enter*. If a cell never "
+    "ends, a button appears below that starts Python again; your text stays.\n\n"
+    "Your work is stored in this browser, which **may delete it**, for example after a week without a visit. "
+    '"Save as a file", above, keeps a copy, which you can also hand in.'
+)
+
+SIMULATED: Final = (
+    "*A browser cannot start processes, so the next cell calls `gs.simulate` where a computer would call `gs.launch`. "
+    "The same code runs on every node, in simulated time.*"
+)
+
+LINK: Final = re.compile(
+    r"```.*?```|`[^`\n]*`|!?\[(?P<text>[^\[\]]*)\]\((?P<path>[^\s():#]+)(?P<part>#[^\s()]*)?\)", re.S
+)
+"""Matches a link to a local file, or else code, in which nothing is a link."""
+
+
+def write_files(folder: Path) -> dict[str, list[tuple[str, str]]]:
+    """Write all files into ``folder``. Return (path, title) of each notebook, under "notebooks" and "labs"."""
+    places = _places()
+    found: dict[str, list[tuple[str, str]]] = {"notebooks": [], "labs": []}
+    for file, place in places.items():
+        text = file.read_text(encoding="utf-8")
+        if file.suffix == ".ipynb":
+            book = _adapt(json.loads(text), file, places)
+            title = re.search(r"^# (.+)", book["cells"][0]["source"], re.M)
+            found[file.relative_to(ROOT).parts[0]].append((place, title[1] if title else file.stem))
+            text = json.dumps(book, indent=1, ensure_ascii=False)
+        else:
+            text = _relink(text, file, places)
+        (folder / place).parent.mkdir(parents=True, exist_ok=True)
+        (folder / place).write_text(text, encoding="utf-8")
+    return found
+
+
+def _places() -> dict[Path, str]:
+    """Map each file of the site to its path there: notebooks, tasks, and the manual's pages that these link to."""
+    places = {file: file.name for file in sorted(ROOT.glob("notebooks/*.ipynb")) if file.name[:2] in NOTEBOOKS}
+    for book in sorted(ROOT.glob("labs/*/*.ipynb")):
+        places |= {file: f"{file.parent.name}/{file.name}" for file in (book, book.with_name("README.md"))}
+    for file in list(places):
+        for text in _markdown_of(file):
+            for target in (_target(link, file) for link in LINK.finditer(text) if link["path"]):
+                if target.parent == ROOT / "docs" and target.suffix == ".md":
+                    places[target] = f"docs/{target.name}"
+    return places
+
+
+def _markdown_of(file: Path) -> Iterator[str]:
+    text = file.read_text(encoding="utf-8")
+    if file.suffix == ".md":
+        yield text
+    else:
+        yield from ("".join(cell["source"]) for cell in json.loads(text)["cells"] if cell["cell_type"] == "markdown")
+
+
+def _target(link: re.Match[str], file: Path) -> Path:
+    return (file.parent / link["path"]).resolve()
+
+
+def _relink(text: str, file: Path, places: Mapping[Path, str]) -> str:
+    def replace(link: re.Match[str]) -> str:
+        if not link["path"]:
+            return link[0]
+        target = _target(link, file)
+        if target in places:
+            path = posixpath.relpath(places[target], posixpath.dirname(places[file]) or ".")
+            return f"[{link['text']}]({path}{link['part'] or ''})"
+        return f"{link['text']} (`{target.relative_to(ROOT).as_posix()}` in GoStore's repository)"
+
+    return LINK.sub(replace, text)
+
+
+def _adapt(book: dict[str, Any], file: Path, places: Mapping[Path, str]) -> dict[str, Any]:
+    cells: list[dict[str, Any]] = []
+    for cell in book["cells"]:
+        source = cell["metadata"].pop("tab_source", "".join(cell["source"]))
+        if cell["cell_type"] == "code":
+            if "gs.launch(" in source:
+                cells.append(_markdown(f"simulated-{len(cells)}", SIMULATED))
+            cell.update(source=source.replace("gs.launch(", "gs.simulate("), outputs=[], execution_count=None)
+            cell["metadata"]["trusted"] = True
+        else:
+            cell["source"] = _relink(source, file, places)
+        cells.append(cell)
+    cells.insert(1, _markdown("in-a-tab", FIRST))
+    # A student's copy keeps this value, so busy.js can tell when the site has a corrected notebook.
+    edition = hashlib.sha256(json.dumps([cell["source"] for cell in cells]).encode()).hexdigest()[:16]
+    kernel = {"display_name": "Python (Pyodide)", "language": "python", "name": "python"}
+    return {**book, "cells": cells, "metadata": {**book["metadata"], "kernelspec": kernel, "gostore_edition": edition}}
+
+
+def _markdown(name: str, source: str) -> dict[str, Any]:
+    return {"cell_type": "markdown", "id": name, "metadata": {}, "source": source}
