@@ -8,6 +8,7 @@ have assigned become :class:`BrowserPlaceholder` placeholders, which give a simi
 from __future__ import annotations
 
 import dis
+import importlib.util
 import sys
 from collections.abc import Callable, Iterator
 from types import TracebackType
@@ -15,6 +16,7 @@ from typing import Any, Final, NoReturn
 
 from gostore.compat import old_attribute
 from gostore.core.errors import NotSupported
+from gostore.system.browser import IN_TAB
 
 INSTEAD: Final = {"launch": "use gs.simulate(...) here", "sweep": "try some seeds of gs.simulate(...) here"}
 
@@ -27,6 +29,12 @@ def refuse(name: str) -> NoReturn:
     """Raise :class:`OnlyOnAComputer` to say that ``gs.<name>`` cannot run in a browser, naming any alternative."""
     alternative = f"; {INSTEAD[name]}" if name in INSTEAD else ""
     _fail(f"gs.{name} needs a local installation, as a browser cannot start processes{alternative}.")
+
+
+def refuse_without(package: str, what: str, instead: str) -> None:
+    """In a browser that lacks ``package``, raise :class:`OnlyOnAComputer` to say that ``what`` needs it."""
+    if IN_TAB and importlib.util.find_spec(package) is None:
+        _fail(f"{what} needs {package}, which only a local installation has; {instead}.")
 
 
 def __getattr__(name: str) -> Callable[..., NoReturn]:

@@ -9,6 +9,7 @@ from typing import Any, Final
 from gostore.core.errors import NotSupported
 from gostore.core.events import KINDS
 from gostore.core.value_flattening import plain_value
+from gostore.system.browser_stubs import refuse_without
 from gostore.system.extras import how_to_install
 from gostore.trace.causality import Causality
 
@@ -28,6 +29,7 @@ def table(causality: Causality, chosen: Iterable[int], *, plain: bool = False) -
     If ``plain`` is true, each column has a single type: values other than numbers and strings become JSON, and so do
     numbers in a column that also has strings. Raises :class:`NotSupported` if pandas is not installed.
     """
+    refuse_without("pandas", "A table", "use events.select(...) here")
     try:
         import pandas as pd
     except ImportError:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 from xml.etree import ElementTree
 
+from gostore.system.browser_stubs import refuse_without
 from gostore.viz.cluster.networkx_graph import graph_of
 from gostore.viz.cluster.svg import MIDDLE, RING_PX, svg_of
 from gostore.viz.cluster.view_model import cluster_picture, graph_picture, ring_of
@@ -24,6 +25,7 @@ def plot(what: Mapping[str, Any] | nx.Graph, ax: Axes | None = None, *, layout: 
     :func:`gostore.viz.cluster.view_model.graph_picture` describes. Without ``ax``, a new figure of 5 x 5 inches is
     created; its axes have ``save("ring.pdf")``, and ``.figure`` can be resized.
     """
+    refuse_without("matplotlib", "plot()", "use cluster.view() or gs.GraphView(graph) here")
     from matplotlib.transforms import Affine2D
 
     graph = graph_of(what) if isinstance(what, Mapping) else what

@@ -13,6 +13,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from xml.etree import ElementTree
 
+from gostore.system.browser_stubs import refuse_without
+
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
@@ -43,6 +45,7 @@ def save(svg: str, path: str | Path) -> Path:
     if path.suffix.lower() == ".svg":
         path.write_text(svg, encoding="utf-8")
         return path
+    refuse_without("matplotlib", f"A {path.suffix} file", f'use save("{path.stem}.svg") here')
     from matplotlib.figure import Figure
 
     root = ElementTree.fromstring(svg)  # noqa: S314 - we generated this SVG
