@@ -163,7 +163,7 @@ def test_a_search_finds_the_stale_read_of_a_client_that_changes_its_node() -> No
     assert [(one.process, one.argument["node"]) for one in replay.cluster.history] == [
         ("alice", "client"), ("alice", "server2")
     ]  # fmt: skip
-    assert "server2" in replay.space_time()._repr_html_()
+    assert "server2" in replay.space_time().svg()
     assert found.turning_point().step
     assert gs.play(roles(Ack.FIRST), token=found.token).game.now.wrong
     assert gs.play(replay.cluster.recording_sync(), roles(Ack.FIRST), check="register")

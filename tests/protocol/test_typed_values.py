@@ -441,7 +441,7 @@ def test_the_nesting_limit_in_a_run(world: Any, tmp_path: Path) -> None:
             assert pack(event.data["value"]) == pack(reply)
             assert "raised" not in short(reply)
         assert gs.check(cluster.deliveries, "once")
-        assert "Put(value=Put(" in cluster.space_time()._repr_html_()
+        assert "Put(value=Put(" in cluster.space_time().svg()
         cluster.events.save(tmp_path / "journal.jsonl")
         assert len(Journal.load(tmp_path / "journal.jsonl").of_kind("deliver")) == 4
         assert len(History.load(cluster.history.dump())) == 4
