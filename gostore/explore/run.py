@@ -36,7 +36,7 @@ from gostore.explore.search.random_independence import is_random_independent
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.search.subsumption_search import Failure, Invariant, Search
-from gostore.explore.search.turns import EARLY_LIMIT_MIN, FIRST_WORLDS, GLANCE_WORLDS, SLICE_WORLDS, turns
+from gostore.explore.search.turns import FIRST_WORLDS, GLANCE_WORLDS, SLICE_WORLDS, turns, worlds_saved
 from gostore.explore.search_config import Setup, setup_for
 from gostore.explore.symmetry.renaming import OutOfTime, Symmetry
 from gostore.system.gc_tuning import fewer_collections
@@ -395,13 +395,7 @@ class _SearchSession:
         below = len(failure.steps)
         checker = self.searches[0].checker
         again = (FifoSearch if rules.network == "fifo" else Search)(rules, below=below, checker=checker)
-        # A search that has overtaken the first one is small, which says little about the size of this search.
-        has_overtaken = (
-            search in self.searches[1:]
-            and self.searches[0].worlds < FIRST_WORLDS
-            and self.worlds_max >= EARLY_LIMIT_MIN
-        )
-        most = SHORTER_MAX * (max(search.worlds, FIRST_WORLDS * has_overtaken) + SLICE_WORLDS)
+        most = SHORTER_MAX * (max(search.worlds, worlds_saved(self.searches, search, self.worlds_max)) + SLICE_WORLDS)
         try:
             while again.failure is None and not again.complete and again.worlds < most:
                 again.advance(SLICE_WORLDS)

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from operator import getitem
+from typing import NamedTuple
 
 from gostore.explore.model.global_state import bits
 from gostore.explore.search.packed_transitions import NODE_BITS, NODE_MASK
 from gostore.explore.symmetry.renaming import Symmetry
-from gostore.explore.symmetry.representatives import NodeSorter, Table, renamed_part
+from gostore.explore.symmetry.representatives import CACHED_MAX, NodeSorter, Table, renamed_part
 from gostore.explore.symmetry.swap import Renaming
 
 Packed = tuple[int, int]
@@ -35,6 +36,23 @@ class _SumOverBits:
         return Table(lambda byte: sum(self._terms[offset + position] for position in bits(byte)))
 
 
+class _Renamer(NamedTuple):
+    """Applies one renaming. Its tables hold the images of node states and client states as fields of a key."""
+
+    shifts: range
+    states: Table[int]
+    fronts: Table[int]
+    masks: _SumOverBits
+
+    def __call__(self, packed: Packed) -> Packed:
+        (shifts, states, fronts, masks), (key, mask) = self, packed
+        return sum([states[key >> shift & NODE_MASK] for shift in shifts], fronts[key >> shifts.stop]), masks.of(mask)
+
+
+_KeyFacts = tuple[int, tuple[Renaming, int, _SumOverBits] | None]
+"""The colours of a key and, if they alone order the nodes: the renaming, the new key, and the map of masks."""
+
+
 class PackedRepresentatives:
     """Finds representatives for a search whose masks have ``head`` budget bits, among them the fields ``node_timers``.
 
@@ -49,25 +67,40 @@ class PackedRepresentatives:
         self._shifts = range(0, self._top, NODE_BITS)
         self._timer_bits = [list(bits(field)) for field in node_timers]
         self._timer_owners = {bit: node for node, field in enumerate(self._timer_bits) for bit in field}
-        self._sorter = NodeSorter(symmetry, self._renamer)
+        self._sorter: NodeSorter[Packed, _Renamer] = NodeSorter(symmetry, self._renamer)
         colours = self._sorter.colours
         self._state_colours: Table[int] = Table(lambda number: colours["state", number])
         self._mask_colours = _SumOverBits(self._bit_colours)
+        self._keys: dict[int, _KeyFacts] = {}
 
     def of(self, key: int, mask: int) -> tuple[int, int, Renaming]:
         """Return the key and the mask of the representative, and the renaming that leads to it."""
-        states = self._state_colours
-        colours = sum([states[key >> shift & NODE_MASK] for shift in self._shifts], self._mask_colours.of(mask))
-        colours += self._sorter.colours["clients", key >> self._top]
-        (key, mask), renaming = self._sorter.representative((key, mask), colours)
+        colours, sorting = self._keys.get(key) or self._analyse(key)
+        if sorting is not None:
+            renaming, key, masks = sorting
+            return key, masks.of(mask) if renaming else mask, renaming
+        (key, mask), renaming = self._sorter.representative((key, mask), colours + self._mask_colours.of(mask))
         return key, mask, renaming
+
+    def _analyse(self, key: int) -> _KeyFacts:
+        states = self._state_colours
+        colours = sum([states[key >> shift & NODE_MASK] for shift in self._shifts])
+        colours += self._sorter.colours["clients", key >> self._top]
+        sorting = None
+        if (found := self._sorter.sorting_without_ties(colours)) is not None:
+            renaming, rename = found
+            sorting = renaming, rename((key, 0))[0], rename.masks
+        if len(self._keys) >= CACHED_MAX:
+            self._keys.clear()
+        facts = self._keys[key] = colours, sorting
+        return facts
 
     def _bit_colours(self, bit: int) -> int:
         if bit >= self._head:
             return self._sorter.colours["message", bit - self._head]
         return self._sorter.colours["node", self._timer_owners[bit]] if bit in self._timer_owners else 0
 
-    def _renamer(self, renaming: Renaming) -> Callable[[Packed], Packed]:
+    def _renamer(self, renaming: Renaming) -> _Renamer:
         def state_field(number: int) -> int:
             image = renamed_part(("state", number), renaming)
             return image << self._nodes.states[image].node * NODE_BITS
@@ -80,11 +113,5 @@ class PackedRepresentatives:
                 bit += self._timer_bits[renamed_part(("node", node), renaming)][0] - self._timer_bits[node][0]
             return 1 << bit
 
-        top, shifts, states, masks = self._top, self._shifts, Table(state_field), _SumOverBits(mask_bit)
-        fronts: Table[int] = Table(lambda number: renamed_part(("clients", number), renaming) << top)
-
-        def rename(packed: Packed) -> Packed:
-            key, mask = packed
-            return sum([states[key >> shift & NODE_MASK] for shift in shifts], fronts[key >> top]), masks.of(mask)
-
-        return rename
+        fronts: Table[int] = Table(lambda number: renamed_part(("clients", number), renaming) << self._top)
+        return _Renamer(self._shifts, Table(state_field), fronts, _SumOverBits(mask_bit))

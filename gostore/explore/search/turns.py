@@ -48,6 +48,15 @@ def turns(searches: Sequence[_AnySearch], worlds_max: int) -> Iterator[tuple[int
         yield index, worlds // SYMMETRY_FACTOR if is_symmetric else worlds
 
 
+def worlds_saved(searches: Sequence[_AnySearch], winner: _AnySearch, worlds_max: int) -> int:
+    """Return the size of the first turn if ``winner`` has ended before that turn did, and otherwise 0.
+
+    The small size of such a search says little about that of a breadth-first search for the shortest counterexample.
+    """
+    first = FIRST_WORLDS // SYMMETRY_FACTOR if winner.checker.symmetry else FIRST_WORLDS
+    return first if worlds_max >= EARLY_LIMIT_MIN and winner in searches[1:] and searches[0].worlds < first else 0
+
+
 def _turns(searches: Sequence[_AnySearch], *, is_early: bool) -> Iterator[tuple[int, int]]:
     last, race, first = len(searches) - 1, _Race(), FIRST_WORLDS
     if isinstance(searches[last], DuplicatingSearch):

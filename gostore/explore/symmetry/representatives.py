@@ -38,6 +38,7 @@ node states in their representatives, so that one can subsume the other.
 
 K = TypeVar("K")
 S = TypeVar("S", bound=tuple[Any, ...])
+R = TypeVar("R", bound=Callable[[Any], Any])
 
 
 class Table(dict[K, int]):
@@ -58,10 +59,10 @@ def renamed_part(part: Part, renaming: Renaming) -> int:
     return part[1]
 
 
-class NodeSorter(Generic[S]):
+class NodeSorter(Generic[S, R]):
     """Finds representatives of states of the type ``S``. ``renamer`` returns the function that applies a renaming."""
 
-    def __init__(self, symmetry: Symmetry, renamer: Callable[[Renaming], Callable[[S], S]]) -> None:
+    def __init__(self, symmetry: Symmetry, renamer: Callable[[Renaming], R]) -> None:
         self._symmetry, self._renamer = symmetry, renamer
         self._nodes = [node for members in symmetry.members for node in members]
         """The interchangeable nodes, group after group. A node's *slot* is its index in this list."""
@@ -75,7 +76,7 @@ class NodeSorter(Generic[S]):
         self._rng = random.Random(0)
         self.colours: Table[Part] = Table(self._colour)
         """Maps a part to the colours that it gives the nodes, as one integer with a bit field for each slot."""
-        self._orders: dict[tuple[int, ...], tuple[Renaming, Callable[[S], S]]] = {}
+        self._orders: dict[tuple[int, ...], tuple[Renaming, R]] = {}
         self._least: dict[S, tuple[S, Renaming]] = {}
 
     def representative(self, state: S, colours: int) -> tuple[S, Renaming]:
@@ -88,7 +89,15 @@ class NodeSorter(Generic[S]):
         least, further = self._least.get(state) or self._break_ties(state, sorted(sums))
         return least, renaming + further
 
-    def _sorting(self, order: tuple[int, ...]) -> tuple[Renaming, Callable[[S], S]]:
+    def sorting_without_ties(self, colours: int) -> tuple[Renaming, R] | None:
+        """Return the renaming that sorts the nodes by ``colours`` and its function; None if two have the same sum."""
+        sums = self._sums.unpack((colours + self._group_ranks).to_bytes(self._sums.size, "little"))
+        if len(set(sums)) < len(sums):
+            return None
+        order = tuple(sorted(self._slots, key=sums.__getitem__))
+        return self._orders.get(order) or self._sorting(order)
+
+    def _sorting(self, order: tuple[int, ...]) -> tuple[Renaming, R]:
         """Return and cache the renaming that moves the node in the slot ``order[i]`` to the slot ``i``."""
         current, swaps = list(self._slots), []
         for target, slot in enumerate(order):
@@ -150,7 +159,9 @@ class Representatives:
 
     def __init__(self, symmetry: Symmetry) -> None:
         self._rules = symmetry.rules
-        self._sorter = NodeSorter(symmetry, self._renamer)
+        self._sorter: NodeSorter[GlobalState, Callable[[GlobalState], GlobalState]] = NodeSorter(
+            symmetry, self._renamer
+        )
 
     def of(self, world: GlobalState) -> tuple[GlobalState, Renaming]:
         """Return the representative of ``world``, and the renaming that leads to it."""
