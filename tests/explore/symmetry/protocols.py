@@ -137,7 +137,7 @@ class Register:
             self.me.send(sender, Stored())
             return
         self.acks.add(sender)
-        if len(self.acks) == self.needed() and not self.request.answered:
+        if self.request and len(self.acks) == self.needed() and not self.request.answered:
             self.request.reply()
 
 

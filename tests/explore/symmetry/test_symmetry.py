@@ -72,7 +72,7 @@ SCENARIOS = {
     "prune": (ELECTION.replace(prune=lambda nodes: any(one.is_leader for one in nodes.values())), ALL, None),
     "history": (REGISTER, ALL[1:], "holds"),
     "history, fifo": (REGISTER.replace(channels="fifo"), ALL[1:], "holds"),
-    "history with crashes": (REGISTER.replace(crashes=1), ALL[1:], "violated"),
+    "history with crashes": (REGISTER.replace(crashes=1), ALL[1:], "holds"),
     "stale read": (REGISTER.replace(protocol=HastyRegister), ALL[1:], "violated"),
     "deadlock": (REGISTER.replace(protocol=StuckRegister), ALL[1:], "violated"),
     "deliveries": (REGISTER.replace(check="once"), ALL[1:], "holds"),
