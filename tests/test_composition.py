@@ -4,8 +4,9 @@ The protocol is a register whose writer waits for all acknowledgements. The wron
 later read at another node is stale. Each scenario is run with both versions.
 """
 
+import enum
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 import pytest
@@ -61,6 +62,44 @@ class HastyFrom100(Hasty):
     FIRST = 100
 
 
+@dataclass(frozen=True)
+class Store:
+    value: object
+
+
+class Answer(enum.Enum):
+    STORED = 1
+
+
+class Typed(Right):
+    """The same register with typed messages. The replicas get their first value as a parameter."""
+
+    def __init__(self, me, first=0):
+        self.me, self.FIRST = me, first
+
+    def on_request(self, request):
+        if not request.args:
+            return self.value
+        self.value, self.request = request.args[0], request
+        for peer in self.me.nodes():
+            if peer != self.me.name:
+                self.me.send(peer, Store(self.value))
+        return self.finish_if(self.is_hasty())
+
+    def on_message(self, sender, message):
+        match message:
+            case Store(value):
+                self.value = value
+                self.me.send(sender, {Answer.STORED})
+            case set() if Answer.STORED in message:
+                super().on_message(sender, [])
+
+
+class HastyTyped(Typed):
+    def is_hasty(self):
+        return True
+
+
 class Cell:
     """A user's model of a register."""
 
@@ -89,22 +128,30 @@ class Scenario:
     reader: str = "n3"
     names: tuple = ("write", "read")
     is_mixed: bool = False
+    has_roles: bool = False
+    written: object = 5
 
     def specification(self, is_wrong):
         cls = self.classes[is_wrong]
         classes = {"protocol": Right, "others": {"n1": cls}} if self.is_mixed else {"protocol": cls}
-        ask = {"n1": [(self.names[0], 5)], self.reader: [self.names[1]] * 2}
+        ask = {"n1": [(self.names[0], self.written)], self.reader: [self.names[1]] * 2}
+        if self.has_roles:  # one client writes at n1 and reads at another node
+            classes = {"protocol": {"n": gs.role(cls, 1, first=100), "client": gs.role(Typed, 2, first=100)}}
+            ask = {"alice": [(self.reader, "read"), ("n1", "write", self.written), (self.reader, "read")]}
         return gs.Specification(**{"ask": ask, "check": "register", "timers": 0, **classes, **self.spec})
 
     def start(self, begin, spec):
+        if self.has_roles:
+            return begin(spec.protocol)
         return begin(self.first_nodes, protocol=spec.protocol, others=spec.others)
 
     def run(self, cluster):
         """Read, write and read again. In a simulation, the messages between the nodes are slow."""
         if cluster.world == "simulation":
             cluster.faults.delay_sync(0.5)
-        for node, *request in ((self.reader, self.names[1]), ("n1", self.names[0], 5), (self.reader, self.names[1])):
-            cluster.ask_sync(node, *request)
+        read = (self.reader, self.names[1])
+        for node, *request in (read, ("n1", self.names[0], self.written), read):
+            cluster.ask_sync(node, *request, client="alice" if self.has_roles else None)
 
 
 SCENARIOS = {
@@ -117,6 +164,8 @@ SCENARIOS = {
     "kinds": Scenario({"kinds": {"store": "write", "load": "read"}}, names=("store", "load")),
     "model": Scenario({"check": Cell}),
     "invariant": Scenario({"check": None, "always": written_everywhere}),
+    "typed": Scenario(classes=(Typed, HastyTyped), written=Store(frozenset({Answer.STORED, "x"}))),
+    "roles": Scenario({"initial": 100}, classes=(Typed, HastyTyped), reader="client2", has_roles=True),
     "17 nodes": Scenario({"nodes": 17}, 17),
 }
 
@@ -166,9 +215,12 @@ def with_turning_point(result):
 
 
 def graded(scenario, spec):
-    subject = ProtocolSubject(policy_source(spec.protocol))
+    submitted, rest = spec.protocol, None
+    if spec.roles:
+        submitted, rest = spec.protocol["n"].protocol, spec.protocol | {"n": replace(spec.protocol["n"], protocol=None)}
+    subject = ProtocolSubject(policy_source(submitted))
     try:
-        subject.explore(spec.replace(protocol=None), worlds_max=10_000)
+        subject.explore(spec.replace(protocol=rest), worlds_max=10_000)
     except Inconclusive:
         raise
     except Wrong:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import sys
+from collections.abc import Mapping
 from typing import Any
 
 import click
@@ -18,7 +19,8 @@ from gostore.core.errors import BadRequest
 @click.option(
     "--ask", multiple=True, metavar="NODE:REQUEST,...",
     help="The requests that a node's client sends, in order: --ask n1:enter,leave. Write arguments as in add(5). "
-    "Naming a node again adds another client.",
+    "Naming a node again adds another client. A client of several nodes has a name of its own: "
+    "--ask 'alice:n1.write(5),n2.read'.",
 )  # fmt: skip
 @click.option(
     "--check", metavar="NAME",
@@ -67,6 +69,8 @@ def explore(
 ) -> None:
     """Model check a protocol class, and show the shortest counterexample.
 
+    In place of CLASS, you can name a dictionary of roles in the file.
+
     The search tries every interleaving of messages, timers and crashes within the given bounds. The exit status is 0
     if the properties hold, 1 for a violation, 2 if the file or an option is invalid, and 3 if the search is
     inconclusive: it was cut off, or no property was given or evaluated.
@@ -74,13 +78,15 @@ def explore(
     from gostore.check.initial_value import FROM_HISTORY
     from gostore.check.specification import Specification
     from gostore.explore import explore as search
+    from gostore.usercode.reference_loading import load_reference
 
-    module, protocol = load_class(where)
+    module, protocol = load_reference(where, "protocol", context=where)
     invariant = None
     if always is not None and (invariant := getattr(module, always, None)) is None:
         raise BadRequest(f"--always {always}: {where.rpartition(':')[0]} has no such function")
+    requests = _requests(ask, vars(module))
     spec = Specification(
-        protocol, nodes, channels=channels, ask=_requests(ask), timers=timers, crashes=crashes, check=_check(check),
+        protocol, nodes, channels=channels, ask=requests, timers=timers, crashes=crashes, check=_check(check),
         initial=FROM_HISTORY if initial is None else json_or_text(initial), kinds=_kinds(kinds), always=invariant,
         symmetric=[[name.strip() for name in group.split(",")] for group in symmetric] or None,
         peek=peek,
@@ -128,7 +134,7 @@ def _kinds(texts: tuple[str, ...]) -> dict[str, str | None] | None:
     return kinds or None
 
 
-def _requests(texts: tuple[str, ...]) -> dict[str, list[Any]] | None:
+def _requests(texts: tuple[str, ...], names: Mapping[str, Any]) -> dict[str, list[Any]] | None:
     """Parse the ``--ask`` options, such as ``n1:enter,add(5)``, into each client's list of requests.
 
     Each option is one client. A node that is named again gets the clients ``n1/2``, ``n1/3`` and so on.
@@ -144,7 +150,7 @@ def _requests(texts: tuple[str, ...]) -> dict[str, list[Any]] | None:
             client = next(name for name in further if name not in named and name not in by_client)
         try:
             calls = ast.parse(f"[{requests}]", mode="eval").body
-            by_client[client] = [_request(item) for item in (calls.elts if isinstance(calls, ast.List) else [])]
+            by_client[client] = [_request(item, names) for item in (calls.elts if isinstance(calls, ast.List) else [])]
         except (SyntaxError, ValueError, TypeError):
             by_client[client] = []
         if not by_client[client]:
@@ -152,11 +158,38 @@ def _requests(texts: tuple[str, ...]) -> dict[str, list[Any]] | None:
     return by_client or None
 
 
-def _request(item: Any) -> tuple[Any, ...]:
-    """Convert a parsed ``name`` or ``name(literals)`` into a request tuple. Raises ``ValueError`` for other syntax."""
-    name = item.func if isinstance(item, ast.Call) else item
-    if not isinstance(name, ast.Name):
-        raise ValueError("a request begins with its name")
+def _request(item: Any, names: Mapping[str, Any]) -> tuple[Any, ...]:
+    """Convert a parsed ``name``, ``name(values)`` or ``node.name(values)`` into a request tuple.
+
+    ``names`` are the globals of the protocol's file. Raises ``ValueError`` for other syntax.
+    """
     if isinstance(item, ast.Call) and item.keywords:
         raise ValueError("a request has no keyword arguments")
-    return name.id, *(ast.literal_eval(arg) for arg in (item.args if isinstance(item, ast.Call) else ()))
+    args = [_value(arg, names) for arg in (item.args if isinstance(item, ast.Call) else ())]
+    match item.func if isinstance(item, ast.Call) else item:
+        case ast.Name(kind):
+            return kind, *args
+        case ast.Attribute(ast.Name(node), kind):
+            return node, kind, *args
+    raise ValueError("a request begins with its name")
+
+
+def _value(item: Any, names: Mapping[str, Any]) -> Any:
+    """Evaluate a literal, which may hold typed values of the protocol's file: ``Put(1, Color.RED)``."""
+    from gostore.protocol.value_headers import code_of
+
+    def is_typed(name: str) -> bool:
+        return isinstance(names.get(name), type) and code_of(names[name]) is not None
+
+    match item:
+        case ast.Call(ast.Name(name), args, keywords) if is_typed(name):
+            given = {str(keyword.arg): _value(keyword.value, names) for keyword in keywords}
+            return names[name](*(_value(arg, names) for arg in args), **given)
+        case ast.Attribute(ast.Name(name), member) if is_typed(name):
+            if member in getattr(names[name], "__members__", ()):
+                return names[name][member]
+        case ast.List(parts) | ast.Tuple(parts) | ast.Set(parts):
+            return {ast.List: list, ast.Tuple: tuple, ast.Set: set}[type(item)](_value(part, names) for part in parts)
+        case ast.Dict(keys, values):
+            return {_value(key, names): _value(value, names) for key, value in zip(keys, values, strict=True)}
+    return ast.literal_eval(item)

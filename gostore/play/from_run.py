@@ -15,7 +15,7 @@ from gostore.explore.model.clients import request_entry
 from gostore.play.game import Game, GameTokenStep
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack_foreign as unpack
-from gostore.recordings.recorder import BEGUN, MESSAGE, MET, REQUEST, key_of_timer
+from gostore.recordings.recorder import BEGUN, MESSAGE, MET, REQUEST, is_recorded_as, keys_of_timer
 from gostore.recordings.recording import RecordedRequest, RecordedStep, Recording
 
 
@@ -94,7 +94,7 @@ def take_recorded(
                 game.take(("double" if left[key] else "message", node, [sender, index], 0))
             case 2:  # TIMER
                 timers = game.now.walk.rules.nodes.states[game.now.walk.world.nodes[node]].timers
-                indexes = [index for index, (name, _) in enumerate(timers) if key_of_timer(name) == step.what[0]]
+                indexes = [index for index, (name, _) in enumerate(timers) if step.what[0] in keys_of_timer(name)]
                 if not indexes:
                     raise BadRequest(f"{step.node} has no such timer here")
                 game.take(("timer", node, indexes[0], 0))
@@ -111,6 +111,6 @@ def _message_index(game: Game, sender: int, to: int, data: bytes, arrived: set[t
     walk = game.now.walk
     for index, number in enumerate(walk.sent[sender]):
         message = walk.rules.nodes.messages[number]
-        if (message.to, message.data) == (to, data) and (sender, index) not in arrived:
+        if message.to == to and (sender, index) not in arrived and is_recorded_as(message.data, data):
             return index
     raise BadRequest(f'{game.names[sender]} does not send "{text_of(unpack(data))}" here')

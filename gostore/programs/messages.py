@@ -12,6 +12,7 @@ import json
 from typing import Any, Final, NamedTuple
 
 from gostore.protocol.node import Send
+from gostore.protocol.value_json import as_plain_json
 from gostore.protocol.values import pack, short, unpack
 
 SERVICES: Final = ("lin-kv", "seq-kv", "lww-kv", "lin-tso")
@@ -65,7 +66,7 @@ class ProgramMessage(NamedTuple):
     @classmethod
     def received(cls, sender: str, to: str, data: bytes) -> ProgramMessage:
         """Decode a message from the node ``sender``, which may have forwarded it on behalf of a client."""
-        content = unpack(data)
+        content = as_plain_json(unpack(data))
         content = json.loads(content) if isinstance(content, str) else content
         return cls(content[0], to, content[1]) if isinstance(content, list) else cls(sender, to, content)
 

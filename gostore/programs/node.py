@@ -30,6 +30,7 @@ from gostore.programs.process import ProgramOutput, ProgramProcess
 from gostore.programs.supervisor_client import ProgramError
 from gostore.protocol.class_loading import StartArguments
 from gostore.protocol.node import Action, CancelTimer, Core, Deliver, Failed, Flood, Note, Reply, SetTimer
+from gostore.protocol.value_json import as_plain_json
 from gostore.protocol.values import pack, short, unpack
 from gostore.usercode.runtime.step_limit import StepBudget
 from gostore.usercode.runtime.virtual_time import Clock
@@ -125,7 +126,7 @@ class ProgramCore(Core):
 
         ``args`` holds the message's fields and, optionally, a client name.
         """
-        return self._event("on_request", lambda: self._send_request(number, kind, args))
+        return self._event("on_request", lambda: self._send_request(number, kind, as_plain_json(args)))
 
     def timer(self, name: Hashable) -> list[Action]:
         return self._event("on_timer", lambda: self._expire(name))

@@ -62,6 +62,8 @@ class ClassTable:
 
     has_types = True
     """Whether sets and typed values can be sent."""
+    sends_as_plain = False
+    """Whether named tuples and members of an ``IntEnum`` or the like lose their class, as in earlier releases."""
 
     def __init__(self) -> None:
         self.hook: Callable[[int, bytes], Any] | None = None
@@ -96,7 +98,7 @@ class ClassTable:
     def _new_encoder(self, cls: type) -> Encoder | None:
         if issubclass(cls, StandIn):
             return lambda value: (cls.__wire__[0], [cls.__wire__[1], *values_of(value)])
-        if (code := code_of(cls)) is None:
+        if (code := code_of(cls)) is None or (self.sends_as_plain and code in (NAMED_TUPLE, MIXED_ENUM)):
             return None
         if (name := self._name_to_send(cls)) is not None:
             return _encoder(code, name, cls)

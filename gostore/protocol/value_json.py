@@ -31,7 +31,7 @@ def to_json_field(value: Any) -> Any:
 
 
 def as_plain_json(value: Any) -> Any:
-    """Convert a received value for a reader that knows only JSON, such as a Maelstrom client.
+    """Convert a serializable value for a reader that knows only JSON, such as a Maelstrom client.
 
     A dataclass becomes a dictionary of its fields, an enum member its value, and a set a list in the order of its
     serialized members.
@@ -46,7 +46,7 @@ def as_plain_json(value: Any) -> Any:
             return tuple, list(part)
         return expand_collection(part if (fields := fields_of(part)) is None else fields)
 
-    return value if is_plain_value(value) else fold(value, expand)
+    return value if is_plain_value(value) else fold(unpack(pack(value)), expand)
 
 
 def from_json_field(value: Any) -> Any:

@@ -17,6 +17,9 @@ from typing import Any, Final
 
 from gostore.core.errors import Corrupt
 from gostore.protocol.node import Core, Me, Request
+from gostore.protocol.stand_ins import StandIn
+from gostore.protocol.value_classes import NodeClasses
+from gostore.protocol.values import pack, unpack
 from gostore.recordings.input_log import SUSPENDED
 from gostore.recordings.rng_state import packed_state, restored_state
 
@@ -149,7 +152,9 @@ class _Packer:
             return [kind.__name__, bytes(value) if kind is bytearray else [value.real, value.imag]]
         if isinstance(value, type | types.FunctionType | types.BuiltinFunctionType):
             return self._named(value)
-        if self._classes.get(kind.__qualname__) is kind:
+        if isinstance(value, StandIn | enum.Flag):
+            return ["value", pack(value)]
+        if _class_named(kind.__qualname__, self._classes, self._core) is kind:
             return self._object(value, kind)
         raise UncopyableState(f"a {kind.__name__}, which cannot be copied")
 
@@ -195,6 +200,17 @@ class _Packer:
         attributes, slots = state if isinstance(state, tuple) else (state, None)
         fields = (attributes or {}) | (slots or {})
         return ["object", kind.__qualname__, list(fields), self._all(fields.values())]
+
+
+def _class_named(name: str, own: Mapping[str, Any], core: Core) -> Any:
+    """Return the class ``name`` of the protocol's module, or else its only class of typed values of that name, or None.
+
+    The latter may come from another of the user's modules, or be shared with the user's program.
+    """
+    if name in own or not isinstance(core.classes, NodeClasses):
+        return own.get(name)
+    namesakes = core.classes.named(name)
+    return namesakes[0] if len(namesakes) == 1 else None
 
 
 def restore_app(packed: list[Any], core: Core, surroundings: ModuleVariables, number: Callable[[int], int]) -> Any:
@@ -254,7 +270,7 @@ class _StateReader:
         for make in (self._container, self._mapping, self._plain, self._of_node, self._of_class):
             if (restored := make(kind, parts)) is not None:
                 return restored
-        raise ValueError(kind)
+        raise ValueError(kind, *parts[:1])
 
     def _container(self, kind: str, parts: tuple[Any, ...]) -> Any:
         match kind:
@@ -318,16 +334,20 @@ class _StateReader:
                 return getattr(self.of(parts[0]), parts[1])
 
     def _of_class(self, kind: str, parts: tuple[Any, ...]) -> Any:
-        classes = self._surroundings.classes
+        if kind == "value":
+            return unpack(parts[0], self._core.classes)
+        cls = _class_named(parts[0], self._surroundings.classes, self._core)
+        if cls is None:
+            return self._surroundings.names[parts[0]] if kind == "name" else None
         match kind:
             case "name":
-                return classes.get(parts[0]) or self._surroundings.names[parts[0]]
+                return cls
             case "enum":
-                return classes[parts[0]][parts[1]]
+                return cls[parts[1]]
             case "named":
-                return tuple.__new__(classes[parts[0]], self._all(parts[1]))
+                return tuple.__new__(cls, self._all(parts[1]))
             case "object":
-                instance = object.__new__(classes[parts[0]])
+                instance = object.__new__(cls)
                 self._objects.append(lambda: self._set_attributes(instance, parts[1], parts[2]))
                 return instance
 

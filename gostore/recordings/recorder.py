@@ -22,7 +22,7 @@ from __future__ import annotations
 import functools
 import os
 import sys
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 from zlib import crc32
 
@@ -31,7 +31,8 @@ from gostore.core.policy_slots import PolicySource
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.node import Action, Core, Note, Send, SetTimer, Write
-from gostore.protocol.values import pack, unpack_foreign
+from gostore.protocol.value_classes import NO_CLASSES, PLAIN_ONLY, ClassTable, NodeClasses
+from gostore.protocol.values import pack, unpack
 from gostore.recordings.checkpoints import ModuleVariables, UncopyableState, checkpoint_app
 from gostore.recordings.input_log import FileInputLog
 from gostore.recordings.rng_state import packed_state
@@ -53,6 +54,9 @@ ENDED: Final = 9
 
 EVENTS: Final = ("start", "message", "timer", "request", "written", "meet", "refuse")
 """The methods of a core whose calls are recorded. A stand-in that a check runs instead of a class may lack some."""
+
+TYPED: Final = "typed"
+"""The fact that a node has kept the classes of named tuples and enums. Earlier releases sent their plain values."""
 
 READS_MAX: Final = 10_000
 """The maximum number of clock reads recorded for one callback. A busy-wait loop can make millions."""
@@ -107,7 +111,7 @@ class RecordingProtocol:
         self._facts = {
             "hash": hash("gostore"), "hash_seed": os.environ.get("PYTHONHASHSEED", ""),
             "python": sys.version.split()[0],
-            "virtual": clocks.steady_s is not None, "begun_s": clocks.begun_s,
+            "virtual": clocks.steady_s is not None, "begun_s": clocks.begun_s, TYPED: True,
         }  # fmt: skip
         notes.add((BEGUN, self._now(), life, list(peers), saved, packed_state(rng), self._facts))
         reads: list[Any] = []
@@ -240,19 +244,38 @@ def _sum_of_name(name: str) -> int:
     return crc32(name.encode(errors="replace"))
 
 
-def key_of_timer(name: Hashable) -> str | bytes:
+def send_as_recorded(core: Core, facts: Mapping[str, Any]) -> None:
+    """Make a node that has not started serialize its values as the release did that recorded these ``facts``."""
+    if not facts.get(TYPED) and isinstance(classes := getattr(core, "classes", None), NodeClasses):
+        classes.sends_as_plain = True
+
+
+def is_recorded_as(data: bytes, recorded: bytes) -> bool:
+    """Return whether a recording of this or an earlier release would hold the message ``data`` as ``recorded``."""
+    try:
+        return recorded in (data, pack(unpack(data), PLAIN_ONLY))
+    except TypeError:  # earlier releases could not send it
+        return data == recorded
+
+
+def keys_of_timer(name: Hashable) -> tuple[str | bytes, ...]:
+    """Return the keys under which input logs may hold a timer: that of this release, and that of earlier ones."""
+    return key_of_timer(name), key_of_timer(name, PLAIN_ONLY)
+
+
+def key_of_timer(name: Hashable, classes: ClassTable = NO_CLASSES) -> str | bytes:
     """Encode a timer's name for the input log. A name that cannot be serialized is represented by its ``repr``."""
     if type(name) is str:
         return name
     try:
-        return pack(name)
+        return pack(name, classes)
     except (TypeError, ValueError):
         return f"\0{name!r}"
 
 
-def timer_of(key: str | bytes) -> Hashable:
+def timer_of(key: str | bytes, classes: ClassTable = NO_CLASSES) -> Hashable:
     """Decode a timer name that :func:`key_of_timer` encoded. A name that was not serializable yields its ``repr``."""
-    name: Hashable = unpack_foreign(key) if isinstance(key, bytes) else key.removeprefix("\0")
+    name: Hashable = unpack(key, classes) if isinstance(key, bytes) else key.removeprefix("\0")
     return name
 
 

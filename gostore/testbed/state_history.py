@@ -197,6 +197,7 @@ class _NodeReplay:
             start.node, tuple(peers), life=life, rng=random.Random(0) if state is None else restored_state(state),
             clock=self._reads.clock(facts), saved=saved, note=lambda text: None,
         )  # fmt: skip
+        recorder.send_as_recorded(self.core, facts)
         self._timers: dict[str | bytes, Hashable] = {}
         if copied:
             vars(self.core)["start"] = partial(self._resume, *copied)
@@ -206,7 +207,7 @@ class _NodeReplay:
         core = self.core
         held = [_HELD_BACK[kind](*parts) for kind, *parts in waiting]
         core.resume(lambda cls: restore_app(app, core, ModuleVariables(cls), int), is_writing, held)
-        return [SetTimer(recorder.timer_of(key), left_s) for key, left_s in timers]
+        return [SetTimer(recorder.timer_of(key, core.classes), left_s) for key, left_s in timers]
 
     def take(self, step: RecordedStep) -> list[Action] | None:
         """Pass a recorded input to the node, and return its actions; None if the input runs no callback."""
@@ -234,7 +235,7 @@ class _NodeReplay:
                 return None
         for action in actions:
             if type(action) is SetTimer:
-                self._timers[recorder.key_of_timer(action.name)] = action.name
+                self._timers |= dict.fromkeys(recorder.keys_of_timer(action.name), action.name)
         return actions
 
 

@@ -6,6 +6,7 @@ import importlib
 import importlib.util
 import os
 import sys
+from collections.abc import Mapping
 from importlib.machinery import SourceFileLoader
 from pathlib import Path
 from types import ModuleType
@@ -17,13 +18,15 @@ from gostore.usercode.module_origin import is_own
 
 def load_reference(
     reference: Any,
-    kind: Literal["class", "function"],
+    kind: Literal["class", "function", "protocol"],
     *,
     context: str,
     error: type[GoStoreError] = BadRequest,
     importable: bool = False,
 ) -> tuple[ModuleType, Any]:
     """Return the module and the class or function that ``reference`` names.
+
+    A ``protocol`` is a class, a role, or a mapping of roles.
 
     A file's folder is added to ``sys.path``, so that the file can import its neighbours. A module is also looked for in
     the working directory. With ``importable``, a file is loaded by a normal import, so that other processes can find
@@ -33,7 +36,7 @@ def load_reference(
     """
     location, colon, name = reference.rpartition(":") if isinstance(reference, str) else ("", "", "")
     if not (location and colon and name):
-        word = "CLASS" if kind == "class" else "NAME"
+        word = "NAME" if kind == "function" else "CLASS"
         raise error(f"{context}: expected FILE.py:{word} or MODULE:{word}")
     file = Path(location).expanduser()
     is_module = file.suffix != ".py" and all(part.isidentifier() for part in location.split("."))
@@ -47,8 +50,9 @@ def load_reference(
     if not is_module and Path(getattr(module, "__file__", None) or "").resolve() != file.resolve():
         raise error(f"{context}: {file.stem} has the name of another module; rename the file")
     value = getattr(module, name, None)
-    if not (isinstance(value, type) if kind == "class" else callable(value)):
-        raise error(f"{context}: {location} has no {kind} {name!r}")
+    has_roles = kind == "protocol" and (isinstance(value, Mapping) or hasattr(value, "parameters"))
+    if not (has_roles or (callable(value) if kind == "function" else isinstance(value, type))):
+        raise error(f"{context}: {location} has no {'function' if kind == 'function' else 'class'} {name!r}")
     return module, value
 
 

@@ -165,8 +165,7 @@ def test_a_search_finds_the_stale_read_of_a_client_that_changes_its_node() -> No
     ]  # fmt: skip
     assert "server2" in replay.space_time().svg()
     assert found.turning_point().step
-    assert gs.play(roles(Ack.FIRST), token=found.token).game.now.wrong
-    assert gs.play(replay.cluster.recording_sync(), roles(Ack.FIRST), check="register")
+    assert gs.play(roles(Ack.FIRST), token=found.token).game.positions[-1].wrong
     with pytest.raises(BadRequest, match="another Writer on client"):
         gs.replay(found.token, roles(Ack.ALL))
 

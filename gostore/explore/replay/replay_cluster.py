@@ -45,7 +45,8 @@ from gostore.recordings.recorder import (
     REQUEST,
     RecordingProtocol,
     checksum_actions,
-    key_of_timer,
+    keys_of_timer,
+    send_as_recorded,
     timer_of,
 )
 from gostore.recordings.recording import ExternalEvent, RecordedRequest, RecordedStep, Recording
@@ -126,6 +127,7 @@ class _ReplayProgram:
             name, peers, life=life, rng=rng if state is None else restored_state(state),
             clock=cluster.reads.clock(facts), saved=saved, note=note,
         )  # fmt: skip
+        send_as_recorded(core, facts)
         if copied:
             vars(core)["start"] = partial(cluster.resume, name, core, copied)
         cluster.follow(name, core)
@@ -390,7 +392,7 @@ class RecordedCluster(SimProtocolCluster):
                 self._post(name, driver.on_message, fields[0], fields[1], sent.stamp, self.sim.now - sent.sent_s,
                            sent.label, sent.data)  # fmt: skip
             case 2:  # TIMER
-                timers = {key_of_timer(timer): timer for timer, _ in driver.timers_left()}
+                timers = {key: timer for timer, _ in driver.timers_left() for key in keys_of_timer(timer)}
                 if fields[0] not in timers:
                     raise self._end(f"{name} has no timer {timer_of(fields[0])!r}")
                 if (name, fields[0]) in self._postponed:
@@ -443,7 +445,7 @@ class RecordedCluster(SimProtocolCluster):
         )  # fmt: skip
         driver.saving = core.saved if writing else None
         driver.go_on(sent, {number_of(number): tuple(request) for number, request in requests.items()})
-        return [SetTimer(timer_of(key), left_s) for key, left_s in timers]
+        return [SetTimer(timer_of(key, core.classes), left_s) for key, left_s in timers]
 
     def _message(self, to: str, sender: str, number: int, data: bytes) -> _HeldMessage:
         """Return the message to deliver at a recorded step: the one that its sender has sent in this replay."""
@@ -492,8 +494,8 @@ class RecordedCluster(SimProtocolCluster):
         if step.timeouts is None or len(step.timeouts) != len(timers):
             return
         for timer, recorded_s in zip(timers, step.timeouts, strict=True):
-            key = step.node, key_of_timer(timer.name)
-            (self._postponed.add if timer.seconds > recorded_s else self._postponed.discard)(key)
+            for key in keys_of_timer(timer.name):
+                (self._postponed.add if timer.seconds > recorded_s else self._postponed.discard)((step.node, key))
             if timer.seconds != recorded_s and self.parted is None:
                 change = f"the timer {timer.name!r} to {timer.seconds:g} s instead of {recorded_s:g} s"
                 self.parted = Divergence(self.taken, step.node, f"{step.node} sets {change} at step {self.taken}")

@@ -70,7 +70,7 @@ class Comparison:
     def search(self, always=None):
         table = self.table
         return gs.explore(
-            self.protocol, table.nodes, ask=table.ask, check=table.check, always=always, timers=table.timers,
+            self.protocol, table.nodes, ask=table.routed_ask, check=table.check, always=always, timers=table.timers,
             crashes=table.crashes, channels=table.channels, worlds_max=WORLDS_MAX, limit_s=600,
         )  # fmt: skip
 

@@ -139,7 +139,7 @@ class ReferenceExplorer:
 
     def requests(self, state: State) -> Iterator[State]:
         for number, (name, client) in enumerate(zip(self.clients, state.clients, strict=True)):
-            place = self.names.index(name.partition("/")[0])
+            place = self.names.index(self.table.node_of(name, client.sent))
             node = state.nodes[place]
             if node.is_up and not client.waits and client.sent < len(self.table.ask[name]):
                 request = self.table.ask[name][client.sent]
@@ -177,7 +177,8 @@ class ReferenceExplorer:
     def power_cuts(self, state: State, place: int) -> Iterator[State]:
         node = state.nodes[place]
         for number, name in enumerate(self.clients):
-            if name.partition("/")[0] == self.names[place] and state.clients[number].waits:
+            client = state.clients[number]
+            if client.waits and self.table.node_of(name, client.sent - 1) == self.names[place]:
                 state = self.end_request(state, "unknown", name, None)
         for disk in [node.disk] + [write.value for write in node.writes[:1]]:
             yield state._replace(nodes=with_item(state.nodes, place, Node(disk=disk)), crashes=state.crashes - 1)

@@ -45,7 +45,8 @@ def simulate(table: Table, seed: int, *, duplicates: bool) -> SimulatedRun:
     rng, views = random.Random(seed), set()
     shares = share_timers(table, rng)
     protocol = protocol_class(table, shares)
-    with gs.simulate(table.nodes, protocol=protocol, channels=table.channels, seed=seed) as cluster:
+    scenario = {"nodes": protocol} if table.is_typed else {"nodes": table.nodes, "protocol": protocol}
+    with gs.simulate(**scenario, channels=table.channels, seed=seed) as cluster:
         cluster.always(lambda apps: views.add(view_of(apps)))
         is_disturbed = cluster.run(disturb(cluster, table, rng, duplicates))
         apps = cluster.apps()
@@ -69,8 +70,8 @@ async def disturb(cluster, table: Table, rng: random.Random, duplicates: bool) -
     down: set[str] = set()
 
     async def send_requests(client: str, requests: tuple[tuple, ...]) -> None:
-        node = client.partition("/")[0]
-        for request in requests:
+        for position, request in enumerate(requests):
+            node = table.node_of(client, position)
             await cluster.sleep(rng.random() * scale_s)
             while node in down:  # a client of the search skips no request
                 await cluster.sleep(scale_s)

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from enum import Enum
+from typing import NamedTuple
 
+import gostore as gs
 from gostore.protocol import prepare
+from gostore.protocol.class_loading import Program
 from tests.explore.differential.tables import Table
 
 
@@ -24,6 +29,12 @@ class TableNode:
 
     def on_message(self, sender, message):
         self.handle(*message)
+
+    def send(self, to, name, payload):
+        self.me.send(to, (name, payload))
+
+    def save(self):
+        self.me.save((self.state, self.decided))
 
     def on_timer(self, name):
         if self.SHARES is not None:
@@ -47,13 +58,13 @@ class TableNode:
             if kind == "goto":
                 self.state = value
             elif kind == "send":
-                me.send(action[1], (action[2], value))
+                self.send(action[1], action[2], value)
             elif kind == "timer":
                 me.timer(action[1], value * 0.5)
             elif kind == "cancel":
                 me.cancel(action[1])
             elif kind == "save":
-                me.save((self.state, self.decided))
+                self.save()
             elif kind == "deliver":
                 me.deliver(value)
             elif kind == "decide" and value not in self.decided:
@@ -64,7 +75,45 @@ class TableNode:
                 request.reply(value if request.kind == "read" else True)
 
 
+Parity = Enum("Parity", "EVEN ODD")
+
+
+@dataclass(frozen=True)
+class Message:
+    name: str
+    parts: frozenset
+
+
+class Saved(NamedTuple):
+    state: int
+    decided: tuple
+
+
+class TypedTableNode(TableNode):
+    """Runs a table that it gets as a parameter, with typed values and the nodes of its role."""
+
+    def __init__(self, me, rules, memory, shares):
+        self.me, self.MEMORY, self.SHARES = me, memory, shares
+        self.RULES = rules
+
+    def send(self, to, name, payload):
+        parts = frozenset({payload // 2, Parity.ODD if payload % 2 else Parity.EVEN})
+        self.me.send(self.me.nodes("n")[int(to[1:]) - 1], Message(name, parts))
+
+    def on_message(self, sender, message):
+        (half,) = message.parts - set(Parity)
+        self.handle(message.name, 2 * half + (Parity.ODD in message.parts))
+
+    def save(self):
+        self.me.save(Saved(self.state, self.decided))
+
+
 SOURCE = prepare(TableNode).source
+
+
+@functools.cache
+def _typed_program():
+    return Program.of(TypedTableNode)
 
 
 def protocol_class(table: Table, shares: Mapping[tuple[str, int], int] | None = None):
@@ -72,6 +121,10 @@ def protocol_class(table: Table, shares: Mapping[tuple[str, int], int] | None = 
 
     ``shares`` maps (node, incarnation) to the number of timer expiries after which the node ignores further ones.
     """
+    if table.is_typed:
+        expiries = None if shares is None else tuple(shares.items())
+        given = {"rules": tuple(table.rules.items()), "memory": table.memory, "shares": expiries}
+        return {"n": gs.role(_typed_program(), table.nodes, **given)}
     text = SOURCE.source.replace("RULES = ()", f"RULES = {tuple(table.rules.items())}")
     text = text.replace("MEMORY = 0", f"MEMORY = {table.memory}")
     if shares is not None:

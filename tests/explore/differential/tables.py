@@ -30,6 +30,9 @@ class Table:
 
     ``check`` is ``"register"``, ``"agreement"``, ``"consensus"``, ``"once"``, or None for invariants. Each node
     remembers the last ``memory`` events that it has acted on, which lets an invariant observe their order.
+
+    ``routes`` maps (client, position of a request) to a node other than the client's own. With ``is_typed``, GoStore
+    runs the table as a role with parameters, and its messages and saved values are typed.
     """
 
     rules: Mapping[tuple[str, str, int | None], tuple[tuple, ...]]
@@ -40,6 +43,22 @@ class Table:
     timers: int = 0
     crashes: int = 0
     memory: int = 0
+    routes: Mapping[tuple[str, int], str] = field(default_factory=dict)
+    is_typed: bool = False
+
+    def node_of(self, client: str, position: int) -> str:
+        """Return the node that receives a request."""
+        return self.routes.get((client, position), client.partition("/")[0])
+
+    @property
+    def routed_ask(self) -> dict[str, list[tuple]]:
+        """The requests as ``gs.explore`` takes them."""
+        return {
+            client: [
+                (self.routes[client, at], *one) if (client, at) in self.routes else one for at, one in enumerate(own)
+            ]
+            for client, own in self.ask.items()
+        }
 
     @property
     def names(self) -> tuple[str, ...]:
