@@ -18,7 +18,7 @@ _PAGES: Final = (".md", ".png")
 """The suffixes of the files that are copied from ``docs``. Its other files only build the website."""
 
 OF_TEACHER: Final = (
-    "reference.py", "second.py", "third.py", "wrong.py", "hidden.py", "break_it.py", "mutants.json"
+    "reference.py", "second.py", "third.py", "with_calls.py", "wrong.py", "hidden.py", "break_it.py", "mutants.json"
 )  # fmt: skip
 """The files of a lab that are for instructors only, because they contain or reveal solutions."""
 

@@ -51,9 +51,10 @@ class Instance(NamedTuple):
         if self.protocol == "Paxos":
             proposals = {f"n{number}": [("propose", number)] for number in (1, 2)}
             return Specification(protocols.Synod, self.size, ask=proposals, always=protocols.one_value_chosen)
-        if self.protocol == "ABD":
+        if self.protocol in ("ABD", ASYNC_ABD):
+            register = protocols.AsyncAbdRegister if self.protocol == ASYNC_ABD else protocols.AbdRegister
             requests: dict[str, list[object]] = {"n1": [("write", 1), "read"], "n2": [("write", 2)], "n3": ["read"]}
-            return Specification(protocols.AbdRegister, self.size, ask=requests, check="register")
+            return Specification(register, self.size, ask=requests, check="register")
         managers = [f"n{number}" for number in range(2, self.size + 2)]
         return Specification(
             protocols.Participant, self.size + 1, others={"n1": protocols.Coordinator}, always=protocols.atomicity,
@@ -70,8 +71,15 @@ class Measurement(NamedTuple):
 
 
 TWO_PHASE: Final = "two-phase commit"
+ASYNC_ABD: Final = "ABD with calls"
 
-INSTANCES: Final = (Instance(TWO_PHASE, 7), Instance(TWO_PHASE, 8, True), Instance("Paxos", 5), Instance("ABD", 3))
+INSTANCES: Final = (
+    Instance(TWO_PHASE, 7),
+    Instance(TWO_PHASE, 8, True),
+    Instance("Paxos", 5),
+    Instance("ABD", 3),
+    Instance(ASYNC_ABD, 3),
+)
 FULL_INSTANCES: Final = (Instance(TWO_PHASE, 12, True),)
 
 SPIN_MANAGERS_MAX: Final = 8

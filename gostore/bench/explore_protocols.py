@@ -187,3 +187,27 @@ class AbdRegister:
         else:
             self.answer = self.latest[2]
         self.begin(self.latest)
+
+
+class AsyncAbdRegister:
+    """The register of :class:`AbdRegister`, written with awaitable calls."""
+
+    me: Any
+
+    def on_start(self) -> None:
+        self.latest: tuple[int, str, Any] = (0, "", None)
+
+    def on_call(self, sender: str, message: tuple[str, Any]) -> Any:
+        kind, version = message
+        if kind == "query":
+            return self.latest
+        self.latest = max(self.latest, version, key=lambda one: one[:2])
+        return None
+
+    async def on_request(self, request: Any) -> None:
+        versions = await self.me.quorum(("query", None))
+        version = max(self.latest, *versions.values(), key=lambda one: one[:2])
+        if request.kind == "write":
+            version = (version[0] + 1, self.me.name, request.args[0])
+        await self.me.quorum(("store", version))
+        request.reply(version[2] if request.kind == "read" else None)

@@ -103,6 +103,9 @@ class SearchReport:
         checked = self._checked(coverage.properties(), {}, complete_fault_levels=level)
         result = Exploration(None, (), self.worlds, False, sentence, checked=checked, stopped=stopped, vacuous=vacuous)
         result.reason = f"{stopped}; {vacuous}" if vacuous else stopped
+        result.unidentified = self.searches[0].rules.nodes.unidentified
+        if result.unidentified:
+            result.sentence += f" Equal states were searched repeatedly, because {result.unidentified}."
         return result
 
     def _without_violation(self, result: Exploration) -> Exploration:

@@ -61,6 +61,8 @@ class Exploration(Verdict):
     """The part of ``reason`` that says why the search was cut off, or ""."""
     vacuous: str = ""
     """The part of ``reason`` that says why a property was not evaluated even once, or ""."""
+    unidentified: str = ""
+    """Why a search that was cut off could not recognize some node states when they recurred, or ""."""
     distinct_states: int = 0
     """The number of distinct combinations of the nodes' states and the clients' state that the search has reached.
 

@@ -21,6 +21,11 @@ from gostore.usercode.syntax_trees import parse, structure_of
 SOLUTIONS: Final = ("reference", "second", "third")
 """The names of a lab's solution files, each with a different design. The third is optional."""
 
+WITH_CALLS: Final = "with_calls"
+"""The name of an optional further solution, which is written with awaitable calls and typed messages."""
+
+_DOCUMENTED: Final = (ast.Module, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
+
 
 class Mistake:
     """A common bug, written as edits of the reference solution, that the check named ``check`` must catch with
@@ -57,8 +62,8 @@ class Mistake:
 
 def solutions_of(lab: Lab) -> dict[str, Submission]:
     """Return the lab's solutions by name. Raises ``NotFound`` if the reference or the second solution is missing."""
-    files = [lab.of_teacher(f"{name}.py") for name in SOLUTIONS]
-    return {file.stem: read_submission(file) for file in files if file.exists() or file.stem != SOLUTIONS[-1]}
+    files = [lab.of_teacher(f"{name}.py") for name in (*SOLUTIONS, WITH_CALLS)]
+    return {file.stem: read_submission(file) for file in files if file.exists() or file.stem in SOLUTIONS[:2]}
 
 
 def equal_solution(lab: Lab, submission: Submission) -> str:
@@ -80,7 +85,7 @@ def _code(submission: Submission, class_name: str) -> tuple[object, ...]:
     except (GoStoreError, SyntaxError):
         return ()
     for node in ast.walk(tree):
-        if isinstance(node, ast.Module | ast.ClassDef | ast.FunctionDef) and ast.get_docstring(node) is not None:
+        if isinstance(node, _DOCUMENTED) and ast.get_docstring(node) is not None:
             del node.body[0]
     return structure_of(tree)
 

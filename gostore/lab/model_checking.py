@@ -99,6 +99,9 @@ def _account_for_gaps(subject: ProtocolSubject, spec: Specification, result: Exp
 
     An incomplete evaluation of agreement is only recorded as a gap, and costs no points.
     """
+    if result.unidentified:  # the search has spent its limit on repetitions
+        subject.withhold_points(f"{NOT_JUDGED}: {result.unidentified}", NOT_SEARCHABLE)
+        return
     gap = result.vacuous or ("" if result.stopped else result.reason)
     if not gap:
         return

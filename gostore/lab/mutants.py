@@ -20,7 +20,7 @@ from gostore.lab.checks import Check
 from gostore.lab.class_under_test import subject_of
 from gostore.lab.errors import GraderError
 from gostore.lab.grading.grader import run_check
-from gostore.lab.known_bugs import solutions_of
+from gostore.lab.known_bugs import SOLUTIONS, solutions_of
 from gostore.lab.labs import Lab
 from gostore.lab.results import quiet
 from gostore.lab.submissions import extract_class_source
@@ -367,8 +367,8 @@ class Results:
 
 
 def mutants_in(lab: Lab) -> list[Mutant]:
-    """Return at most :data:`MUTANTS_MAX` mutants, sampled from all of the lab's solutions."""
-    texts = {name: solution[0].text for name, solution in solutions_of(lab).items()}
+    """Return at most :data:`MUTANTS_MAX` mutants, sampled from the lab's solutions in ``SOLUTIONS``."""
+    texts = {name: solution[0].text for name, solution in solutions_of(lab).items() if name in SOLUTIONS}
     mutants = [mutant for name, text in texts.items() for mutant in mutants_of(name, text)]
     if len(mutants) < MUTANTS_MAX:
         mutants = [mutant for name, text in texts.items() for mutant in mutants_of(name, text, more=True)]

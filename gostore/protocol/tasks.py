@@ -336,12 +336,16 @@ class Tasks:
         if self._unawaited is not None:
             raise self._unawaited
 
-    # for the model checker
+    # inspection, for the model checker and the grader
 
     def waits(self) -> list[Wait]:
         """Return the waits that a reply or a timer can end, in an order that does not depend on their history."""
         by_call = [self.calls[call] for call in sorted(self.calls)]
         return list(dict.fromkeys([*by_call, *(self.timers[timer] for timer in sorted(self.timers, key=str))]))
+
+    def coroutines(self) -> list[Coroutine[Any, Any, Any]]:
+        """Return the coroutines of the tasks in :meth:`waits`."""
+        return [wait.task.coroutine for wait in self.waits() if wait.task is not None]
 
     def unfinished(self) -> list[Any]:
         """Return the waits, and the tasks that an exception has kept from running."""

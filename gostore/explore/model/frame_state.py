@@ -53,6 +53,12 @@ def frame_of(owner: Any) -> FrameType | None:
     return frame
 
 
+def values_in(owner: Any) -> list[Any]:
+    """Return the values of the variables of a coroutine or generator, and the object that it awaits."""
+    frame, awaited = frame_of(owner), getattr(owner, "cr_await", None)
+    return [] if frame is None else [*frame.f_locals.values(), *([] if awaited is None else [awaited])]
+
+
 def read_frame(owner: Any) -> FrameState | None:
     """Return the state of a coroutine or generator, or None if it has finished. Raises :class:`UnreadableFrame`."""
     if not is_readable():
@@ -150,7 +156,7 @@ def is_readable() -> bool:
     operand, variable = object(), object()
 
     def probe(kept: object) -> Iterator[Any]:
-        for _ in [0, 0, 0]:
+        for _ in (0, 0, 0):
             yield [operand, (yield), kept]
 
     generator = probe(variable)
@@ -163,5 +169,5 @@ def is_readable() -> bool:
         state is not None
         and state.live == [("kept", variable)]
         and any(value is operand for value in state.rest)
-        and any(type(value) is type(iter([])) and value.__length_hint__() == 2 for value in state.rest)
+        and any(type(value) is type(iter(())) and value.__length_hint__() == 2 for value in state.rest)
     )

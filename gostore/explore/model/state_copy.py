@@ -333,8 +333,12 @@ class _Keys:
             parts = (*state.live, *state.rest, *dead)
             return code.co_qualname, code.co_firstlineno, code.co_linetable, state.position, self.of(parts, depth)
         except (UnreadableFrame, UncomparableValue) as error:
-            what = f"holds a {error.kind}" if isinstance(error, UncomparableValue) else "is hidden by this Python"
-            self._frames.unidentified = self._frames.unidentified or f"the state of {owner.__qualname__} {what}"
+            what = (
+                f"holds a {error.kind}" if isinstance(error, UncomparableValue) else "has hidden state in this Python"
+            )
+            self._frames.unidentified = (
+                self._frames.unidentified or f"{owner.__qualname__} {what}, which cannot be compared"
+            )
             return None
 
     def _wait(self, wait: Wait, depth: int) -> Iterator[Any]:

@@ -16,7 +16,7 @@ import random
 import sys
 import time
 from collections import deque
-from collections.abc import Callable, Hashable, Mapping, Set
+from collections.abc import Callable, Hashable, Iterable, Mapping, Set
 from functools import partial
 from importlib import import_module
 from importlib.util import find_spec
@@ -28,6 +28,7 @@ import msgpack
 
 from gostore.core.policy_slots import PolicySource
 from gostore.explore.model.fixed_random import FixedRandom
+from gostore.explore.model.frame_state import FRAME_OWNERS, values_in
 from gostore.lab.sandbox import library_stand_ins
 from gostore.lab.sandbox.confine import confine
 from gostore.lab.sandbox.remote_search import SearchHost, generator_of
@@ -36,6 +37,7 @@ from gostore.lab.sandbox.set_codec import pack_with_sets, unpack_with_sets
 from gostore.protocol.class_loading import Program
 from gostore.protocol.node import Action, CancelTimer, Core, Failed, Me, Note, Request, SetTimer
 from gostore.protocol.state_observer import CallbackObserver, Observation
+from gostore.protocol.tasks import Wait
 from gostore.protocol.values import unpack
 from gostore.system import pipe_framing
 from gostore.usercode.runtime.bounded_iterators import EndlessLoop
@@ -331,7 +333,8 @@ class Runner:
         return self._nodes[node].app if node in self._nodes else None
 
     def ask_held(self, node: str) -> int:
-        return count_held_values(self._nodes[node].app)
+        core = self._nodes[node]
+        return count_held_values(core.app, [] if core.tasks is None else core.tasks.coroutines())
 
     def _packed(self, actions: list[Action]) -> list[Any]:
         return [
@@ -354,19 +357,25 @@ class Runner:
         return self._names[name]
 
 
-def count_held_values(app: Any) -> int:
-    """Count the values in all collections reachable from the protocol object ``app``, up to about :data:`HELD_MAX`."""
-    count, seen, waiting = 0, {id(app)}, [vars(app)] if hasattr(app, "__dict__") else []
+def count_held_values(app: Any, coroutines: Iterable[Any] = ()) -> int:
+    """Count the values in all collections that the protocol object ``app`` and its suspended ``coroutines`` reach.
+
+    Counting stops at about :data:`HELD_MAX`.
+    """
+    count, seen = 0, {id(app)}
+    waiting: list[Any] = [coroutines, getattr(app, "__dict__", ())]
     while waiting and count < HELD_MAX:
         value = waiting.pop()
         inside = [*value.keys(), *value.values()] if isinstance(value, Mapping) else list(value)
         count += len(inside)
         for item in inside:
-            if id(item) in seen or isinstance(item, Me | Request | str | bytes):
+            if id(item) in seen or isinstance(item, Me | Request | Wait | str | bytes):
                 continue
             seen.add(id(item))
             if isinstance(item, Mapping | list | tuple | set | frozenset | deque):
                 waiting.append(item)
+            elif type(item) in FRAME_OWNERS:
+                waiting.append(values_in(item))
             elif hasattr(item, "__dict__") and not isinstance(item, type | FunctionType):
                 waiting.append(vars(item))
     return count
