@@ -19,6 +19,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
+import msgpack
+
 CALL: Final = b"\xffgs:c"
 REPLY: Final = b"\xffgs:r"
 REFUSE: Final = b"\xffgs:x"
@@ -26,6 +28,7 @@ REFUSE: Final = b"\xffgs:x"
 PREFIXES: Final = (b"\x94\xc4\x05" + CALL, b"\x95\xc4\x05" + REPLY, b"\x95\xc4\x05" + REFUSE)
 """The first bytes of the serialized messages: the msgpack headers of the list and of its marker, and the marker."""
 
+_TWO_INTEGERS_BYTES: Final = 18
 _LENGTHS: Final = {CALL: 4, REPLY: 5, REFUSE: 5}
 
 
@@ -37,6 +40,15 @@ def is_call_message(message: Any) -> bool:
         and type(message[0]) is bytes
         and _LENGTHS.get(message[0]) == len(message)
     )
+
+
+def answered_call(data: bytes) -> tuple[int, int] | None:
+    """Return the life and the number of the call that a serialized message answers, or None if it is no reply."""
+    if not data.startswith(PREFIXES[1:]):
+        return None
+    unpacker = msgpack.Unpacker(read_size=_TWO_INTEGERS_BYTES)
+    unpacker.feed(data[len(PREFIXES[1]) :][:_TWO_INTEGERS_BYTES])
+    return unpacker.unpack(), unpacker.unpack()
 
 
 def call_label(message: list[Any], label_of: Callable[[Any], str]) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Iterator
-from typing import Any, Final, NamedTuple, Protocol, runtime_checkable
+from typing import Any, Final, NamedTuple, Protocol, cast, runtime_checkable
 
 from gostore.core.errors import PolicyError
 from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
@@ -23,6 +23,7 @@ from gostore.explore.model.state_recipes import (
     StoredState,
     checksum_of,
 )
+from gostore.protocol.call_messages import answered_call
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import attributes_of
 from gostore.protocol.node import Action, Core, Failed, Note, Write
@@ -183,6 +184,10 @@ class LocalCallbacks:
         ``callback`` names a method of :class:`~gostore.protocol.node.Core`. Raises the same errors as :meth:`start`.
         """
         instance, stored = self._states[app]
+        # Most replies in a search are late or duplicated. They run no code, so the state need not be rebuilt for them.
+        call = answered_call(args[1]) if type(stored) is Recipe and callback == "message" else None
+        if call is not None and (call[0] != life or (args[0], call[1]) not in cast(Recipe, stored).awaited):
+            return CallbackResult(app, [[]], self._facts[app])
         self._restore(instance, stored)
         step = NodeInput(callback, args, saved, life, clock_s)
         return self._finish(instance, self._apply(instance, step), (stored, step))
@@ -308,7 +313,8 @@ class LocalCallbacks:
         before, step = origin
         if self._answers.draws and isinstance(step, NodeInput):
             step = step._replace(draws=tuple(self._answers.draws))
-        recipe, instance.has_recipes = Recipe(before, step, checksum_of(batches)), True
+        awaited = () if instance.core.tasks is None else tuple(instance.core.tasks.calls)
+        recipe, instance.has_recipes = Recipe(before, step, checksum_of(batches), awaited), True
         number = self._number(instance, recipe)
         if (stored := self._states[number][1]) is recipe or stored is before:
             instance.holds = stored

@@ -8,7 +8,7 @@ rebuilds the state. A checksum of each callback's actions detects a class for wh
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -82,6 +82,8 @@ class Recipe:
     before: StoredState
     step: NodeInput | SimulatedPast
     checksum: int
+    awaited: Collection[tuple[str, int]]
+    """The calls whose reply the node awaits in this state, by receiver and number."""
     readable: FrozenState | None = None
     """The state's attributes for invariants, once they have been needed."""
 
