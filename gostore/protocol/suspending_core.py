@@ -21,6 +21,7 @@ from gostore.protocol.node import Action, Core
 from gostore.protocol.values import pack
 from gostore.usercode import module_bundle
 from gostore.usercode.runtime.virtual_time import Clock
+from gostore.usercode.syntax_trees import parse
 
 ENTRIES_MAX: Final = 20_000
 """The maximum number of inputs and clock readings in a history. The model checker replays them for each transition."""
@@ -46,7 +47,7 @@ def may_suspend(source: str) -> bool:
 
 def _has_suspending_code(source: str) -> bool:
     consumed: set[ast.AST] = set()
-    for part in ast.walk(ast.parse(source)):  # parents come before their children
+    for part in ast.walk(parse(source)):  # parents come before their children
         match part:
             case ast.AsyncFunctionDef() | ast.Yield() | ast.YieldFrom():
                 return True

@@ -61,20 +61,23 @@ def test_successive_requests_get_different_numbers_although_replies_are_duplicat
     assert gs.explore(Tickets, 2, ask={"n2": ["next", "next"]}, always=no_number_twice)
 
 
-class NoWriteBack(AbdRegister):
+class Hasty(AbdRegister):
+    """Replies when the second phase begins."""
+
     def begin(self, version):
-        if version is not None and self.request.kind == "read":
+        super().begin(version)
+        if version is not None:
             self.request.reply(self.answer)
-            self.round, self.request, self.answer = self.round + 1, None, None
-        else:
-            super().begin(version)
+            self.request, self.answer = None, None
 
 
-class AsyncNoWriteBack(AsyncAbdRegister):
+class AsyncHasty(AsyncAbdRegister):
     async def on_request(self, request):
+        version = max((await self.me.quorum(("query", None))).values(), key=lambda one: one[:2])
         if request.kind == "write":
-            return await super().on_request(request)
-        return request.reply(max((await self.me.quorum(("query", None))).values(), key=lambda one: one[:2])[2])
+            version = (version[0] + 1, self.me.name, request.args[0])
+        await self.me.quorum(("store", version), count=1)
+        request.reply(version[2] if request.kind == "read" else None)
 
 
 @pytest.mark.parametrize(
@@ -82,11 +85,11 @@ class AsyncNoWriteBack(AsyncAbdRegister):
     [
         ((AbdRegister, AsyncAbdRegister), 0, "holds"),
         ((AbdRegister, AsyncAbdRegister), 1, "violated"),
-        ((NoWriteBack, AsyncNoWriteBack), 0, "violated"),
+        ((Hasty, AsyncHasty), 0, "violated"),
     ],
 )
 def test_an_async_class_and_its_callback_twin_have_the_same_verdict(twins, crashes, outcome):
-    ask = {"n1": [("write", 1)], "n2": ["read"], "n3": ["read"]}
+    ask = {"n1": [("write", 1)], "n2": ["read"]}
     plain, awaiting = (gs.explore(cls, 3, ask=ask, check="register", crashes=crashes) for cls in twins)
     assert (plain.outcome, awaiting.outcome) == (outcome, outcome)
     if outcome == "holds":
@@ -276,3 +279,11 @@ def test_a_class_that_acts_differently_when_it_is_rebuilt_is_refused(monkeypatch
     monkeypatch.setattr("sys.gostore_test_count", 0, raising=False)
     with pytest.raises(PolicyError, match="acted differently when it got the same inputs again"):
         gs.explore(Unrepeatable, 3, always=lambda nodes: None)
+
+
+def test_a_write_whose_client_has_given_up_may_still_take_effect_in_a_search():
+    with gs.simulate(3, protocol=AsyncAbdRegister) as cluster:
+        cluster.faults.delay_sync(1.0)
+        with pytest.raises(Timeout):
+            cluster.ask_sync("n1", "write", 1, timeout_s=0.5)
+        assert gs.explore(AsyncAbdRegister, 3, start=cluster, ask={"n2": ["read"]}, check="register")

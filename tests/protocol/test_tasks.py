@@ -7,6 +7,7 @@ import gc
 import sys
 import textwrap
 from dataclasses import dataclass
+from itertools import pairwise
 from typing import Any
 
 import pytest
@@ -112,7 +113,7 @@ def test_a_fault_alters_the_values_of_calls_but_not_their_identity() -> None:
     with gs.simulate(2, protocol=Adder) as cluster:
         cluster.faults.alter_sync(1.0, source="n1")
         totals = [0, *(cluster.ask_sync("n1", "add", "n2", 64).pop().amount for _ in range(20))]
-    assert all(after - before != 64 for before, after in zip(totals, totals[1:], strict=False))
+    assert all(after - before != 64 for before, after in pairwise(totals))
 
 
 @pytest.mark.parametrize(
@@ -151,7 +152,7 @@ def test_the_own_part_of_a_quorum_gets_a_copy_and_may_await() -> None:
     slow = """
         async def on_call(self, sender, message):
             message.append(self.me.name)
-            await self.me.sleep(9 if self.me.name == "n1" else 1)
+            await self.me.sleep(3 if self.me.name == "n1" else 1)
             return message
     """
     request = "mine = []\nfirst = await self.me.quorum(mine)\nreturn mine, first, await self.me.quorum(mine, 3)"

@@ -54,6 +54,8 @@ class JournalContinuation:
             number: (operation, start.history.operations[operation].kind)
             for number, operation in start.open_requests().items()
         }
+        for driver in start.drivers().values():  # a node may still answer a request whose client has given up
+            self._before |= driver.open_requests()
         """Maps each request that the simulation left unanswered to its operation number and kind."""
         self._read(start)
         world = rules.first()

@@ -259,6 +259,7 @@ class LocalCallbacks:
         before, past = self._freeze(instance), SimulatedPast.of(history, life)
         self._replay_past(instance, past)
         instance.compare()
+        theirs.names.update(instance.names)  # the simulation has no such counter
         if instance.core.failed or instance.key() != theirs.key():
             raise PolicyError(f"{refusal}, but they lead to another state. Was its object changed from outside?")
         return self._remember(instance, (before, past), [])
