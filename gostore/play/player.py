@@ -287,7 +287,7 @@ class Player(DebuggerWidget):
         view = {name: value for name, value in self.view.items() if name not in ("nodes", "before", "flight")}
         return document.finished(
             key="game", note=self._note, clock="step", violation=violation, turning=turning,
-            canAnalyse=bool(violation) and last not in self._turning,
+            canAnalyse=bool(violation) and last not in self._turning, isShort=True,
             game=view | {"scope": self.scope, "positions": positions},
         )  # fmt: skip
 

@@ -14,6 +14,7 @@ import math
 import random
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from functools import partial
+from itertools import pairwise
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
@@ -256,11 +257,10 @@ def history_of_logs(logs: Sequence[InputLog], until_s: float = math.inf, reason:
     steps: dict[str, list[RecordedStep]] = {}
     for node, log, _ in logs:
         own = steps.setdefault(node, [])
-        for kind, *fields in log.entries():
-            if kind == recorder.DID:
-                own[-1] = RecordedStep(*own[-1][:4], (fields[0], fields[1]))
-            else:
-                own.append(RecordedStep(fields[0], node, kind, tuple(fields[1:]), (0, [])))
+        for entry, following in pairwise([*log.entries(), (-1,)]):
+            if entry[0] != recorder.DID:
+                did = following[1:3] if following[0] == recorder.DID else (0, ())
+                own.append(tuple.__new__(RecordedStep, (entry[1], node, entry[0], entry[2:], did, ())))
     inputs = sorted((step for own in steps.values() for step in own), key=attrgetter("time_s"))
     history = StateHistory(inputs, {node: program for node, _, program in logs})
     if reason:

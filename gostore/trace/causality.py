@@ -88,7 +88,7 @@ class Causality:
             self._cause.append(cause_index)
             offer(node)
             for waiting in blocked.pop(id(event), ()):
-                offer(waiting)
+                heapq.heappush(ready, (remaining[waiting][-1].stamp, waiting, before[node]))
         self._index = dict(zip(map(key_of, self.events), range(len(self.events)), strict=True))
 
     def __len__(self) -> int:

@@ -19,11 +19,11 @@ REFERENCE: Final = Path(__file__).parents[2] / "labs/07_turns/reference.py"
 
 CLICK: Final = """
 const [choice, done] = arguments;
-const options = [...document.querySelectorAll(".gs-play [data-option]:enabled")]
+const options = [...document.querySelectorAll(".gd [data-option]:enabled")]
   .filter((one) => !["lose", "double"].includes(one.dataset.kind));
 if (!options.length) return done(null);
-const root = document.querySelector(".gs-play");
-const says = root.querySelector(".gs-says");
+const root = document.querySelector(".gd");
+const says = root.querySelector(".gd-step");
 let began = 0, seen = null;
 const painted = (then) => requestAnimationFrame(() => setTimeout(() => then(performance.now() - began)));
 const watch = (element, then) => {
@@ -48,8 +48,8 @@ def measure(nodes: int, clicks: int, size: tuple[int, int], picture: Path | None
                 browser.set_script_timeout(30)
                 page: Any = driver.Page(browser, lab, "clicks.ipynb")
                 page.run_to_end(0, 300)
-                driver.wait_for("the game", lambda: page.find(".gs-play [data-option]"))
-                page.script("arguments[0].scrollIntoView({block: 'start'})", page.find(".gs-play")[0])
+                driver.wait_for("the game", lambda: page.find(".gd [data-option]"))
+                page.script("arguments[0].scrollIntoView({block: 'start'})", page.find(".gd")[0])
                 found = [browser.execute_async_script(CLICK, rng.random()) for _ in range(clicks)]
                 if picture is not None:
                     browser.save_screenshot(str(picture))

@@ -22,6 +22,7 @@ from selenium.webdriver.common.keys import Keys
 
 from gostore.lab import find_labs, grade, load_lab, read_submission
 from gostore.lab.results import ON_A_COMPUTER
+from tests.browser.debugger_page import STALE_READ, DebuggerPage
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -218,9 +219,9 @@ def test_a_student_solves_lab_07(tools: ModuleType, chromium: Any, address: str,
     marks = page.code(".grade(Turn)")
     page.run(marks)
     page.click(".gs-graded button")
-    page.wait("the failure's picture", lambda: chromium.find_elements("css selector", ".gs-shown svg"))
+    page.wait("the failure's picture", lambda: chromium.find_elements("css selector", ".gs-shown .gd-row"))
     page.run(marks, 'gs.lab("07").play(Turn, "never_two_inside")')
-    page.click(".gs-play button")
+    page.click(".gd[data-mode=game] [data-act=next]")
 
     lab = load_lab(ROOT / "labs", "07")
     page.run(page.code("class Turn"), lab.reference.read_text(encoding="utf-8"))
@@ -244,6 +245,14 @@ def test_a_student_solves_lab_07(tools: ModuleType, chromium: Any, address: str,
     graded = subprocess.run(command, capture_output=True, text=True, check=True)
     assert json.loads(graded.stdout.splitlines()[-1])["points"] == 13
     assert tools.foreign(tools.requests_of(chromium)) == []
+
+
+def test_every_control_of_the_debugger_works(tools: ModuleType, chromium: Any, address: str, tmp_path: Path) -> None:
+    page = Notebook(tools, chromium, address, "04_your_first_node.ipynb")
+    page.run(0, f"{STALE_READ}\nanswer.space_time()")
+    debugger = DebuggerPage(tools, chromium)
+    debugger.operate_run()
+    debugger.operate_kernel(tmp_path)
 
 
 def test_python_that_does_not_answer_is_started_again(tools: ModuleType, chromium: Any, address: str) -> None:

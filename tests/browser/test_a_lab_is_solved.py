@@ -54,8 +54,8 @@ def test_a_lab_is_solved_from_its_stub_to_full_marks(tools: ModuleType, lab: Any
         assert "hint: Whom has n2 asked?" in page.output(check)
         page.run_to_end(marks, 300)
         chromium.set_window_size(1024, 700)
-        tools.wait_for("the marks", lambda: page.click(page.find(".gs-graded button[title^='Walk']")[0]))
-        tools.wait_for("a game among the marks", lambda: page.find(".gs-graded .gs-play svg"))
+        tools.wait_for("the marks", lambda: page.click(page.find(".gs-graded button[title^='Choose']")[0]))
+        tools.wait_for("a game among the marks", lambda: page.find(".gs-graded .gd .gd-row"))
         assert page.script(TOO_WIDE) <= 0, "the sentences beside a game can be read in a small window"
         chromium.set_window_size(1400, 1000)
         page.script(WRITE, stub, (LAB / "reference.py").read_text(encoding="utf-8"))

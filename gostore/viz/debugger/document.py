@@ -3,7 +3,7 @@
 A document has one column for each property of a row, an item or a message, because 100,000 small objects would be slow
 to build and to parse. Texts and names are stored once and referred to by index.
 
-- ``rows``: the ``node``, ``step``, ``time`` and ``kind`` of each row, and the index of its ``first`` item.
+- ``rows``: the ``node``, ``step``, ``time`` (in microseconds) and ``kind`` of each row, and its ``first`` item.
 - ``items``: what happened in the rows. ``ref`` is a message for :data:`SEND` and :data:`RECEIVE`, otherwise a text.
 - ``messages``: the ``sender``, receiver (``to``), ``type`` and ``text`` of each message.
 - ``lost`` and ``altered`` map a message to the reason for its loss, and to the text that arrived instead.
@@ -16,7 +16,7 @@ from __future__ import annotations
 import base64
 import json
 import zlib
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
@@ -83,9 +83,8 @@ class Document:
         self._bands: list[tuple[int, str, int, int, str]] = []
         self._sources: dict[int, dict[str, Any]] = {}
         self._text_of_content: dict[bytes | str, int] = {}
-        self._in_flight: dict[tuple[str, str, Any], int] = {}
-        self._latest: dict[tuple[str, int], int] = {}
-        self._altered_in_flight: dict[tuple[str, str, str], int] = {}
+        self._sends: list[tuple[Event, int]] = []
+        """The ``send`` event and the number of each message."""
         self._large: dict[tuple[str, int], deque[int]] = {}
         self._changes: list[list[Any]] = []
         # The part that was added last, whose changes may still be incomplete:
@@ -107,19 +106,28 @@ class Document:
         if len(self):
             self._encode_changes()
         self._run, self._start, self._row_of_input, self._rows_of_node, self._encoded = run, len(self), {}, {}, 0
-        sent: dict[int, int] = {}
-        for event in (event for row in run.rows[:first] for event in row.events if event.kind == "send"):
-            link = event.node, event.data["to"]
-            number = self._in_flight.get((*link, event.data["content"]))
-            if (number := self._altered_in_flight.get((*link, label_of(event)), number)) is not None:
-                sent[id(event)] = number
-        shown = self._add_rows(run, first, sent)
+        shown = self._add_rows(run, first, self._restated(run.rows[:first]))
         self._add_bands(run, shown)
         self._add_marks(run, shown)
         for node, program in run.history.programs.items():
             lines = program.source.source.rstrip().split("\n")
             numbers = [program.source.place_of(number)[1] for number in range(1, len(lines) + 1)]
             self._sources[self._nodes[node]] = {"lines": lines, "numbers": numbers}
+
+    def _restated(self, rows: Sequence[Row]) -> dict[int, int]:
+        """Map the ``id`` of each send in ``rows`` to the number of the message in flight that it restates."""
+        ended = {*self._lost, *(ref for what, ref in zip(self._what, self._ref, strict=True) if what == RECEIVE)}
+        in_flight: dict[tuple[str, str, str], deque[int]] = {}
+        for send, number in self._sends:
+            if number not in ended:
+                text = self._alterations.get(number) or label_of(send)
+                in_flight.setdefault((send.node, send.data["to"], text), deque()).append(number)
+        sends = (event for row in rows for event in row.events if event.kind == "send")
+        return {
+            id(send): numbers.popleft()
+            for send in sends
+            if (numbers := in_flight.get((send.node, send.data["to"], label_of(send))))
+        }
 
     def _add_rows(self, run: Run, first: int, sent: dict[int, int]) -> list[int]:
         """Append rows and their items. Return each row's index here; a hidden row gets that of the row before."""
@@ -136,9 +144,9 @@ class Document:
                 index = len(nodes)
                 nodes.append(-1 if row.node == TESTBED else self._nodes[row.node])
                 steps.append(row.step)
-                times.append(round(row.time_s - origin_s, 6))
+                times.append(round((row.time_s - origin_s) * 1e6))
                 firsts.append(len(self._what))
-                is_custom = bool(row.events) and id(row.events[0]) in run.words
+                is_custom = run.words and row.events and id(row.events[0]) in run.words
                 kinds.append(self._texts["other" if is_custom else row.kind])
                 if row.input >= 0:
                     self._row_of_input[row.input] = index
@@ -185,12 +193,12 @@ class Document:
             return number
         data = event.data
         number = sent[id(event)] = len(self._messages)
+        self._sends.append((event, number))
         to, content = data.get("to") or "an address", data.get("content", b"")
         if data.get("service") != PROTOCOL:
             label, text = frame_of(data), self._texts[f"{{'request': {data.get('request')}, 'bytes': {data['bytes']}}}"]
         else:
             label, text = data["function"], self._text_of(run.contents.get(id(event), content))
-            self._in_flight[event.node, to, content] = self._latest[event.node, data["message"]] = number
             if data["bytes"] > LARGE_BYTES:
                 self._large.setdefault((event.node, len(self) - 1), deque()).append(number)
         self._messages.append((self._nodes[event.node], self._texts[to], self._types[label], text))
@@ -212,9 +220,10 @@ class Document:
 
     def _alter(self, event: Event) -> None:
         data = event.data
-        if (number := self._latest.get((event.node, data["message"]))) is not None:
-            self._alterations[number] = data["text"]
-            self._altered_in_flight[event.node, data["to"], data["text"]] = number
+        for send, number in reversed(self._sends):
+            if (send.node, send.data["message"]) == (event.node, data["message"]):
+                self._alterations[number] = data["text"]
+                return
 
     def _lose(self, run: Run, drop: Event, sent: dict[int, int]) -> None:
         if (send := run.causality.cause(drop)) is not None:
@@ -292,7 +301,7 @@ class Document:
         is_complete = history.is_complete or history.inputs[history.replayed].time_s > self._run.until_s
 
         def row_at(time_s: float) -> int:
-            return bisect_right(times, round(time_s - self._run.origin_s, 6) - 5e-7, self._start)
+            return bisect_left(times, round((time_s - self._run.origin_s) * 1e6), self._start)
 
         return {
             "start": start, "changes": self._changes[start:], "complete": is_complete,

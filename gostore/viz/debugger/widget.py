@@ -24,10 +24,13 @@ if TYPE_CHECKING:
 STATIC: Final = Path(__file__).with_name("static")
 SCRIPTS: Final = tuple(STATIC / f"{name}.js" for name in ("model", "values", "state", "diagram", "game", "debugger"))
 
-PORTION: Final = 2_000
+PORTION: Final = 1_000
 """The number of inputs whose states are computed at a time. The front end asks for one portion after the other, so a
 long run opens at once and the kernel stays available.
 """
+
+ANALYSED_ROWS: Final = 300
+"""The turning point of a run with up to this many rows is found without being asked for."""
 
 PAGE: Final = """<!doctype html>
 <html lang="en">
@@ -107,7 +110,7 @@ class Debugger(DebuggerWidget):
     def __init__(self, diagram: SpaceTime, *, start: int | None = None) -> None:
         self.game: Any = None
         self._diagram, self._run, self._start = diagram, diagram.whole_run(), start
-        self._note = ""
+        self._note = self._turning = ""
         self._run.history.advance(PORTION)
         self._build()
         # Derive the id from the content, so that the same run gives the same cell output.
@@ -136,11 +139,13 @@ class Debugger(DebuggerWidget):
             return dict(self.game.document(is_complete=is_complete)) | {"canReturn": True}
         run = self._run
         if is_complete:
+            if len(run.rows) <= ANALYSED_ROWS:
+                self._analyse()
             run.history.advance(len(run.history.inputs))
         return self._document.finished(
-            key="run", start=self._start, note=self._note, clock=self._diagram.clock,
+            key="run", start=self._start, note=self._note, turning=self._turning, clock=self._diagram.clock,
             scope="Explanation" if run.is_violation else "Selection", canBranch=run.branch is not None,
-            canAnalyse=run.analyse is not None and run.too_late is None,
+            canAnalyse=run.analyse is not None and run.too_late is None, isShort=len(run.rows) <= ANALYSED_ROWS,
         )  # fmt: skip
 
     def handle(self, request: Any) -> None:
@@ -157,17 +162,28 @@ class Debugger(DebuggerWidget):
                     self.game.handle(request)
                 case {"type": "branch", "step": int(step)} if run.branch is not None:
                     self.game = run.branch(step)
-                case {"type": "analyse"} if (analyse := run.analyse) is not None:
-                    run.analyse = None
-                    point = analyse()
-                    run.too_late, self._note = point.step, point.sentence
-                    self._build()
+                case {"type": "analyse"}:
+                    self._analyse()
                 case _:
                     return
         except GoStoreError as error:
             self._note = error.message
         self.data = packed(self.document())
         self.send({"type": "done"})  # an identical document is not sent again
+
+    def _analyse(self) -> None:
+        """Find the turning point, if the run has a violation whose turning point is not known yet."""
+        run = self._run
+        analyse, run.analyse = run.analyse, None
+        if analyse is None or run.too_late is not None:
+            return
+        try:
+            point = analyse()
+        except GoStoreError as error:
+            self._note = error.message
+        else:
+            run.too_late, self._turning = point.step, point.sentence
+            self._build()
 
     def still(self) -> str:
         return live_image(self.place, self.svg, f"{self._diagram.title}. {self._diagram.note}")

@@ -45,12 +45,11 @@ class Run:
 
     def attach(self, journal: Journal) -> None:
         """Take the node states, the origin of time and the debugger's actions from the events' journal."""
-        position, last_s = journal.position, max((event.time_s for event in self.causality.events), default=0.0)
-        cluster = journal.cluster()
+        position, cluster = journal.position, journal.cluster()
 
         def states() -> StateHistory | None:
             if journal.position != position:  # the run has continued since the events were read
-                self.until_s = last_s
+                self.until_s = max((event.time_s for event in self.causality.events), default=0.0)
             history: StateHistory | None = None if journal.states is None else journal.states()
             return history
 

@@ -96,10 +96,10 @@ def _rows_of(
     last_s = 0.0
     for position, event in events:
         kinds, time_s = _INPUT_OF.get(event.kind), event.time_s
-        is_logged = logged_from_s <= time_s <= history.logged_until_s
+        fits = False
         while waiting:
             index, step = waiting[-1]
-            if kinds is not None and step.kind in kinds and _fits(step, event):
+            if kinds is not None and step.kind in kinds and (fits := _fits(step, event)):
                 break
             if step.time_s > time_s or (kinds is None and step.kind in _WITH_EVENT and step.time_s == time_s):
                 break
@@ -107,7 +107,7 @@ def _rows_of(
             if step.kind not in _WITH_EVENT:
                 yield (row := _silent_row(index, step))
                 last_s = time_s
-        if kinds is not None and waiting and waiting[-1][1].kind in kinds and _fits(waiting[-1][1], event):
+        if fits:
             index, step = waiting.pop()
             yield (row := Row(node, step.time_s, event.kind, [event], index, index))
         elif kinds is not None:
@@ -115,7 +115,11 @@ def _rows_of(
         elif event.kind == "drop" and event.cause is not None and has_timers:
             yield Row(node, time_s, "drop", [event], offset + position)  # the network's doing, not the node's
             continue
-        elif row is None or (not is_logged and time_s - last_s > PAUSE_S and event.kind != "altered"):
+        elif row is None or (
+            time_s - last_s > PAUSE_S
+            and not logged_from_s <= time_s <= history.logged_until_s
+            and event.kind != "altered"
+        ):
             yield (row := Row(node, time_s, "timer" if has_timers else "other", [event], offset + position))
         else:
             row.events.append(event)

@@ -2,7 +2,6 @@
 
 const PLAY_MS = 450;
 const CHIPS_MAX = 24; // of nodes, and of message types
-const ANALYSED_ROWS = 300; // the turning point of a run up to this length is found without being asked for
 const KEYS = [
   ["← → ↑ ↓", "previous or next step"], ["Shift ← →", "previous or next step of the same node"], ["Page ↑ ↓, Home, End", "move further"],
   ["Space", "play or pause"], ["G", "go to a step by its number"], ["S", "go to the step that sent this message"],
@@ -89,12 +88,12 @@ class Debugger {
       this.causes &&= trace.causesOf(this.effect);
     }
     if (this.isScoped && trace.selection) trace.selection.push(...trace.marks.map(([, row]) => row));
-    this.say(trace.note);
+    this.say(trace.offline && trace.game ? "" : trace.note);
     this.filter();
     trace.prepare();
     if (!this.model) return;
     if (!trace.states.complete) this.model.send({ type: "states", start: trace.changeCount });
-    if (trace.canAnalyse && trace.length <= ANALYSED_ROWS) this.request({ type: "analyse" });
+    if (trace.canAnalyse && trace.isShort) this.request({ type: "analyse" });
   }
 
   reset(cursor) {
@@ -353,7 +352,7 @@ class Debugger {
     this.matches.textContent = this.query.value.trim() ? `${match}${found.length}${match ? "" : " found"}` : "";
     const focused = document.activeElement;
     const offered = {
-      analyse: this.model && trace.canAnalyse && trace.length > ANALYSED_ROWS, "take-over": this.model && trace.canBranch,
+      analyse: this.model && trace.canAnalyse && !trace.isShort, "take-over": this.model && trace.canBranch,
       return: this.model && trace.canReturn, save: this.model, scope: trace.selection?.length, full: this.model && document.fullscreenEnabled,
     };
     for (const [name, isOffered] of Object.entries(offered)) controls[name].hidden = !isOffered;

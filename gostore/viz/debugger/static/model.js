@@ -42,6 +42,7 @@ class Trace {
     Object.assign(this, data);
     const { node, first } = this.rows;
     this.length = node.length;
+    this.rows.time = this.rows.time.map((microseconds) => microseconds / 1e6);
     first.push(this.items.what.length);
     const count = this.messages.type.length;
     this.sentIn = new Int32Array(count).fill(-1);

@@ -59,7 +59,7 @@ class Inspector {
     const { trace } = app;
     const [first, last] = this.rows;
     const parts = trace.marks.filter(([, row]) => first <= row && row <= last).map(([kind, , label]) => {
-      const why = kind === "violation" ? (trace.violation ?? trace.title) : kind === "turning" ? "after this step, no order of messages avoids the violation" : "";
+      const why = kind === "violation" ? (trace.violation ?? trace.title) : kind === "turning" ? trace.turning || "after this step, no order of messages avoids the violation" : "";
       return make("p", { class: "gd-banner", "data-kind": kind }, make("b", {}, label), why && `: ${why}`);
     });
     for (let row = first; row <= Math.min(last, first + 40); row++) {
@@ -113,7 +113,7 @@ class Inspector {
     const found = names.flatMap((name) => differences(name, before.get(name), after.get(name)));
     const lines = found.slice(0, CHANGES_SHOWN).map(([path, old, now]) => {
       const value = (tag, text) => (text === undefined ? "" : make(tag, { title: text.slice(0, 2000) }, brief(text, 70)));
-      const verb = old === undefined ? " gains " : now === undefined ? " loses " : " ";
+      const verb = old === undefined ? " added " : now === undefined ? " removed " : " ";
       return make("div", { class: "gd-change" }, make("code", {}, path), verb, value("del", old), old !== undefined && now !== undefined ? " → " : "", value("ins", now));
     });
     return found.length > CHANGES_SHOWN ? [...lines, make("div", { class: "gd-change gd-key" }, "and more, highlighted below")] : lines;
