@@ -15,6 +15,7 @@ from gostore.check.consistency.hierarchy import (
     STRICT_SERIALIZABLE,
     STRONGEST,
     implies,
+    weakest_of,
 )
 from gostore.check.consistency.result import Consistency
 from gostore.check.history import History
@@ -190,7 +191,7 @@ def _summary(models: Mapping[str, Answer], best: list[str]) -> Answer:
     )
     if not best:
         return summary if undecided else replace(summary, sentence=f"no consistency model holds; {basis.sentence}")
-    weakest = [one for one in violated if not any(implies(one, other) for other in violated)]
+    weakest = weakest_of(violated)
     parts = [f"strongest model: {name}", *([f"not {' and not '.join(weakest)}"] if weakest else [])]
     parts += [f"undecided: {', '.join(undecided)}"] if undecided else []
     return replace(summary, verdict=name, sentence="; ".join(parts))

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
+from gostore.check.consistency.hierarchy import weakest_of
 from gostore.check.history import Operation
 from gostore.check.specification import Specification
 from gostore.check.violation_summary import Link
@@ -112,8 +113,8 @@ class Answer(Verdict):
         For ``consistency="strongest"``, it shows why the next stronger model fails. Raises :class:`BadRequest` unless
         the result is a violation by operations of a history.
         """
-        violated = [answer for answer in self.models.values() if answer.outcome == VIOLATED]
-        answer = violated[-1] if violated else self
+        weakest = weakest_of([name for name, answer in self.models.items() if answer.outcome == VIOLATED])
+        answer = self.models[weakest[0]] if weakest else self
         if not answer.about or not all(isinstance(fact, Operation) for fact in answer.about):
             raise BadRequest("diagram() shows the operations of a history that violate a model; try space_time()")
         return load_view("HistoryDiagram", "diagram")(answer.sentence, answer.about, answer.links)

@@ -28,7 +28,10 @@ ViolationSummary = tuple[str, float | None, tuple[Operation, ...]]
 
 
 class Link(NamedTuple):
-    """A dependency between two operations of a counterexample, by their ids: ``source`` must precede ``target``."""
+    """A dependency between two operations of a counterexample, by their ids: ``source`` must precede ``target``.
+
+    ``label`` is the kind of a dependency between transactions. Without one, ``target`` has read what ``source`` wrote.
+    """
 
     source: int
     target: int
@@ -39,7 +42,7 @@ def links_of(result: HistoryResult, about: Sequence[Operation]) -> tuple[Link, .
     """Return the dependencies among the operations ``about`` that a checker has found for its violation."""
     links = []
     if isinstance(result, Consistency) and result.violation is not None:
-        links = [Link(update.id, read.id, "read by") for update, read in result.violation.reads_from]
+        links = [Link(update.id, read.id) for update, read in result.violation.reads_from]
     elif isinstance(result, Serializability) and (anomaly := result.anomalies[0]).is_cycle:
         ids = [int(name[1:]) if name[1:].isdecimal() else -1 for name in anomaly.transactions]
         kinds = anomaly.kinds or ("before",) * len(ids)

@@ -31,7 +31,8 @@ _LINE_PX: Final = 18
 _GAP_PX: Final = 34
 _ROW_GAP_PX: Final = 46
 _MARGIN_PX: Final = 16
-_WIDTH_MIN_PX: Final = 620
+_WIDTH_MIN_PX: Final = 680
+_DEPENDENCIES: Final = "wr: read its write; ww: overwrote its write; rw: overwrote what it had read; rt: began later"
 _SCOPE: Final = "gostore-history"
 
 
@@ -65,16 +66,18 @@ class HistoryDiagram:
 
     def svg(self) -> str:
         """Return the diagram as a self-contained SVG document."""
-        clients = list(dict.fromkeys(operation.process for operation in self._shown))
+        cycle = [link.source for link in self.links if link.label]  # its transactions get neighbouring rows
+        by_row = sorted(self._shown, key=lambda o: cycle.index(o.id) if o.id in cycle else len(cycle))
+        clients = list(dict.fromkeys(operation.process for operation in by_row))
         names = {client: textwrap.shorten(str(client), 24, placeholder="…") for client in clients}
         first_px = 2 * _MARGIN_PX + _CHARACTER_PX * max(map(len, names.values()), default=0)
         spans = self._spans(first_px)
-        width = max(_WIDTH_MIN_PX, max((right for _, right in spans.values()), default=0) + 2 * _MARGIN_PX)
+        width = max(_WIDTH_MIN_PX, max((right for _, right in spans.values()), default=0) + 6 * _MARGIN_PX)
         omitted = len(self.operations) - len(self._shown)
         title = f"{self.title} ({omitted:,} earlier operations are not shown)" if omitted else self.title
         heading = textwrap.wrap(title, int((width - 2 * _MARGIN_PX) / _CHARACTER_PX), max_lines=6, placeholder=" …")
         parts = [_text(_MARGIN_PX, 26 + _LINE_PX * row, line, "ink") for row, line in enumerate(heading)]
-        top, boxes = 26.0 + _LINE_PX * len(heading) + _MARGIN_PX, {}
+        top, boxes, above = 26.0 + _LINE_PX * len(heading) + _MARGIN_PX, {}, []
         for client in clients:
             own = [operation for operation in self._shown if operation.process == client]
             height = 10 + _LINE_PX * max(len(_lines(operation)) for operation in own)
@@ -82,10 +85,12 @@ class HistoryDiagram:
             parts.append(f'<path d="M{first_px - 8} {top + height / 2}H{width - _MARGIN_PX}" {ink("s-line")}/>')
             for operation in own:
                 boxes[operation.id] = _Box(*spans[operation.id], top, top + height)
-                parts += _operation(operation, boxes[operation.id])
+                above += _operation(operation, boxes[operation.id])
             top += height + _ROW_GAP_PX
         links = [link for link in self.links if link.source in boxes and link.target in boxes]
-        parts += [part for link in links for part in _arrow(link, boxes, links)]
+        parts += [part for link in links for part in _arrow(link, boxes, links)] + above
+        legend = _DEPENDENCIES if cycle else "An arrow leads from an update to a read that includes it." * bool(links)
+        parts.append(_text(_MARGIN_PX, top - 10, legend, "time"))
         parts.append(_text(width - _MARGIN_PX, top - 10, "real time →", "time", "end"))
         return printable(
             f'<svg xmlns="http://www.w3.org/2000/svg" class="{_SCOPE}" viewBox="0 0 {width:.0f} {top:.0f}" '
@@ -148,13 +153,18 @@ def _operation(operation: Operation, box: _Box) -> Iterator[str]:
 
 
 def _arrow(link: Link, boxes: dict[int, _Box], links: Sequence[Link]) -> Iterator[str]:
-    """Yield an arrow between two operations: straight between rows, and an arc within one row."""
+    """Yield an arrow between two operations: an arc within a row or back along a cycle, and otherwise straight."""
     source, target = boxes[link.source], boxes[link.target]
     (x1, _), (x2, _) = source.centre, target.centre
     if source.top == target.top:
         y1, bend = (source.top, -_ROW_GAP_PX) if x1 < x2 else (source.bottom, _ROW_GAP_PX)
         y2, via, anchor = y1, ((x1 + x2) / 2, y1 + 0.8 * bend), "middle"
         label_at = via[0], y1 + 0.6 * bend + 4
+    elif link.label and any(target.top < box.top < source.top for box in boxes.values()):
+        (x1, y1), (x2, y2) = ((box.right, box.centre[1]) for box in (source, target))
+        right = max(box.right for box in boxes.values() if target.top <= box.top <= source.top) + _GAP_PX
+        via, anchor = (2 * right - (x1 + x2) / 2, (y1 + y2) / 2), "start"
+        label_at = right + 8, via[1] - 8
     else:
         is_down = source.top < target.top
         y1, y2 = (source.bottom, target.top) if is_down else (source.top, target.bottom)
@@ -162,8 +172,7 @@ def _arrow(link: Link, boxes: dict[int, _Box], links: Sequence[Link]) -> Iterato
         shift = (-24 if is_down else 24) * is_mutual
         x1, x2 = x1 + shift, x2 + shift
         via, anchor = ((x1 + x2) / 2, (y1 + y2) / 2), "end" if shift < 0 else "start"
-        near = min(0.5, _ROW_GAP_PX / 2 / abs(y2 - y1))  # the label stays in the first gap between rows
-        label_at = x1 + near * (x2 - x1) + (-14 if shift < 0 else 14), y1 + near * (y2 - y1) + (4 if is_mutual else -2)
+        label_at = via[0] + (-14 if shift < 0 else 14), via[1] + (4 if is_mutual else -2)
     curve = f"M{x1:.1f} {y1:.1f}Q{via[0]:.1f} {via[1]:.1f} {x2:.1f} {y2:.1f}"
     yield f'<path d="{curve}" stroke-width="1.5" {ink("s-drop")}/>'
     length = hypot(x2 - via[0], y2 - via[1])

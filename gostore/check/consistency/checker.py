@@ -7,7 +7,7 @@ It is found by *lifting* operations: a lifted read is dropped, and a lifted upda
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -33,8 +33,8 @@ from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED
 SMALL_HISTORY: Final = 16
 """A longer history is first checked for linearizability, which implies every other model and is faster to confirm."""
 
-SHRINK_STEPS_MIN: Final = 300_000
-"""The minimum budget of steps for shrinking a counterexample: about a second."""
+SHRINK_STEPS_MIN: Final = 1_000_000
+"""The minimum budget of steps for shrinking a counterexample: about two seconds."""
 
 SHRINK_EACH: Final = 20
 """Shrinking may take this many times the steps of the verdict, if that is above the minimum budget."""
@@ -190,6 +190,7 @@ class _Check:
             tuple(sorted(shown.values(), key=lambda operation: operation.invoked)),
             frozenset(operation.id for operation in kept),
             self._reads_from(kept),
+            len({operation.id for group in context for operation in group} - shown.keys()),
             is_minimal,
             self._refuted or self.consistency,
         )
@@ -206,27 +207,36 @@ class _Check:
             for index in read.only.seen
         )
 
+    def _lifted(self, operations: Iterable[Operation], subset: Iterable[Operation]) -> tuple[list[Operation], set[int]]:
+        """Return ``operations`` in order, and the ids of those that stay required if all but ``subset`` are lifted.
+
+        Each lifted addition to a counter would double the orders to try, so it loses only its result.
+        """
+        ordered, required = sorted(operations, key=lambda o: o.invoked), {operation.id for operation in subset}
+        if not _is_counter(self.model) or self._refuted in (READ_YOUR_WRITES, MONOTONIC_READS):
+            return ordered, required
+        kept = [o for o in ordered if o.id in required or not self.model.call(o).reads]
+        return [o if o.id in required else replace(o, result=None) for o in kept], {o.id for o in kept}
+
     def _has_no_order(self, steps: StepCounter, subset: Collection[Operation]) -> bool:
-        required, keys = {o.id for o in subset}, {freeze(o.key) for o in subset}
-        relevant = [operation for operation in self.operations if freeze(operation.key) in keys]
-        return not SequentialSearch(self.model, relevant, steps, required=required).run()
+        keys = {freeze(operation.key) for operation in subset}
+        operations, required = self._lifted((o for o in self.operations if freeze(o.key) in keys), subset)
+        return not SequentialSearch(self.model, operations, steps, required=required).run()
 
     def _is_refuted(
         self, sources: Mapping[int, Sequence[Operation]], steps: StepCounter, subset: Collection[Operation]
     ) -> bool:
         """Return whether ``subset`` violates the model, together with the updates that its reads may include."""
         groups = {id(group): group for operation in subset if (group := sources.get(operation.id))}
-        operations = {o.id: o for group in (subset, *groups.values()) for o in group}
-        required = {operation.id for operation in subset}
-        if self.model.name == "counter" and self._refuted == CAUSAL:
-            # Each lifted addition would double the explanations of a read, so only its result is lifted.
-            operations = {
-                number: o if number in required else replace(o, result=None) for number, o in operations.items()
-            }
-            required = set(operations)
+        operations, required = self._lifted(
+            {o.id: o for one in (subset, *groups.values()) for o in one}.values(), subset
+        )
         steps.spend(len(operations))
-        ordered = sorted(operations.values(), key=lambda operation: operation.invoked)
-        return not _CHECKS[self._refuted](ReadsFrom(self.model, session_entries(ordered, required), steps))
+        return not _CHECKS[self._refuted](ReadsFrom(self.model, session_entries(operations, required), steps))
+
+
+def _is_counter(model: Model) -> bool:
+    return isinstance(model, BuiltinModel) and model.name == "counter"
 
 
 def _sources(found: ReadsFrom) -> dict[int, list[Operation]]:

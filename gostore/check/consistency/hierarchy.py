@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from gostore.core.errors import ConfigError
@@ -49,6 +49,11 @@ _NEXT_WEAKER: Final[Mapping[str, tuple[str, ...]]] = {
 def implies(stronger: str, weaker: str) -> bool:
     """Return whether every history that satisfies the model ``stronger`` also satisfies the other model ``weaker``."""
     return any(name == weaker or implies(name, weaker) for name in _NEXT_WEAKER.get(stronger, ()))
+
+
+def weakest_of(models: Sequence[str]) -> list[str]:
+    """Return those of the ``models`` that imply none of the others."""
+    return [one for one in models if not any(implies(one, other) for other in models)]
 
 
 def validate_consistency(consistency: object) -> None:

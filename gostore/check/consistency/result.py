@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from gostore.check.consistency.hierarchy import CAUSAL, MONOTONIC_READS, READ_YOUR_WRITES, SEQUENTIAL
@@ -25,9 +25,13 @@ _BROKEN_RULES: Final[Mapping[str, str]] = {
 
 
 def show_keyed(operation: Operation) -> str:
-    """Format an operation with its key, if it has one: ``read "x" -> 1``."""
-    kind, _, rest = show_operation(operation).partition(" ")
-    return " ".join(filter(None, (kind, operation.key is not None and show_value(operation.key), rest)))
+    """Format an operation with its key, if it has one: ``write("x", 1)`` or ``read("x") -> 1``."""
+    if operation.key is None:
+        return show_operation(operation)
+    arguments = ", ".join(show_value(value) for value in (operation.key, operation.argument) if value is not None)
+    return show_operation(replace(operation, argument=None)).replace(
+        operation.kind, f"{operation.kind}({arguments})", 1
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,12 +39,14 @@ class MinimalViolation:
     """A few operations whose results violate the consistency model ``rule``, whatever the other operations did.
 
     ``needed`` holds the ids of those operations, and ``operations`` adds the updates from which their results may stem.
-    ``reads_from`` holds the pairs (update, read) that are certain. ``minimal`` is false if shrinking ran out of steps.
+    ``reads_from`` holds the pairs (update, read) that are certain. ``omitted`` counts further such updates, which
+    are too many to show. ``minimal`` is false if shrinking ran out of steps.
     """
 
     operations: tuple[Operation, ...]
     needed: frozenset[int]
     reads_from: tuple[tuple[Operation, Operation], ...]
+    omitted: int
     minimal: bool
     rule: str
 
@@ -56,8 +62,8 @@ class MinimalViolation:
         for operation in self.operations[-LISTED_MAX:]:
             by_client.setdefault(operation.process, []).append(show_keyed(operation))
         parts = [f"{client}: {', then '.join(texts)}" for client, texts in by_client.items()]
-        if (omitted := len(self.operations) - LISTED_MAX) > 0:
-            parts.append(f"and {omitted:,} earlier operations")
+        if others := self.omitted + max(len(self.operations) - LISTED_MAX, 0):
+            parts.append(f"given {_count(others, 'other operation')}")
         return f"{rule} ({'; '.join(parts)})"
 
     def text(self) -> str:

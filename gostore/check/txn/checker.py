@@ -68,7 +68,7 @@ _TITLES: Final = {
     "G1b": "intermediate read, G1b",
     "G1c": "circular information flow, G1c",
     "G-single": "lost update or read skew, G-single",
-    "G2": "write skew or long fork, G2",
+    "G2": "write skew, G2",
     "internal": "a transaction contradicts its own steps",
     "no serial order": "no serial order of these transactions explains their reads",
     "no snapshots": "no snapshots explain the reads of these transactions",
@@ -135,7 +135,7 @@ class Anomaly:
         name = self.name.removesuffix("-realtime")
         if name != self.name:
             return f"the results contradict the order of real time, {self.name}"
-        return _TITLES.get(name, name)
+        return "long fork, G2" if self.apart else _TITLES.get(name, name)
 
     @property
     def breaks(self) -> str:
