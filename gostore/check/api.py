@@ -14,7 +14,7 @@ from gostore.check.history_answers import check_history, prepare_history
 from gostore.check.inconclusive_reasons import why_nodes_failed, why_nothing_completed
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.linearizability.search import STEPS_MAX
-from gostore.check.predicates import invariant_violation
+from gostore.check.predicates import Predicate, invariant_violation, name_of, open_predicate, satisfies
 from gostore.check.result import Answer, inconclusive
 from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied, as_calls, delivered, replied
@@ -71,7 +71,7 @@ def check(
         model = replied(model) if isinstance(what, History) else delivered(model)
     spec = _specification(model, run, kinds, initial, consistency)
     is_spec = isinstance(model, Specification)
-    if spec.always is not None and run is None:
+    if (spec.always is not None or spec.predicates) and run is None:
         raise BadRequest("an invariant function needs the cluster itself; use gs.check(cluster, function)")
     source = what.history if is_cluster else what
     answers = []
@@ -79,6 +79,7 @@ def check(
         answers.append(_check_observations(source, run, spec, strict, steps_max))
     if spec.always is not None:
         answers.append(_check_invariant(run, spec.always, spec.invariant_name))
+    answers += [_check_predicate(run, *one, spec.names) for one in spec.predicates.items()]
     answer = _combined(answers or [inconclusive("the specification has no property")])
     if answer.outcome != VIOLATED and (failed := why_nodes_failed(_failures(source, run))):
         answer = replace(inconclusive(failed), details=answer.details, checked=answer.checked)
@@ -151,6 +152,15 @@ def _check_function(history: History, spec: Specification) -> Answer:
     if reason := why_nothing_completed(history):
         return inconclusive(reason, seen)
     return Answer("fine", f"the history passes the check {spec.check_name!r}", checked=checked)
+
+
+def _check_predicate(run: Any, argument: str, predicate: Predicate, names: Sequence[str]) -> Answer:
+    """Evaluate ``sometimes`` or ``eventually`` on a cluster's present state, which cannot violate it."""
+    apps = getattr(run, "running_apps", run.apps)()
+    checked = CheckCoverage((name_of(predicate),), seen={"nodes": len(apps)})
+    if apps and satisfies(argument, predicate, apps, names):
+        return Answer("fine", f"{name_of(predicate)} is true", checked=checked)
+    return replace(inconclusive(open_predicate(argument, predicate)), checked=checked)
 
 
 def _check_invariant(run: Any, function: Callable[[Any], object], name: str) -> Answer:

@@ -21,6 +21,18 @@ def name_of(function: Callable[..., object]) -> str:
     return str(getattr(function, "__name__", type(function).__name__))
 
 
+def subject_of(argument: str, predicate: Predicate) -> str:
+    """Return the words by which a sentence refers to the function that was passed as ``argument``."""
+    name = name_of(predicate)
+    return f"the function for {argument}=" if name == "<lambda>" else name
+
+
+def open_predicate(argument: str, predicate: Predicate) -> str:
+    """Return why a run that has not satisfied ``sometimes`` or ``eventually`` is inconclusive: another one may."""
+    when = "at the end of this run, but may become so later" if argument == "eventually" else "in this run"
+    return f"{subject_of(argument, predicate)} was not seen to be true {when}"
+
+
 def satisfies(argument: str, predicate: Predicate, nodes: Mapping[str, Any], names: Collection[str] = ()) -> bool:
     """Return whether ``predicate`` is true of ``nodes``, which maps the name of each running node to its object.
 

@@ -37,7 +37,7 @@ class _DefaultBudget(int):
 
 
 DEFAULT_TIMERS: Final = _DefaultBudget(2)
-"""The default of ``timers``. The random mode of the model checker allows :data:`BUDGET_MAX` expiries instead."""
+"""The default of ``timers``. The random mode of the model checker allows more expiries instead."""
 
 DEFAULT_NODES: Final = 3
 
@@ -291,6 +291,12 @@ class Specification:
     def reads_nodes(self) -> bool:
         """Whether a user's function receives the nodes' objects, or their replies to ``peek``."""
         return any(one is not None for one in (self.always, self.sometimes, self.eventually, self.prune))
+
+    @property
+    def predicates(self) -> dict[str, Predicate]:
+        """Those of ``sometimes`` and ``eventually`` that are given, by field name."""
+        given = {"sometimes": self.sometimes, "eventually": self.eventually}
+        return {name: predicate for name, predicate in given.items() if predicate is not None}
 
     @property
     def has_property(self) -> bool:

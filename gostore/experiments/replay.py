@@ -362,12 +362,13 @@ def replay(token: str | Token, protocol: None = None, *, anyway: bool = ...) -> 
 def replay(
     token: str, protocol: Any, *, check: Any = ..., always: Any = ..., others: Mapping[str, Any] | None = ...,
     initial: Any = ..., kinds: Mapping[str, str | None] | None = ..., peek: str | None = ...,
+    sometimes: Any = ..., eventually: Any = ...,
 ) -> CounterexampleReplay: ...  # fmt: skip
 @overload
 def replay(
     token: Recording | os.PathLike[str], protocol: Any, *, check: Any = ..., always: Any = ...,
     others: Mapping[str, Any] | None = ..., initial: Any = ..., kinds: Mapping[str, str | None] | None = ...,
-    peek: str | None = ...,
+    peek: str | None = ..., sometimes: Any = ..., eventually: Any = ...,
 ) -> RecordingReplay: ...  # fmt: skip
 def replay(
     token: str | os.PathLike[str] | Token | Recording,
@@ -380,6 +381,8 @@ def replay(
     initial: Any = FROM_HISTORY,
     kinds: Mapping[str, str | None] | None = None,
     peek: str | None = None,
+    sometimes: Any = None,
+    eventually: Any = None,
 ) -> Replay | CounterexampleReplay | RecordingReplay:
     """Replay a recorded run, or the simulated run or counterexample that a replay token describes.
 
@@ -387,8 +390,9 @@ def replay(
     reproduced and its properties hold.
 
     ``protocol`` is the class that the nodes ran, or a :class:`~gostore.check.specification.Specification`. The
-    arguments ``others``, ``check``, ``initial``, ``kinds``, ``always`` and ``peek`` are as for a specification, and
-    replace its fields. The nodes, channels and requests are always those of the recording or token.
+    arguments ``others``, ``check``, ``initial``, ``kinds``, ``always``, ``sometimes``, ``eventually`` and ``peek`` are
+    as for a specification, and replace its fields. The nodes, channels and requests are always those of the
+    recording or token.
 
     ``gs.replay("run.gsrec", Turn)`` replays a recording from ``cluster.recording()`` step by step, in a simulated
     cluster with the same history. A recording stores no property; if only a class is given and all requests are "enter"
@@ -403,8 +407,9 @@ def replay(
     traces differ, unless ``anyway`` is set. Other mismatches, such as another commit, are listed in ``differences``.
     """
     spec = replay_specification(
-        protocol, others=others, check=check, initial=initial, kinds=kinds, always=always, peek=peek
-    )
+        protocol, others=others, check=check, initial=initial, kinds=kinds, always=always, peek=peek,
+        sometimes=sometimes, eventually=eventually,
+    )  # fmt: skip
     kind = replay_token.kind_of(token) if isinstance(token, str) else None
     if kind is not None:
         replay_token.reject_other_kinds(cast(str, token), TokenKind.SIMULATION, TokenKind.COUNTEREXAMPLE)
@@ -416,7 +421,9 @@ def replay(
         return replay_steps(cast(str, token), spec)
     if protocol is not None:
         raise BadRequest("this token is from `gostore sim`, which runs no class of yours: gs.replay(token)")
-    if initial is not FROM_HISTORY or any(value is not None for value in (check, always, others, kinds)):
+    if initial is not FROM_HISTORY or any(
+        value is not None for value in (check, always, others, kinds, sometimes, eventually)
+    ):
         raise BadRequest("this token is from `gostore sim`, whose runs have their own checks: gs.replay(token)")
     parsed = token if isinstance(token, Token) else Token.parse(cast(str, token))
     here = _versions()["python"]
@@ -439,6 +446,6 @@ def _repeated(recording: Recording, spec: Specification, *, infers_check: bool) 
     from gostore.explore.replay.recording_replay import replay_recording
     from gostore.play.request_discovery import infer_check
 
-    if infers_check and spec.check is None and spec.always is None:
+    if infers_check and not spec.has_property:
         spec = spec.replace(check=infer_check([request.kind for request in recording.asked]))
     return replay_recording(recording, spec)

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.initial_value import FROM_HISTORY
-from gostore.check.specification import accepts_specification
+from gostore.check.specification import DEFAULT_TIMERS, accepts_specification
 from gostore.lazy import callable_package
 
 if TYPE_CHECKING:
@@ -37,13 +37,19 @@ def explore(
     initial: Any = FROM_HISTORY,
     kinds: Mapping[str, str | None] | None = None,
     always: Callable[[Mapping[str, Any]], object] | None = None,
+    sometimes: Callable[[Mapping[str, Any]], object] | None = None,
+    eventually: Callable[[Mapping[str, Any]], object] | None = None,
     peek: str | None = None,
-    timers: int = 2,
+    timers: int | Mapping[str, int] = DEFAULT_TIMERS,
     crashes: int = 0,
     others: Mapping[str, Any] | None = None,
     channels: str = "lossy",
     symmetric: str | Collection[str | Collection[str]] | None = None,
+    partition: Sequence[Sequence[str]] | None = None,
+    prune: Callable[[Mapping[str, Any]], object] | None = None,
     start: Any = None,
+    mode: str = "exhaustive",
+    seed: int | str | None = None,
     limit_s: float = LIMIT_S,
     worlds_max: int = WORLDS_MAX,
 ) -> Exploration:
@@ -65,6 +71,11 @@ def explore(
     With ``peek="leader"``, it instead receives each node's current reply to the request ``leader``. ``initial``
     and ``kinds`` adapt a model, as for :func:`gostore.check`.
 
+    ``sometimes`` and ``eventually`` are predicates: they receive the same argument as ``always``, but return True if
+    their condition holds. ``sometimes`` must be true in some reachable state, and the result's ``witness`` leads there.
+    ``eventually`` must become true in every fair execution once faults stop; a counterexample is a stuck state or a
+    cycle. ``docs/liveness.md`` states the fairness assumption.
+
     Messages can be lost, reordered and duplicated. ``timers`` and ``crashes`` bound the number of timer expiries and
     power failures, summed over all nodes; executions with fewer are tried first. ``others`` and ``channels`` have the
     same meaning as for :func:`gostore.simulate`.
@@ -72,6 +83,14 @@ def explore(
     ``symmetric`` names interchangeable nodes: a role, a list of nodes, or a list of several such groups. The search
     then visits one of the states that differ only in these names. It verifies that the classes and the properties
     treat these nodes alike, and otherwise raises :class:`ConfigError` with the line that does not.
+
+    Three arguments steer the search, and are named among the bounds of its result. ``timers={"n1": 2, "n3": 1}`` gives
+    each node its own budget, and the others none. ``partition=[["n1"], ["n2", "n3"]]`` lets no message pass between the
+    groups. ``prune`` is a predicate: the search does not continue from a state in which it is true.
+
+    ``mode="random"`` runs random executions instead, for instances that are too large to exhaust. The same ``seed``
+    gives the same executions. It shortens a counterexample, but never reports that a property holds. Unless ``timers``
+    is given, 200 may expire.
 
     ``start`` is a simulated cluster that runs the same protocol, or a moment of a recorded run such as
     ``gs.replay("run.gsrec", Turn).at(40)``. The search starts from that state and does not modify it. Its
@@ -87,7 +106,8 @@ def explore(
     return search(
         protocol, nodes, others=others, channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
         initial=initial, kinds=kinds, always=always, peek=peek, start=start, limit_s=limit_s, worlds_max=worlds_max,
-        symmetric=symmetric,
+        symmetric=symmetric, sometimes=sometimes, eventually=eventually, partition=partition, prune=prune, mode=mode,
+        seed=seed,
     )  # fmt: skip
 
 

@@ -39,7 +39,13 @@ TOKEN_SIZE_BYTES_MAX: Final = 256 * 1024
 ARGUMENTS_CHARACTERS: Final = 10_000
 CUT: Final = ", but loses its power before this is saved, and starts again"
 """The clause for the usual crash during a save; see :func:`cut_text`."""
-_ARGUMENT_OF: Final = {"always": "always", "check": "check", "waits": "check"}
+_ARGUMENT_OF: Final = {
+    "always": "always",
+    "check": "check",
+    "waits": "check",
+    "sometimes": "sometimes",
+    "eventually": "eventually",
+}
 """Maps a kind of violation to the argument that gives the violated property."""
 
 TokenStep = tuple[str, int, Any, int]
@@ -87,8 +93,8 @@ class Token:
     def specification(self, given: Specification) -> Specification:
         """Return the specification stored in this replay token, with the classes and user code from ``given``.
 
-        The nodes, channels and requests are the token's. A property of ``given`` replaces the stored one. Raises
-        :class:`BadRequest`, with the name of what is missing, if ``given`` lacks the property that is violated.
+        The nodes, channels, requests and partition are the token's. A property of ``given`` replaces the stored
+        one. Raises :class:`BadRequest`, with the name of what is missing, if ``given`` lacks the violated property.
         """
         names = self.names
         ask = {

@@ -29,12 +29,14 @@ class SearchProgress(StatusLine):
         super().__init__()
         self._began_s = time.process_time()
 
-    def update(self, search: Search | ReferenceSearch, worlds: int, end_s: float) -> None:
+    def update(self, search: Search | ReferenceSearch | None, worlds: int, end_s: float) -> None:
         """Show the state of the running ``search``. ``worlds`` counts all searches, which stop at ``end_s``."""
         if (worlds < WATCHED_WORLDS and time.process_time() - self._began_s < WATCHED_S) or not is_interactive():
             return
-        facts = [f"{worlds:,} worlds so far", f"{search.queued:,} queued"]
-        if search.level:
+        facts = [f"{worlds:,} worlds so far"]
+        if search is not None:
+            facts.append(f"{search.queued:,} queued")
+        if search is not None and search.level:
             facts.append(f"timers and faults used: {search.level}")
         if (left_s := end_s - time.monotonic()) < SHOWN_LIMIT_S_MAX:
             facts.append(f"at most {max(left_s, 0):,.0f} s more")

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
 from gostore.check.api import check as judged_history
+from gostore.check.predicates import name_of, subject_of
+from gostore.core.errors import PolicyError
 from gostore.core.verdict import VIOLATED, CheckCoverage
 from gostore.explore.counterexample_token import (
     Token,
@@ -24,6 +26,7 @@ from gostore.explore.search.subsumption_search import Failure, Search
 from gostore.explore.search.unbounded_state import growing_attribute
 from gostore.explore.search_config import Setup
 from gostore.explore.vacuity import NO_EXCEPTION, SearchCoverage
+from gostore.explore.witness import Witness
 from gostore.usercode.runtime.resource_limits import lift
 from gostore.viz.cluster.view_model import plural
 
@@ -31,6 +34,8 @@ DOUBLES: Final = 1
 """The number of duplicates allowed in the ``once`` network. The ``growing`` network allows any number."""
 
 INTERRUPTED: Final = "it was interrupted"
+
+RANDOM_ADVICE: Final = 'To look for deeper bugs, try mode="random"; to finish, lower the bounds or steer the search.'
 
 _NETWORKS: Final = {
     "growing": "messages may get lost and arrive any number of times",
@@ -48,7 +53,8 @@ class SearchReport:
     """Builds the result of one call of :func:`gostore.explore` from the searches that it has run.
 
     ``worlds`` is the total number of global states that they visited. ``distinct_states`` is as in
-    :class:`Exploration`, and ``symmetry`` describes the symmetry reduction, if they used one.
+    :class:`Exploration`, and ``symmetry`` describes the symmetry reduction, if they used one. In the random mode,
+    ``random_rules`` and ``seed`` take the place of ``searches``.
     """
 
     config: Setup
@@ -57,6 +63,8 @@ class SearchReport:
     worlds: int
     distinct_states: int = 0
     symmetry: SymmetryReduction | None = None
+    random_rules: Sequence[Rules] = ()
+    seed: int | str | None = None
 
     def complete(self, rules: Rules, *, repeats: bool) -> Exploration:
         """Build the result of a search that has visited every state without finding a violation.
@@ -79,6 +87,62 @@ class SearchReport:
         never = "" if self._timed() else never
         result = Exploration(None, (), self.worlds, True, sentence, never=never, checked=checked)
         result.reason, result.vacuous = reason, vacuous
+        result._scope = f"{self._limits()}; {_NETWORKS[covered]}. {self._size()}, complete"
+        by_chance = rules.nodes.answers.kind != KINDS[0]  # another sequence has needed a search of its own
+        result._doubt = (
+            coverage.pruned_start() or by_chance * f"only {len(KINDS)} sequences of random numbers were tried"
+        )
+        return self._without_violation(result)
+
+    def liveness(
+        self, subject: str, properties: tuple[str, ...], network: str, undecided: str, stopped: str
+    ) -> Exploration:
+        """Build the result of a search that has found no violation of ``eventually``, which is called ``subject``.
+
+        It holds in the states of the ``network`` model, unless the search is ``undecided`` or was ``stopped``.
+        """
+        if undecided:
+            reason = f"it is open whether {subject} becomes true: {undecided}"
+            sentence = f"Inconclusive: {reason}. Searched: {self._limits()}; {self.worlds:,} worlds."
+        elif reason := stopped:
+            sentence = f"No execution found in which {subject} stays false in {self.worlds:,} worlds, but {stopped}"
+            sentence += f": {self._limits()}." + ("" if stopped == INTERRUPTED else f" {RANDOM_ADVICE}")
+        else:
+            sentence = (
+                f"Once faults stop, {subject} becomes true in every fair execution: {self._limits()}; until then, "
+                f"{_NETWORKS[network]}. {self.worlds:,} worlds, complete."
+            )
+        level = max((search.level for search in self.searches), default=0)
+        checked = (
+            self._checked(properties, {}, complete_fault_levels=level)
+            if reason
+            else self._checked(properties, {"duplicates": _DUPLICATES[network]})
+        )
+        result = Exploration(None, (), self.worlds, not reason, sentence, checked=checked, reason=reason)
+        result.stopped = stopped if stopped == INTERRUPTED or not undecided else ""
+        return self._without_violation(result)
+
+    def sampled(self, executions: int, stopped: str, witness: Witness | None, undecided: str) -> Exploration:
+        """Build the result of the random mode, whose ``executions`` had no violation until it was ``stopped``.
+
+        ``undecided`` says why ``eventually`` was left open in some state, or is "".
+        """
+        spec, reason = self.config.spec, "random executions cannot show that a property holds"
+        coverage = SearchCoverage(self.config, self.random_rules[0]) if self.random_rules else None
+        vacuous = coverage.vacuity() if coverage and stopped else ""
+        if spec.sometimes is not None and witness is None:
+            vacuous = vacuous or f"{subject_of('sometimes', spec.sometimes)} is true in no state"
+        sentence = f"Nothing found in {plural(executions, 'random execution')} with the seed {self.seed!r}"
+        sentence += f", {self.worlds:,} steps in all: {self._limits()}. That is inconclusive: {reason}."
+        sentence += f" In these executions, {vacuous}." if vacuous else ""
+        if spec.eventually is not None and undecided:
+            sentence += f" It is open whether {subject_of('eventually', spec.eventually)} becomes true: {undecided}."
+        sentence += f" {witness.sentence}" if witness is not None else ""
+        predicates = tuple(name_of(one) for one in (spec.sometimes, spec.eventually) if one is not None)
+        properties = (*predicates, *(coverage.properties() if coverage else ()))
+        checked = self._checked(properties, {}, executions=executions, complete_fault_levels=0)
+        result = Exploration(None, (), self.worlds, False, sentence, checked=checked, stopped=stopped, vacuous=vacuous)
+        result.reason = f"{reason}; {vacuous}" if vacuous else reason
         return self._without_violation(result)
 
     def unfinished(self, stopped: str) -> Exploration:
@@ -90,6 +154,7 @@ class SearchReport:
             self.searches.clear()  # free memory for the long random execution
             growing = growing_attribute(self.config.rules(network, self.budget._replace(crashes=0), answers))
             result.sentence += f" It may never end: {growing}." if growing else ""
+        result.sentence += "" if stopped == INTERRUPTED else f" {RANDOM_ADVICE}"
         return self._without_violation(result)
 
     def _cut_off(self, stopped: str) -> Exploration:
@@ -127,11 +192,20 @@ class SearchReport:
         timed = self._timed()
         counts = [(len(config.names), "node"), (sum(map(len, config.asks)), "request"), (timers * timed, "timer"),
                   (crashes, "power cut")]  # fmt: skip
-        return ", ".join(plural(count, word) for count, word in counts if count)
+        limits = {word: plural(count, word) for count, word in counts if count}
+        spec = config.spec
+        if "timer" in limits and (by_node := spec.timers_by_node) is not None:
+            limits["timer"] += f" ({', '.join(f'{most} at {name}' for name, most in by_node.items() if most)})"
+        if spec.sides:
+            limits["partition"] = f"the partition {' | '.join(map(' '.join, spec.sides))}"
+        if spec.prune is not None:
+            limits["prune"] = f"no step after {subject_of('prune', spec.prune)} is true"
+        return ", ".join(limits.values())
 
     def _timed(self) -> bool:
         """Return whether the protocol has set a timer in any state seen so far."""
-        return any(state.timers for search in self.searches for state in search.rules.nodes.states)
+        every = [*(search.rules for search in self.searches), *self.random_rules]
+        return any(state.timers for rules in every for state in rules.nodes.states)
 
     def _checked(self, properties: tuple[str, ...], bounds: Mapping[str, Any], **seen: int) -> CheckCoverage:
         """Return the record of a search's coverage: the evaluated ``properties``, its bounds and its counts.
@@ -141,7 +215,14 @@ class SearchReport:
         """
         config = self.config
         scenario = {"nodes": len(config.names), "requests": sum(map(len, config.asks)), "channels": config.channels}
-        faults = {"timers": self.budget.timers, "crashes": self.budget.crashes}
+        spec = config.spec
+        faults: dict[str, Any] = {"timers": spec.timers_by_node or self.budget.timers, "crashes": self.budget.crashes}
+        if spec.sides:
+            faults["partition"] = [list(side) for side in spec.sides]
+        if spec.prune is not None:
+            faults["prune"] = name_of(spec.prune)
+        if self.seed is not None:
+            faults |= {"mode": "random", "seed": self.seed}
         counts = {"states": self.worlds, "completed_requests": len(config.observed.completed)}
         if self.symmetry is not None:
             scenario["symmetric"] = [list(group) for group in self.symmetry.groups]
@@ -149,10 +230,17 @@ class SearchReport:
         return CheckCoverage(properties, {**scenario, **faults, **bounds}, counts | seen)
 
     def violation(self, rules: Rules, failure: Failure) -> Exploration:
-        """Build the result that reports a counterexample."""
+        """Build the result that reports a counterexample.
+
+        Raises :class:`PolicyError`, as a simulation does, if the protocol class fails while it starts.
+        """
+        if failure.kind == "failed" and not failure.steps:
+            raise PolicyError(failure.what)
         config, spec, violation = self.config, self.config.spec, failure.what
         result = Exploration(violation, tuple(describe_steps(rules, failure.steps)), self.worlds, False, violation)
         violated = {"always": spec.invariant_name, "failed": NO_EXCEPTION}.get(failure.kind, spec.check_name)
+        if failure.kind == "eventually" and spec.eventually is not None:
+            violated = name_of(spec.eventually)
         properties = dict.fromkeys((violated, *SearchCoverage(config, rules).properties()))
         result.spec, result.checked = spec, self._checked(tuple(properties), {})
         result._setup, result._always, result.distinct_states = config, spec.always, self.distinct_states

@@ -18,6 +18,7 @@ from gostore.explore.replay.counterexample import CounterexampleReplay, perform
 from gostore.explore.replay.to_schedule import schedule_of
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
+from gostore.explore.witness import Witness
 from gostore.lazy_views import load_view
 
 _UNKNOWN: Final = object()
@@ -32,7 +33,8 @@ class Exploration(Verdict):
 
     ``found`` describes the violation, or is None. ``steps`` is the counterexample, with one string per step. ``worlds``
     is the number of global states visited. ``complete`` says whether these are all the states within the bounds that
-    ``sentence`` names.
+    ``sentence`` names. ``witness`` is the execution that satisfies ``sometimes``, or None; without a violation,
+    :meth:`replay`, :meth:`play` and :meth:`space_time` show that one.
     """
 
     found: str | None
@@ -69,6 +71,11 @@ class Exploration(Verdict):
     Unlike ``worlds``, it counts neither the messages in flight and the remaining budget, nor a state that two searches
     have visited twice. With ``symmetric``, the states that differ only in the names of those nodes count as one.
     """
+    witness: Witness | None = None
+    _scope: str = ""
+    """For a complete search, the words that name its bounds and its size."""
+    _doubt: str = ""
+    """For a complete search, why a state that it has not reached may still be reachable within the bounds, or ""."""
 
     @property
     def outcome(self) -> CheckOutcome:
@@ -95,7 +102,7 @@ class Exploration(Verdict):
         It is None if a schedule cannot express the counterexample. A schedule controls neither which timer expires nor
         whether a save survives a crash.
         """
-        if self._token is None or self._setup is None:
+        if self._token is None or self._setup is None or self._token.kind == "eventually":
             return None
         if self._schedule is _UNKNOWN:
             self._schedule = schedule_of(self._token, self._setup, self._always)
@@ -103,6 +110,8 @@ class Exploration(Verdict):
 
     def replay(self) -> CounterexampleReplay:
         """Replay the counterexample in a simulated cluster. Raises :class:`BadRequest` if there is none."""
+        if self.found is None and self.witness is not None:
+            return self.witness.replay()
         if self._token is None or self._setup is None:
             raise BadRequest(f"there is no failure to repeat: {self.sentence}")
         if self._replayed is None:
@@ -113,7 +122,7 @@ class Exploration(Verdict):
         """Return the step of the counterexample after which no message order could prevent the violation.
 
         After ``worlds_max`` states or ``limit_s`` seconds, the analysis falls back to sampling random orders. Raises
-        :class:`BadRequest` if there is no counterexample.
+        :class:`BadRequest` if there is no counterexample, or if it is one of ``eventually``.
         """
         if self._later is None or self._setup is None:
             return self.replay().turning_point(worlds_max=worlds_max, limit_s=limit_s)
@@ -136,25 +145,34 @@ class Exploration(Verdict):
 
         Raises :class:`BadRequest` if there is none.
         """
+        if self.found is None and self.witness is not None:
+            return self.witness.play()
         if self._token is None or self._setup is None:
             raise BadRequest(f"there is no failure to play: {self.sentence}")
         return load_view("open_failure", "play")(self._setup, self._token, self._always)
 
     def space_time(self, **options: Any) -> Any:
         """Draw the counterexample as a space-time diagram. Raises :class:`BadRequest` if there is none."""
+        if self.found is None and self.witness is not None:
+            return self.witness.space_time(**options)
         if self.continued is not None:
             return self.continued.space_time(**{"title": self.sentence} | options)
         return self.replay().space_time(**options)
 
     def __str__(self) -> str:
-        lines = [f"{number:3}. {step}" for number, step in enumerate(self.steps, 1)]
+        steps = self.witness.steps if self.found is None and self.witness is not None else self.steps
+        lines = [f"{number:3}. {step}" for number, step in enumerate(steps, 1)]
         return "\n".join([self.sentence, *lines])
 
     __repr__ = __str__
 
     def _repr_html_(self) -> str:
         text = f"<p><b>{html.escape(self.sentence)}</b></p>"
-        if self._token is not None:
+        if self.found is None and self.witness is not None and self.witness.steps:
+            return text + self.witness._repr_html_()
+        if self._token is not None and self._token.kind == "eventually" and self.steps:
+            return text + cast(str, self.space_time()._repr_html_())
+        if self._token is not None and self._token.kind != "eventually":
             late = html.escape(self.turning_point().sentence)
             return f"{text}<p>{late}.</p>{self.space_time()._repr_html_()}"
         if self.continued is not None:

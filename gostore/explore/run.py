@@ -14,18 +14,21 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from gostore.check.specification import Specification
-from gostore.core.errors import ConfigError, PolicyError
+from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
 from gostore.explore.counterexample_token import (
     budget_of,
     shrink_counterexample,
 )
+from gostore.explore.limits import TIME_IS_OVER, taken_bytes, too_large
 from gostore.explore.model.fixed_random import KINDS
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.transitions import CallbackLimitReached
 from gostore.explore.progress import WATCHED_WORLDS, SearchProgress
+from gostore.explore.properties import check_properties
 from gostore.explore.report import DOUBLES, INTERRUPTED, AnySearch, SearchReport
 from gostore.explore.result import Exploration
+from gostore.explore.sampling.session import sample
 from gostore.explore.search.deadlock import always_retries, cyclic_deliveries, early_messages, find_livelock
 from gostore.explore.search.duplicating_search import DuplicatingSearch
 from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
@@ -63,15 +66,16 @@ LOOK_WORLDS: Final = 1_000
 LOOK_S: Final = 0.1
 """The target interval between checks of the limits when states are slow to compute: a callback may take seconds."""
 
-TIME_IS_OVER: Final = "the time is over"
+MODES: Final = ("exhaustive", "random")
 
 SMALL_BYTES: Final = 1 << 26
 """If the search has allocated less memory than this, a ``MemoryError`` in a callback is blamed on the protocol."""
 
 
 def search(
-    protocol: Any, nodes: int | Sequence[str] = 3, *, start: Any, limit_s: float, worlds_max: int, **fields: Any
-) -> Exploration:
+    protocol: Any, nodes: int | Sequence[str] = 3, *, start: Any, limit_s: float, worlds_max: int,
+    mode: str = "exhaustive", seed: int | str | None = None, **fields: Any,
+) -> Exploration:  # fmt: skip
     """Validate the limits and run the model checker. :func:`gostore.explore` documents the arguments.
 
     ``protocol`` is a complete specification, or a class that forms one with ``nodes`` and ``fields``.
@@ -82,29 +86,28 @@ def search(
         raise ConfigError(f"limit_s = {limit_s!r}: expected seconds, more than 0")
     if type(worlds_max) is not int or worlds_max < 1:
         raise ConfigError(f"worlds_max = {worlds_max!r}: expected a number of worlds, 1 or more")
+    seed = from_numpy_scalar(seed)
+    if mode not in MODES:
+        raise ConfigError(f"mode = {mode!r}: expected {' or '.join(map(repr, MODES))}")
+    if seed is not None and type(seed) not in (int, str):
+        raise ConfigError(f"seed = {seed!r}: expected an integer or a string")
+    if seed is not None and mode != "random":
+        raise ConfigError(f"seed = {seed!r}: an exhaustive search has no seed; add mode='random', or leave it out")
     started_s = time.monotonic()
     start = getattr(start, "cluster", start)  # a replay is accepted in place of its cluster
     config = setup_for(spec, start)
-    session = _SearchSession(
-        config, Budget(spec.timer_budget, spec.crashes), spec.always, started_s + limit_s, worlds_max
-    )
+
+    def search_safety(config: Setup, end_s: float) -> Exploration:
+        budget = Budget(spec.timer_budget, spec.crashes)
+        return config.settled(_SearchSession(config, budget, config.spec.always, end_s, worlds_max).run)
+
     with ResourceLimits(len(spec.names)).applied(), fewer_collections():
-        result = config.settled(session.run)
+        if mode == "random":
+            result = sample(config, 0 if seed is None else seed, started_s + limit_s, worlds_max)
+        else:
+            result = check_properties(config, search_safety, started_s + limit_s, worlds_max)
     result.wall_s = time.monotonic() - started_s
     return result
-
-
-def _taken_bytes(memory: int) -> int:
-    """Return the bytes that the search has allocated, given the process's ``memory`` use before it started."""
-    return (data_bytes() or 0) - memory
-
-
-def _too_large(taken_bytes: int) -> str:
-    """Return the message for a search that ran out of memory after allocating ``taken_bytes``.
-
-    A search has the same memory limit as a node's callbacks (``MEMORY_BYTES_MAX``), or less if less is free.
-    """
-    return f"it takes more than {min(taken_bytes, MEMORY_BYTES_MAX) / (1 << 30):.2g} GiB"
 
 
 def _lacks_memory(search: AnySearch, memory: int) -> bool:
@@ -112,7 +115,7 @@ def _lacks_memory(search: AnySearch, memory: int) -> bool:
     failure = search.failure
     if failure is None or failure.kind != "failed" or "MemoryError" not in failure.what:
         return False
-    return _taken_bytes(memory) > SMALL_BYTES
+    return taken_bytes(memory) > SMALL_BYTES
 
 
 @dataclass(slots=True)
@@ -322,7 +325,7 @@ class _SearchSession:
             self.stopped = INTERRUPTED
         except MemoryError:  # memory ran out between two checks of the limits
             lift()
-            self.stopped = _too_large(_taken_bytes(self._memory))
+            self.stopped = too_large(taken_bytes(self._memory))
         finally:
             nodes.callbacks_max = math.inf
             if symmetry is not None:
@@ -336,8 +339,8 @@ class _SearchSession:
         """Return the reason to stop if the time or memory limit is exceeded, or "" if the search may continue."""
         if self._is_late():
             return TIME_IS_OVER
-        if (taken_bytes := _taken_bytes(self._memory)) > MEMORY_BYTES_MAX:
-            return _too_large(taken_bytes)
+        if (taken := taken_bytes(self._memory)) > MEMORY_BYTES_MAX:
+            return too_large(taken)
         return ""
 
     def _is_late(self) -> bool:
@@ -375,12 +378,9 @@ class _SearchSession:
         return SearchReport(self.config, self.budget, self.searches, self._searched(), states, checker.reduction())
 
     def _failure(self, search: AnySearch, failure: Failure) -> Exploration:
-        """Shorten a counterexample and build the result that reports it.
-
-        Raises :class:`PolicyError`, as a simulation does, if the protocol class fails while it starts.
-        """
+        """Shorten a counterexample and build the result that reports it."""
         if failure.kind == "failed" and not failure.steps:
-            raise PolicyError(failure.what)
+            return self._report().violation(search.rules, failure)
         shortest = self._shortest(search, failure)
         return self._report().violation(*shortest)
 

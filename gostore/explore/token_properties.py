@@ -12,6 +12,7 @@ from typing import Any, Final, Self
 
 from gostore.check.deliveries import Delivered
 from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
+from gostore.check.predicates import name_of
 from gostore.check.specification import Specification
 from gostore.protocol.values import pack, short, unpack_foreign
 
@@ -26,7 +27,8 @@ class TokenProperties:
     None means that the search had none.
 
     ``model``, ``delivery_check`` and ``invariant`` are the names of the user's code. ``initial`` is the packed initial
-    value; if that value cannot be packed, ``initial_text`` describes it instead.
+    value; if that value cannot be packed, ``initial_text`` describes it instead. ``sometimes`` and ``eventually`` are
+    the names of these predicates. ``timers`` is the budget of each node, if they had their own.
     """
 
     model: str | None = None
@@ -36,6 +38,10 @@ class TokenProperties:
     kinds: Mapping[str, str | None] | None = None
     initial: bytes | None = None
     initial_text: str | None = None
+    sometimes: str | None = None
+    eventually: str | None = None
+    timers: Mapping[str, int] | None = None
+    partition: list[list[str]] | None = None
 
     @classmethod
     def of(cls, spec: Specification) -> Self:
@@ -51,6 +57,10 @@ class TokenProperties:
             kinds=dict(spec.kinds) if spec.kinds else None,
             initial=initial,
             initial_text=short(spec.initial) if initial is None and spec.initial is not FROM_HISTORY else None,
+            sometimes=None if spec.sometimes is None else name_of(spec.sometimes),
+            eventually=None if spec.eventually is None else name_of(spec.eventually),
+            timers=spec.timers_by_node,
+            partition=[list(side) for side in spec.sides] or None,
         )
 
     def to_wire(self) -> dict[str, Any]:
@@ -62,7 +72,7 @@ class TokenProperties:
         """Decode the result of :meth:`to_wire`. Raises ``TypeError`` or ``ValueError`` if it is malformed."""
         stored = cls(**wire)
         for item in fields(stored):
-            expected = {"kinds": dict, "initial": bytes}.get(item.name, str)
+            expected = {"kinds": dict, "initial": bytes, "timers": dict, "partition": list}.get(item.name, str)
             if not isinstance(getattr(stored, item.name), expected | None):
                 raise TypeError(f"{item.name} is not of type {expected.__name__}")
         stored._initial_value()
@@ -84,7 +94,9 @@ class TokenProperties:
         if check is not None and (check == builtin_check or not isinstance(check, str)):
             changes["kinds"] = self.kinds if given.kinds is None else given.kinds
             changes["initial"] = self._initial_value() if given.initial is FROM_HISTORY else given.initial
-        if given.always is not None and given.peek is None:
+        changes["partition"] = self.partition
+        changes["timers"] = self.timers or (given.timer_budget if isinstance(given.timers, Mapping) else given.timers)
+        if given.reads_nodes and given.peek is None:
             changes["peek"] = self.peek
         return given.replace(**changes)
 
@@ -99,6 +111,9 @@ class TokenProperties:
             missing["initial"] = f"the initial value {self.initial_text}"
         if spec.always is None and self.invariant is not None:
             missing["always"] = f"the invariant {self.invariant}"
+        for argument, name in (("sometimes", self.sometimes), ("eventually", self.eventually)):
+            if getattr(spec, argument) is None and name is not None:
+                missing[argument] = f"the predicate {name}"
         return missing
 
 

@@ -46,9 +46,15 @@ class SearchCoverage:
     def vacuity(self) -> str:
         """Return why a search was vacuous (a property was never evaluated, or the scenario never ran), or ""."""
         spec = self._config.spec
-        if gap := self._idle() or self._unused_check() or self._unanswered_peek() or self._no_operation():
+        if (
+            gap := self.pruned_start()
+            or self._idle()
+            or self._unused_check()
+            or self._unanswered_peek()
+            or self._no_operation()
+        ):
             return gap
-        if spec.check is None and spec.always is None:
+        if not spec.has_property:
             return "no property was given, so only exceptions were looked for; pass check= or always="
         return ""
 
@@ -58,6 +64,12 @@ class SearchCoverage:
         ``crashes`` says whether the search allowed crashes.
         """
         return self._failed_peek() or self._unused_operation() or self._open_agreement(crashes)
+
+    def pruned_start(self) -> str:
+        """Return a clause that says so if ``prune`` is true in the initial state, so that no step was taken."""
+        rules = self._rules
+        is_pruned = rules.has_pruned and rules.is_pruned(rules.first().nodes)
+        return "prune is true in the initial state, so no step was taken" if is_pruned else ""
 
     def unanswered(self) -> str:
         """Return a clause that names a client request that no execution of the search answers, or ""."""
@@ -126,7 +138,7 @@ class SearchCoverage:
 
     def _unanswered_peek(self) -> str:
         spec = self._config.spec
-        if spec.peek is None or self._observed.peek_answered:
+        if spec.peek is None or spec.always is None or self._observed.peek_answered:
             return ""
         cause = self._failed_peek() or f"no node ever answers peek={spec.peek!r} with a value"
         return f"{cause}, so {spec.invariant_name} saw only None"

@@ -23,7 +23,7 @@ from __future__ import annotations
 import html
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from gostore.core.confidence_intervals import proportion_interval
@@ -223,8 +223,16 @@ def turning_point(
 
     ``found`` is the configuration of the search, and ``always`` replaces the invariant of its specification.
     ``violation`` is the check's description of the violation, and ``picture`` draws the counterexample. Raises
-    :class:`BadRequest` if the steps do not fit the protocol class.
+    :class:`BadRequest` if the steps do not fit the protocol class, or if they violate ``eventually``.
     """
+    if token.kind == "eventually":
+        raise BadRequest(
+            "a turning point is defined for violations of safety, not of eventually=; the counterexample's sentence "
+            "names the step after which it is stuck, or the steps that repeat"
+        )
+    found = replace(
+        found, spec=found.spec.replace(prune=None) if found.spec.always else found.spec.replace(prune=None, peek=None)
+    )
     always = found.spec.always if always is None else always
     what = (violation or token.what).partition("\n")[0]
     end_s = time.monotonic() + limit_s

@@ -7,6 +7,7 @@ numbers and serializable values, so it can run in a separate process, as it does
 from __future__ import annotations
 
 import functools
+import random
 from collections.abc import Callable, Iterator
 from typing import Any, Final, NamedTuple, Protocol, cast, runtime_checkable
 
@@ -81,6 +82,10 @@ class Callbacks(Protocol):
         self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> list[TracedEffect]:
         """Run a protocol callback, and return its sends, saves, replies and deliveries with their source lines."""
+        ...
+
+    def reseed(self, seed: int | None) -> bool:
+        """Let callbacks draw new numbers from ``seed``, or the fixed ones for None. Return whether any drew one."""
         ...
 
     def view(self, app: int, saved: bytes | None, life: int) -> Any: ...
@@ -271,6 +276,11 @@ class LocalCallbacks:
             past.replay(instance.core, self._answers)
         finally:
             self._past_reads = None
+
+    def reseed(self, seed: int | None) -> bool:
+        """Let callbacks draw new numbers from ``seed``, or the fixed ones for None. Return whether any drew one."""
+        self._answers.source = None if seed is None else random.Random(seed)
+        return self._answers.used
 
     def _begin(self, node: int, clock_s: float) -> None:
         self._clock_s = clock_s

@@ -188,6 +188,9 @@ class NodeTransitions:
         local_apps = LocalCallbacks(programs, self.answers, parts.shared, parts.clock)
         remote_apps = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
                      if isinstance(program, RemoteProgramHost)}  # fmt: skip
+        self._remote = list(remote_apps.values())
+        self._redrawing: list[Callbacks] = []
+        """Those of the other processes that now draw new random numbers. Each of their callbacks may have drawn one."""
         self._apps: list[Callbacks] = [remote_apps.get(id(program), local_apps) for program in programs]
         names_life = any("life" in program.source.source for program in programs)
         parts.life = names_life or NAMES in parts.shared or CALLS in parts.shared
@@ -218,6 +221,7 @@ class NodeTransitions:
         if outcome is None:
             draws = self.answers.source_draws
             outcome = self._run(state, event)
+            self.answers.source_draws += len(self._redrawing)
             if self.answers.source_draws == draws:
                 self._known[state, event] = outcome
         return outcome
@@ -229,10 +233,19 @@ class NodeTransitions:
         With the fixed sequence, a node that gossips to a random peer would choose the same peer for ever.
         """
         known, self._known, self.answers.source = self._known, {}, source
+        self._redrawing = [apps for apps in self._remote if apps.reseed(None)]
+        for apps in self._redrawing:
+            apps.reseed(source.getrandbits(32))
         try:
             yield
         finally:
             self._known, self.answers.source = known, None
+            while self._redrawing:
+                self._redrawing.pop().reseed(None)
+
+    def is_random(self) -> bool:
+        """Return whether any callback has drawn a random number, in this process or in another."""
+        return self.answers.used or any(apps.reseed(None) for apps in self._remote)
 
     def down(self, node: int, machine: SimNode) -> int:
         """Return the state number for a simulated node that is down, based on the contents of its disk."""

@@ -18,6 +18,8 @@ def replay_specification(
     kinds: Mapping[str, str | None] | None = None,
     always: Any = None,
     peek: str | None = None,
+    sometimes: Any = None,
+    eventually: Any = None,
 ) -> Specification:
     """Return the specification (classes and properties) that the arguments of :func:`gostore.replay` describe.
 
@@ -27,6 +29,7 @@ def replay_specification(
     """
     check, always = normalize_checks(check, always)
     optional = {"others": others, "check": check, "kinds": kinds, "always": always, "peek": peek}
+    optional |= {"sometimes": sometimes, "eventually": eventually}
     given = {name: value for name, value in optional.items() if value is not None}
     if initial is not FROM_HISTORY:
         given["initial"] = initial

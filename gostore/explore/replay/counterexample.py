@@ -13,6 +13,7 @@ from gostore.core.events import Event
 from gostore.core.verdict import CheckCoverage
 from gostore.explore.counterexample_token import Token, hash_of
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint, turning_point
+from gostore.explore.liveness.trace_verdict import CYCLE_LANDMARK
 from gostore.explore.replay.arguments import replay_specification
 from gostore.explore.replay.director import Director
 from gostore.explore.replay.result import ReplayResult
@@ -55,6 +56,8 @@ class CounterexampleReplay(ReplayResult):
 
         For a replay token without a violation, as from an interactive game, it says whether all steps were reproduced.
         """
+        if self.token.kind == "sometimes" and not self._director.checks.satisfied.get("sometimes"):
+            return False
         if not self.violation:
             return not self.token.what and not self._director.strayed and self.step == len(self.token.steps)
         return self.violation == self.token.what or self.token.kind in ("check", "failed")
@@ -131,7 +134,10 @@ class CounterexampleReplay(ReplayResult):
         ``options`` are passed to :func:`gostore.viz.space_time`.
         """
         shown: dict[str, Any] = {"title": self.violation or (self.token.what if self._is_failure else "")} | options
-        if "too_late" not in shown and self._is_failure and self.token.steps:
+        stall = self._director.stall
+        if stall is not None and stall.cycle and (event := self.event_of(stall.length - stall.cycle)) is not None:
+            shown.setdefault("landmarks", [(event, CYCLE_LANDMARK)])
+        if "too_late" not in shown and self._is_failure and self.token.steps and self.token.kind != "eventually":
             shown["too_late"] = self.turning_point().step
         director = self._director
         shown.setdefault(

@@ -15,9 +15,11 @@ from typing import Any, Final, cast
 
 from gostore.check.deliveries import agreement
 from gostore.check.inconclusive_reasons import correct_nodes
+from gostore.check.predicates import subject_of
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, Walk, budget_of, follow
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
+from gostore.explore.liveness.trace_verdict import Stall, stall_of
 from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
 from gostore.explore.model.global_state import Step, ViolationFound
 from gostore.explore.model.transitions import Outcome
@@ -41,6 +43,9 @@ SETTLE_MAX: Final = 10_000
 VIRTUAL_S_MAX: Final = 1e9
 ASK_TIMEOUT_S: Final = 1e6
 MOMENT_S: Final = 1e-6
+
+_OF_NODES: Final = ("always", "sometimes", "eventually")
+"""The kinds of token whose property is a function of the nodes."""
 
 
 class ManualNetwork:
@@ -164,17 +169,22 @@ class Director:
         """Maps (node, timer name) to the virtual time at which the timer is due."""
         self.found = found
         self.always = found.spec.always if always is None else always
-        self.checks = PropertyChecks(found.spec.replace(always=self.always, peek=found.peek if self.always else None))
+        reads_nodes = self.always is not None or found.spec.reads_nodes
+        self.checks = PropertyChecks(found.spec.replace(always=self.always, peek=found.peek if reads_nodes else None))
         self.seed = seed
         self._steps = token.steps[:until]
         self.names = found.names
         budget = budget_of(token.steps)
         self.began: list[float] = []
         """The virtual time at which each step began."""
-        if token.kind in ("waits", "always", "failed") and found.observed.conflicts_last is None:
+        if token.kind in ("waits", "failed", *_OF_NODES) and found.observed.conflicts_last is None:
             found.observed.conflicts_last = False  # the search has tolerated any conflict of deliveries on this path
         # Do a dry run first: only running the steps reveals which variables belong to a node's state.
         found.settled(lambda: follow(found.rules(token.network, budget, token.answers), token.steps))
+        self.stall: Stall | None = None
+        """How the steps violate ``eventually``, if they are a counterexample of it."""
+        if token.kind == "eventually" and (goal := found.spec.eventually) is not None:
+            self.stall = found.settled(lambda: stall_of(found.rules(token.network, budget, token.answers), goal, token))
         self._walk = Walk(found.rules(token.network, budget, token.answers))
         self.halts: dict[str, Outcome] = {
             self.names[node]: self._walk.rules.nodes.start(node).cuts[abs(cut) - 1]
@@ -218,6 +228,7 @@ class Director:
     async def _perform(self) -> None:
         await self._settle()
         await self._judge(last=not self.token.steps)
+        self._observe(None)
         walk = self._walk
         for number, step in enumerate(walk.along(map(walk.step_of, () if self.violation else self._steps)), 1):
             if not self._is_possible(step, self.token.steps[number - 1][2]):
@@ -235,15 +246,35 @@ class Director:
             await self._settle()
             last = number == len(self.token.steps) or self._violates_peek(step)
             await self._judge(last=last)
+            self._observe(step)
             if self.violation or last:
                 break
         is_stuck = self.token.kind == "waits" and len(self.began) == len(self.token.steps) and not self.strayed
         if is_stuck and not self.violation and not all(task.done() for task in self._asked):
             self.violation = self.token.what
             self.about = tuple(operation for operation in self.cluster.history if not operation.finished)
+        self._judge_stall()
         for task in self._asked:
             task.cancel()
         await asyncio.gather(*self._asked, return_exceptions=True)
+
+    def _observe(self, step: Step | None) -> None:
+        """Evaluate ``sometimes`` and ``eventually`` after ``step``. The replies to ``peek`` are those of the model."""
+        if not self.checks.spec.predicates or self.violation:
+            return
+        rules, world = self._walk.rules, self._walk.world
+        with suppress(ViolationFound):
+            nodes = (world if step is None else rules.after(world, step)).nodes
+            if not rules.is_restarting(nodes):
+                self.checks.observe(rules.apps(nodes) if rules.peeks else self.cluster.running_apps())
+
+    def _judge_stall(self) -> None:
+        """Record the violation of ``eventually`` if the cluster has taken all steps of its counterexample."""
+        goal = self.checks.spec.eventually
+        if self.stall is None or goal is None or self.violation or self.strayed or len(self.began) < self.stall.length:
+            return
+        if not self.checks.satisfied.get("eventually"):
+            self.violation = self.stall.describe(subject_of("eventually", goal))
 
     def _is_possible(self, step: Step, sent: Any) -> bool:
         """Return whether the message or timer that a counterexample's ``step`` needs exists in the simulated cluster.
@@ -336,7 +367,7 @@ class Director:
             self.violation, self.about = str(cluster.failures[-1]), (cluster.failures[-1].event,)
             return
         # Nodes may disagree for a while. Only the search knows whether the execution ends with its last step.
-        if self.found.check != "agreement" or (last and kind != "always"):
+        if self.found.check != "agreement" or (last and kind not in _OF_NODES):
             answer = self.checks.find_violation(cluster, ended=kind in ("check", "waits"))
             if answer is not None:
                 self.violation, self.about = answer.sentence, answer.about

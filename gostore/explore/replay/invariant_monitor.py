@@ -21,7 +21,7 @@ COPIES_MAX: Final = 1_000
 
 
 class RecordedInvariant:
-    """The invariant of a specification, applied to the states of a :class:`RecordedCluster`.
+    """The invariant and the predicates of a specification, applied to the states of a :class:`RecordedCluster`.
 
     As with ``cluster.always``, it is evaluated only while all members of the cluster have started. With ``peek``, a
     copy of each node answers that request, so that the replayed run stays the same.
@@ -44,8 +44,9 @@ class RecordedInvariant:
         if self._config.peek is not None:
             drivers = cluster.drivers()
             nodes = {name: self._reply(name, drivers[name], cluster.latest_step[name]) for name in nodes}
+        self._checks.observe(nodes)
         try:
-            return self._checks.invariant(nodes)
+            return "" if self._checks.spec.always is None else self._checks.invariant(nodes)
         except KeyError as error:
             needed = next((name for name in cluster.played.nodes if name not in nodes and error.args == (name,)), None)
             if needed is None:

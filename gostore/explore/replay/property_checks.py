@@ -10,6 +10,7 @@ from gostore.check.api import Answer
 from gostore.check.api import check as check_run
 from gostore.check.deliveries import Delivered
 from gostore.check.history import Outcome
+from gostore.check.predicates import name_of, open_predicate, satisfies
 from gostore.check.specification import Specification
 from gostore.core.verdict import VIOLATED, CheckCoverage
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
@@ -26,6 +27,8 @@ class PropertyChecks:
         self.spec = spec
         self._latest: Answer | None = None
         self._invariant_states = 0
+        self.satisfied: dict[str, bool] = {}
+        """Whether ``sometimes`` was true in any state so far, and ``eventually`` in the latest, by argument."""
 
     def find_violation(self, cluster: SimProtocolCluster, *, ended: bool = False) -> Answer | None:
         """Apply the specification's ``check`` to ``cluster``. Return its result if that is a violation, or None.
@@ -54,10 +57,16 @@ class PropertyChecks:
         self._invariant_states += bool(violation) or any(node is not None for node in nodes.values())
         return violation
 
+    def observe(self, nodes: Mapping[str, Any]) -> None:
+        """Evaluate ``sometimes`` and ``eventually`` on the nodes' objects or probe replies in the next state."""
+        for argument, predicate in self.spec.predicates.items():
+            if argument == "eventually" or not self.satisfied.get(argument):
+                self.satisfied[argument] = satisfies(argument, predicate, nodes, self.spec.names)
+
     def gaps(self) -> list[str]:
         """Return one clause for each property that was not evaluated conclusively."""
         spec, gaps = self.spec, []
-        if spec.check is None and spec.always is None:
+        if not spec.has_property:
             return [NOTHING_CHECKED]
         if spec.check is not None and self._latest is None:
             gaps.append(f"the check {spec.check_name} was never evaluated")
@@ -66,7 +75,8 @@ class PropertyChecks:
         if spec.always is not None and not self._invariant_states:
             silent = "" if spec.peek is None else f" on a reply to {spec.peek!r}"
             gaps.append(f"the invariant {spec.invariant_name} was never evaluated{silent}")
-        return gaps
+        unsatisfied = (one for one in spec.predicates.items() if not self.satisfied.get(one[0]))
+        return gaps + [open_predicate(*one) for one in unsatisfied]
 
     def coverage(self, cluster: SimProtocolCluster, steps: int, steps_total: int) -> CheckCoverage:
         """Return a record of what a replay has checked in ``steps`` of its ``steps_total`` steps in ``cluster``."""
@@ -82,4 +92,5 @@ class PropertyChecks:
         if self._invariant_states:
             properties.append(spec.invariant_name)
             seen["states"] = self._invariant_states
+        properties += [name_of(spec.predicates[argument]) for argument in self.satisfied]
         return CheckCoverage(tuple(properties), {"nodes": len(spec.names), "steps": steps_total}, seen)

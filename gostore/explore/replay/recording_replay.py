@@ -45,7 +45,9 @@ class RecordingReplay(ReplayResult):
         self.recording, self.spec = recording, spec
         self._programs = programs
         self._checks = PropertyChecks(spec)
-        self._invariant = None if spec.always is None else RecordedInvariant(self._checks, programs)
+        self._invariant = (
+            RecordedInvariant(self._checks, programs) if spec.always is not None or spec.predicates else None
+        )
         try:
             self.steps = recording.steps() if steps is None else steps
             last = len(self.steps) if until is None else until

@@ -65,6 +65,9 @@ class SearchHost:
     def attributes(self, search: int, app: int, saved: bytes | None, life: int) -> list[list[str]]:
         return self._apps[search].attributes(app, saved, life)
 
+    def reseed(self, search: int, seed: int | None) -> bool:
+        return self._apps[search].reseed(seed)
+
     def _unpacked(
         self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> tuple[Any, ...]:
@@ -117,6 +120,9 @@ class RemoteCallbacks:
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int:
         self._known |= {core.name, *core.peers}
         return self._ask("adopt", node, core.name, saved, life).app
+
+    def reseed(self, seed: int | None) -> bool:
+        return self._student.ask("search", "reseed", self._search, seed) is True
 
     def view(self, app: int, saved: bytes | None, life: int) -> Any:
         return None

@@ -1,0 +1,91 @@
+"""Builds the counterexample of ``eventually``: the steps until faults stop, the losses, and the fair execution."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+from gostore.explore.counterexample_token import budget_of
+from gostore.explore.diagnosis.shortening import shorten
+from gostore.explore.liveness.cycle_search import CycleSearch
+from gostore.explore.liveness.fair_model import FairModel, FairState
+from gostore.explore.liveness.trace_verdict import stall_at_end
+from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.transitions import Event
+from gostore.explore.search.subsumption_search import Failure
+
+
+def build_counterexample(
+    cycles: CycleSearch, stem: Sequence[Step], root: FairState, name: str
+) -> tuple[Rules, Failure]:
+    """Return the counterexample in which faults stop in ``root``, with the rules that execute it.
+
+    ``cycles`` has found that the predicate ``name`` can stay false from there. The steps ``stem`` lead to ``root``,
+    but may leave further messages in flight, and need not mark duplicates.
+    """
+    model = cycles.model
+    is_fifo = model.rules.network == "fifo"
+    rules = model.rules.again("fifo" if is_fifo else "growing", model.rules.budget)
+    stem = [step._replace(kind="message") if step.kind == "double" else step for step in stem]
+    if is_fifo or not root.in_flight:
+
+        def root_in(world: GlobalState) -> FairState:
+            return model.state_of(world) if is_fifo else model.state(world.nodes, world.clients, ())
+
+        cycles.shallow, cycles.visit = True, lambda: None
+        stem = shorten(rules, stem, lambda world: cycles.counterexample(root_in(world)) is not None)
+        root = root_in(_worlds(rules, stem)[-1])
+    if not is_fifo:
+        rules = rules.again("once", rules.budget._replace(doubles=len(stem)))
+        stem = _with_duplicates(rules, stem, root)
+        stem += _losses(rules, _worlds(rules, stem)[-1], root)
+    steps = [*stem, *(cycles.counterexample(root) or ())]
+    rules = rules.again(rules.network, budget_of(steps))
+    return rules, _first_failure(model, rules, steps, name)
+
+
+def _worlds(rules: Rules, steps: Sequence[Step]) -> list[GlobalState]:
+    worlds = [rules.first()]
+    for step in steps:
+        worlds.append(rules.after(worlds[-1], step))
+    return worlds
+
+
+def _with_duplicates(rules: Rules, stem: Sequence[Step], root: FairState) -> list[Step]:
+    """Mark each delivery as a duplicate whose message is needed again, by a later step or in ``root``."""
+    steps, worlds = list(stem), [rules.first()]
+    while True:  # each round takes a step or marks one
+        index = len(worlds) - 1
+        needed = root.in_flight if index == len(steps) else (steps[index].what,) * (steps[index].kind == "message")
+        if missing := Counter(needed) - Counter(rules.in_flight(worlds[-1])):
+            index = max(
+                place for place in range(index) if steps[place].kind == "message" and steps[place].what in missing
+            )
+            steps[index] = steps[index]._replace(kind="double")
+            del worlds[index + 1 :]
+        elif index == len(steps):
+            return steps
+        worlds.append(rules.after(worlds[-1], steps[index]))
+
+
+def _losses(rules: Rules, world: GlobalState, root: FairState) -> list[Step]:
+    """Return the steps that remove the messages which ``root`` lacks. Those without an effect arrive instead."""
+    steps = []
+    for number in (Counter(rules.in_flight(world)) - Counter(root.in_flight)).elements():
+        to = rules.nodes.messages[number].to
+        state = world.nodes[to]
+        is_up = rules.nodes.states[state].app >= 0
+        is_idle = is_up and rules.nodes.after(state, Event("message", number)).is_idle_in(state)
+        steps.append(Step("message" if is_idle else "lose", to, number))
+    return steps
+
+
+def _first_failure(model: FairModel, rules: Rules, steps: list[Step], name: str) -> Failure:
+    """Return the shortest beginning of ``steps`` that is stuck, closes a fair cycle or violates safety."""
+    worlds = [rules.first()]
+    while (stall := stall_at_end(model, worlds, steps[: len(worlds) - 1])) is None:
+        try:
+            worlds.append(rules.after(worlds[-1], steps[len(worlds) - 1]))
+        except ViolationFound as error:
+            return Failure(str(error), error.kind, steps[: len(worlds)])
+    return Failure(stall.describe(name), "eventually", steps[: stall.length])

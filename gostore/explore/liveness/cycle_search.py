@@ -1,0 +1,215 @@
+"""Searches the executions after faults have stopped for a fair one that never reaches the goal.
+
+Such an execution ends in a *stuck* state, which has no step, or in a fair cycle. A depth-first search of the states in
+which the goal is false finds their strongly connected components (Gabow: "Path-based depth-first search for strong and
+biconnected components", 2000). A component has a fair cycle exactly if each step that is pending in all its states is
+served by one of its edges. Most cycles are fair, so the first ones are tested as soon as they close.
+
+A state is *passed* when its component is complete and has no such cycle. Later searches stop at passed states.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Sequence
+from typing import Final
+
+from gostore.explore.liveness.confirmation import doubt_about
+from gostore.explore.liveness.fair_model import FairModel, FairState
+from gostore.explore.model.global_state import Step, ViolationFound
+
+DEPTH_MAX: Final = 10_000
+"""The length of an execution without the goal or a repeated state at which the search gives up on a proof.
+
+It covers a timeout of a minute beside heartbeats of three nodes every 0.1 s.
+"""
+
+SHALLOW_DEPTH: Final = 100
+SHALLOW_STATES: Final = 500
+"""A shallow search, which can find a counterexample but prove nothing, visits this many states to ``SHALLOW_DEPTH``."""
+
+EARLY_TESTS_MAX: Final = 8
+"""The number of cycles that one search tests before their component is complete."""
+
+DOUBTS_MAX: Final = 8
+"""The number of cycles that could not be confirmed, after which only stuck states are looked for."""
+
+SAMPLED_STATES: Final = 50
+"""The number of states of an endless execution whose attributes are compared, to name one that keeps changing."""
+
+Edge = tuple[Step, FairState]
+
+
+class _Found(Exception):
+    """Ends the search with the ``steps`` of a counterexample."""
+
+    def __init__(self, steps: list[Step]) -> None:
+        self.steps = steps
+
+
+class _Restart(Exception):
+    """Makes the search begin again, because its rules or limits have changed."""
+
+
+class CycleSearch:
+    """Decides, for one state after another, whether every fair execution from it reaches the goal.
+
+    ``undecided`` says why some state could not be decided, or is "". From then on, the search is ``shallow``.
+    ``worlds`` counts the visited states, and ``visit`` is called for each; it may raise an exception to end the search.
+    """
+
+    def __init__(self, model: FairModel, visit: Callable[[], None], *, shallow: bool = False) -> None:
+        self.model, self.visit, self.shallow = model, visit, shallow
+        self.undecided = ""
+        self.worlds = 0
+        self._passed: set[FairState] = set()
+        self._failed: dict[FairState, list[Step]] = {}
+        self._edges: dict[FairState, list[Edge]] = {}
+        """The successors in which the goal is false, for each state of the components that are not complete."""
+        self._circulating = False
+        """Whether an unfair cycle has shown that messages can keep timers waiting for ever."""
+        self._doubts = 0
+
+    def counterexample(self, root: FairState) -> list[Step] | None:
+        """Return steps from ``root`` to a stuck state, once around a cycle, or to a violation of safety; or None."""
+        while root not in self._passed and root not in self._failed and not self.model.is_goal(root.nodes):
+            try:
+                self._search(root)
+            except _Restart:  # this happens at most once for circulating messages, and once for the depth
+                continue
+            except _Found as found:
+                self._failed[root] = found.steps
+            finally:
+                self._edges = {}
+        return self._failed.get(root)
+
+    def _search(self, root: FairState) -> None:
+        edges, passed = self._edges, self._passed
+        open_states, places, boundaries = [root], {root: 0}, [0]
+        path: dict[FairState, Iterator[Edge]] = {root: self._expand(root, root)}
+        end, early_tests = self.worlds + SHALLOW_STATES, 0
+        while path:
+            state = next(reversed(path))
+            _, target = next(path[state], (None, None))
+            if target is None:
+                path.popitem()
+                if boundaries[-1] == places[state]:
+                    component = open_states[boundaries[-1] :]
+                    if len(component) > 1 or any(following == state for _, following in edges[state]):
+                        self._test(root, component)
+                    del open_states[boundaries.pop() :]
+                    passed.update(component)
+                    for member in component:
+                        del places[member], edges[member]
+            elif target in places:
+                while boundaries[-1] > places[target]:
+                    boundaries.pop()
+                if target in path and (early_tests := early_tests + 1) <= EARLY_TESTS_MAX:
+                    states = list(path)
+                    self._test(root, states[states.index(target) :])
+            elif target in passed or (self.shallow and (len(path) >= SHALLOW_DEPTH or self.worlds >= end)):
+                continue
+            elif len(path) >= DEPTH_MAX:
+                self._give_up(self._endless(list(path)))
+            else:
+                boundaries.append(places.setdefault(target, len(open_states)))
+                open_states.append(target)
+                path[target] = self._expand(root, target)
+
+    def _expand(self, root: FairState, state: FairState) -> Iterator[Edge]:
+        self.worlds += 1
+        self.visit()
+        model, edges = self.model, self._edges.setdefault(state, [])
+        steps = model.steps(state, circulating=self._circulating)
+        if not steps:
+            raise _Found(self._route(root, {state}, self._edges)[0])
+        for step in steps:
+            try:
+                after = model.after(state, step)
+            except ViolationFound:
+                raise _Found([*self._route(root, {state}, self._edges)[0], step]) from None
+            if after not in self._passed and not model.is_goal(after.nodes):
+                edges.append((step, after))
+        return iter(edges)
+
+    def _give_up(self, reason: str) -> None:
+        self.undecided = self.undecided or reason
+        if not self.shallow:
+            self.shallow = True
+            raise _Restart
+
+    def _endless(self, path: Sequence[FairState]) -> str:
+        """Describe an execution that neither reaches the goal nor repeats a state."""
+        transitions = self.model.rules.nodes
+        values = {
+            (transitions.names[node], attribute, text)
+            for state in path[:: max(len(path) // SAMPLED_STATES, 1)]
+            for node, number in enumerate(state.nodes)
+            for attribute, text in transitions.attributes(number)
+        }
+        changing = Counter(f"{name}.{attribute}" for name, attribute, _ in sorted(values)).most_common(1)
+        cause = changing[0][0] if changing and changing[0][1] > SAMPLED_STATES // 2 else "a clock, timer or message"
+        return (
+            f"in one fair execution it is still false after {DEPTH_MAX:,} steps, but no state repeats, because {cause} "
+            "keeps changing"
+        )
+
+    # cycles
+
+    def _test(self, root: FairState, states: Sequence[FairState]) -> None:
+        """Raise :class:`_Found` if the strongly connected ``states`` have a fair cycle that can be confirmed."""
+        if self._doubts >= DOUBTS_MAX:
+            return
+        members = set(states)
+        stem, entry = self._route(root, members, self._edges)
+        cycle = self._fair_cycle(entry, members)
+        if cycle is None:
+            if not self._circulating:
+                self._circulating = True
+                raise _Restart
+        elif doubt := doubt_about(self.model, entry, cycle):
+            self._doubts += 1
+            self._give_up(f"it would stay false in a cycle if {doubt}, but a run without that leaves the cycle")
+        else:
+            raise _Found(stem + cycle)
+
+    def _fair_cycle(self, entry: FairState, members: Collection[FairState]) -> list[Step] | None:
+        """Return a cycle through ``entry`` in which no step stays pending, or None if the ``members`` have none."""
+        model, state = self.model, entry
+        cycle: list[Step] = []
+        waiting = model.pending(entry)
+        while waiting:
+            ending = {
+                source: edge
+                for source in members
+                for edge in self._edges[source]
+                if edge[1] in members and waiting - (model.pending(edge[1]) - model.served(source, edge[0]))
+            }
+            if not ending:
+                return None
+            steps, last = self._route(state, ending, members)
+            for step in (*steps, ending[last][0]):
+                waiting -= model.served(state, step)
+                state = model.after(state, step)
+                waiting &= model.pending(state)
+                cycle.append(step)
+        return cycle + self._route(state, {entry}, members)[0]
+
+    def _route(
+        self, first: FairState, targets: Collection[FairState], within: Collection[FairState]
+    ) -> tuple[list[Step], FairState]:
+        """Return the fewest steps from ``first`` through ``within`` to one of the ``targets``, and that target."""
+        came_from: dict[FairState, Edge] = {}
+        queue = [first]
+        for state in queue:
+            if state in targets:
+                steps, earlier = [], state
+                while earlier != first:
+                    step, earlier = came_from[earlier]
+                    steps.append(step)
+                return steps[::-1], state
+            for step, following in self._edges[state]:
+                if following in within and following not in came_from:
+                    came_from[following] = step, state
+                    queue.append(following)
+        raise AssertionError("the search has reached the targets through these states")

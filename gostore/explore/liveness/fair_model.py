@@ -1,0 +1,228 @@
+"""The transition system after faults have stopped, which encodes the fairness assumption of ``eventually``.
+
+The assumption is eventual synchrony (Dwork, Lynch and Stockmeyer: "Consensus in the presence of partial synchrony",
+1988). No message is lost or duplicated, no node crashes, and any number of timers may expire.
+
+* Deliveries, restarts and the clients' remaining requests are *urgent*. They happen in any order, but before any timer.
+* The timers of all nodes expire in the order of their deadlines. :mod:`gostore.explore.model.timer_order` keeps this
+  order as it does for one node. Nothing is known about timers that different nodes set before the faults stopped.
+* If deliveries can lead back to the same state while the goal is false, they would keep the timers waiting for ever.
+  Timers may expire in such a state too.
+* An execution is *fair* if no message, request or timer stays pending for ever (weak fairness).
+
+A state has no budget, so a cycle of states is an infinite execution.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Hashable, Iterable, Sequence
+from typing import Final, NamedTuple
+
+from gostore.check.predicates import Predicate, satisfies
+from gostore.explore.model.clients import REQUESTS_MAX
+from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.monitors import Rejection
+from gostore.explore.model.timer_order import TimerBounds, after_expiry, may_expire, with_timer, without_timer
+from gostore.explore.model.transitions import Event, Outcome
+
+CIRCULATION_STATES_MAX: Final = 3_000
+"""The number of states that are searched for deliveries which lead back to a state."""
+
+_START: Final = Event("start")
+
+Timer = tuple[int, Hashable]
+"""The index of a node and the name of one of its timers."""
+
+
+class FairState(NamedTuple):
+    """A global state without a budget.
+
+    ``in_flight`` lists message numbers in a canonical order. ``timers`` is the number of an order of all nodes' timers.
+    """
+
+    nodes: tuple[int, ...]
+    clients: int
+    in_flight: tuple[int, ...]
+    timers: int
+
+
+class FairModel:
+    """The steps of ``rules`` that remain once faults stop, and the states in which the user's ``goal`` is true.
+
+    ``has_seen_false`` says that the goal was false in a state in which all nodes are up. ``is_exact`` turns false if a
+    limit has left it open whether a timer may expire in some state.
+    """
+
+    def __init__(self, rules: Rules, goal: Predicate) -> None:
+        self.rules = rules
+        self.has_seen_false = False
+        self.is_exact = True
+        self._goal = goal
+        self._transitions, self._is_fifo = rules.nodes, rules.network == "fifo"
+        self._judged: dict[tuple[int, ...], bool] = {}
+        self._orders: list[tuple[tuple[Timer, ...], TimerBounds]] = []
+        self._order_numbers: dict[tuple[tuple[Timer, ...], TimerBounds], int] = {}
+        self._next_orders: dict[tuple[int, Outcome], int] = {}
+        self._circulates: dict[tuple[object, ...], bool] = {}
+
+    def state(self, nodes: Sequence[int], clients: int, in_flight: Iterable[int]) -> FairState:
+        """Return the state in which faults stop with these nodes, clients and messages."""
+        states = [self._transitions.states[number] for number in nodes]
+        timers = tuple((state.node, name) for state in states for name, _ in state.timers)
+        bounds: list[tuple[float, ...]] = []
+        for state in states:
+            unrelated = (math.inf,) * (len(timers) - len(bounds) - len(state.bounds))
+            bounds += [row + unrelated for row in state.bounds]
+        return FairState(tuple(nodes), clients, self._ordered(in_flight), self._number(timers, tuple(bounds)))
+
+    def state_of(self, world: GlobalState) -> FairState:
+        """Return the state in which faults stop in the global state ``world``, with all its messages."""
+        return self.state(world.nodes, world.clients, self.rules.in_flight(world))
+
+    def are_up(self, nodes: Iterable[int]) -> bool:
+        """Return whether no node is down."""
+        states = self._transitions.states
+        return all(states[number].app >= 0 for number in nodes)
+
+    def is_goal(self, nodes: tuple[int, ...]) -> bool:
+        """Return whether all nodes are up and satisfy the goal."""
+        is_goal = self._judged.get(nodes)
+        if is_goal is None:
+            are_up = self.are_up(nodes)
+            is_goal = self._judged[nodes] = are_up and satisfies("eventually", self._goal, self.rules.apps(nodes))
+            self.has_seen_false |= are_up and not is_goal
+        return is_goal
+
+    # enabled steps
+
+    def steps(self, state: FairState, *, circulating: bool = True) -> list[Step]:
+        """Return the enabled steps. Without ``circulating``, timers wait even for messages that circulate for ever."""
+        steps = self.urgent_steps(state)
+        if not steps or (circulating and self._is_circulating(state)):
+            steps += self.expiries(state)
+        return steps
+
+    def expiries(self, state: FairState) -> list[Step]:
+        """Return the expiry of each timer whose deadline may be the earliest."""
+        timers, bounds = self._orders[state.timers]
+        return [Step("timer", *timers[index]) for index in may_expire(bounds)]
+
+    def urgent_steps(self, state: FairState) -> list[Step]:
+        """Return the enabled deliveries, requests and restarts."""
+        messages, states, clients = self._transitions.messages, self._transitions.states, self.rules.clients
+        heads: dict[object, int] = {}
+        for number in state.in_flight:
+            heads.setdefault(messages[number][:2] if self._is_fifo else number, number)
+        steps = [Step("message", messages[number].to, number) for number in heads.values()]
+        for client in clients.can_ask(state.clients):
+            ask = clients.asks[client][clients.request(state.clients, client) % REQUESTS_MAX]
+            steps.append(Step("request", ask.node, client))
+        if down := [node for node, number in enumerate(state.nodes) if states[number].app < 0]:
+            return [step for step in steps if step.node not in down] + [Step("restart", node) for node in down]
+        return steps
+
+    def _is_circulating(self, first: FairState) -> bool:
+        """Return whether deliveries lead back to the nodes and messages of ``first`` while the goal is false."""
+        if first[:3] not in self._circulates:
+            self._circulates[first[:3]] = self._leads_back(first)
+        return self._circulates[first[:3]]
+
+    def _leads_back(self, first: FairState) -> bool:
+        queue, seen = [first], set()
+        for state in queue:
+            for step in self.urgent_steps(state):
+                try:
+                    after = self.after(state, step)
+                except ViolationFound:
+                    continue
+                if after[:3] == first[:3]:
+                    return True
+                if after[:3] not in seen and not self.is_goal(after.nodes):
+                    seen.add(after[:3])
+                    queue.append(after)
+            if len(queue) > CIRCULATION_STATES_MAX:
+                self.is_exact = False
+                break
+        return False
+
+    # fairness
+
+    def pending(self, state: FairState) -> set[Step]:
+        """Return the steps that a fair execution cannot put off for ever: the urgent ones, and all timers."""
+        return {*self.urgent_steps(state), *(Step("timer", *timer) for timer in self._orders[state.timers][0])}
+
+    def served(self, state: FairState, step: Step) -> set[Step]:
+        """Return the pending steps whose wait ``step`` ends: itself, and the timers that it restarts."""
+        return {step, *(Step("timer", step.node, name) for name, _ in self.outcome(state, step).timers_set)}
+
+    def time_left(self, state: FairState) -> dict[Timer, float]:
+        """Return an upper bound on the seconds that each pending timer has left."""
+        timers, bounds = self._orders[state.timers]
+        return {timer: row[0] for timer, row in zip(timers, bounds, strict=True)}
+
+    # successors
+
+    def outcome(self, state: FairState, step: Step) -> Outcome:
+        """Return the outcome of ``step`` at its node."""
+        kind, node, what, _ = step
+        if kind == "request":
+            what = self.rules.clients.request(state.clients, what)
+        return self._transitions.after(state.nodes[node], _START if kind == "restart" else Event(kind, what))
+
+    def after(self, state: FairState, step: Step, outcome: Outcome | None = None) -> FairState:
+        """Return the state that follows ``step``, whose ``outcome`` may be known. Raises :class:`ViolationFound`."""
+        (nodes, clients, in_flight, timers), (kind, node, what, _), rules = state, step, self.rules
+        outcome = outcome or self.outcome(state, step)
+        if outcome.failed is not None:
+            raise ViolationFound(rules.explain(node, outcome.failed), "failed")
+        if kind == "request":
+            clients = rules.clients.asked(clients, what)
+        if outcome.told.replies or outcome.told.delivered:
+            successor = rules.clients.told(clients, node, outcome.told)
+            if isinstance(successor, Rejection):
+                raise ViolationFound(successor, "check")
+            clients = successor
+        if kind == "message":
+            index = in_flight.index(what)
+            in_flight = in_flight[:index] + in_flight[index + 1 :]
+        if outcome.sent:
+            in_flight = self._ordered(in_flight + rules.travelling(outcome.sent))
+        if outcome.state != nodes[node] or outcome.timers_set:
+            timers = self._next_order(timers, step, outcome)
+            nodes = (*nodes[:node], outcome.state, *nodes[node + 1 :])
+        return FairState(nodes, clients, in_flight, timers)
+
+    def _ordered(self, in_flight: Iterable[int]) -> tuple[int, ...]:
+        """Sort messages so that equal networks compare equal. Each FIFO channel keeps its order."""
+        if self._is_fifo:
+            return tuple(sorted(in_flight, key=lambda number: self._transitions.messages[number][:2]))
+        return tuple(sorted(in_flight))
+
+    def _next_order(self, order: int, step: Step, outcome: Outcome) -> int:
+        """Return the number of the timers' order after a callback. An outcome belongs to one event in one state."""
+        number = self._next_orders.get((order, outcome))
+        if number is not None:
+            return number
+        node, timers, bounds = step.node, list(self._orders[order][0]), self._orders[order][1]
+        if step.kind == "timer":
+            bounds = after_expiry(bounds, timers.index((node, step.what)))
+            timers.remove((node, step.what))
+        remaining = [name for name, _ in self._transitions.states[outcome.state].timers]
+        durations = dict(outcome.timers_set)
+        for owner, name in timers[:]:
+            if owner == node and (name in durations or name not in remaining):
+                bounds = without_timer(bounds, timers.index((node, name)))
+                timers.remove((node, name))
+        for name in remaining:
+            if name in durations:
+                bounds = with_timer(bounds, durations[name])
+                timers.append((node, name))
+        number = self._next_orders[order, outcome] = self._number(tuple(timers), bounds)
+        return number
+
+    def _number(self, timers: tuple[Timer, ...], bounds: TimerBounds) -> int:
+        number = self._order_numbers.setdefault((timers, bounds), len(self._orders))
+        if number == len(self._orders):
+            self._orders.append((timers, bounds))
+        return number

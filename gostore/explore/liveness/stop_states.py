@@ -1,0 +1,167 @@
+"""Checks ``eventually`` in every state in which faults may stop.
+
+These are the states that are reachable within the bounds, with any subset of their messages if channels are lossy. Few
+of them need a search of their own. Urgent steps use no budget, so every state to which they lead is such a state too.
+An execution that avoids the goal therefore either passes a *quiet* one, in which no urgent step is left, or delivers
+messages for ever. Unless messages can circulate, the quiet states are enough. With lossy channels, that is one state
+for each combination of node states and client state, and the searches for safety find all of those.
+
+``prune`` bounds only the executions before faults stop, so pruned states are searched with their messages.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from typing import Final
+
+from gostore.explore.limits import SearchLimits
+from gostore.explore.liveness.counterexample import build_counterexample
+from gostore.explore.liveness.cycle_search import CycleSearch
+from gostore.explore.liveness.fair_model import FairModel, FairState
+from gostore.explore.model.global_state import GlobalState, Rules
+from gostore.explore.model.transitions import CallbackLimitReached
+from gostore.explore.report import DOUBLES, AnySearch
+from gostore.explore.search.deadlock import cyclic_deliveries
+from gostore.explore.search.duplicating_search import DuplicatingSearch
+from gostore.explore.search.fifo_search import FifoSearch
+from gostore.explore.search.subsumption_search import Failure, Search
+
+SLICE_WORLDS: Final = 200
+"""The number of states that the search of each network model visits per turn."""
+
+SLICE_CALLBACKS: Final = 20_000
+"""The callbacks per turn after which the search with unlimited duplicates is given up: its responses never end."""
+
+CIRCULATION_WORLDS: Final = (SLICE_WORLDS, 4 * SLICE_WORLDS, 16 * SLICE_WORLDS)
+"""The numbers of states at which an unfinished search is examined for messages that circulate."""
+
+UNDECIDED_WORLDS: Final = 30_000
+"""The number of further states that are searched for a counterexample after a proof has become impossible."""
+
+
+class LivenessSearch:
+    """Searches for a violation of ``eventually`` with one sequence of random numbers.
+
+    ``model`` has the goal, whose name is ``name``, and rules for the network model ``once`` or ``fifo``. ``covered`` is
+    the network model whose states have all been checked, once there is one.
+    """
+
+    def __init__(self, model: FairModel, name: str, limits: SearchLimits) -> None:
+        self.cycles = CycleSearch(model, limits.count)
+        self.covered = ""
+        self.has_passed_start = False
+        """Whether the executions without any fault have been searched."""
+        self._model, self._name, self._limits = model, name, limits
+        rules = model.rules
+        self._checked: dict[AnySearch, int] = {}
+        """Maps each running search to the number of its states that have been checked."""
+        if rules.network == "fifo":
+            self._checked[FifoSearch(rules)] = 0
+        else:
+            self._checked[Search(rules.again("once", rules.budget._replace(doubles=DOUBLES)))] = 0
+            if rules.steering.prune is None:
+                self._checked[DuplicatingSearch(rules.again("growing", rules.budget))] = 0
+        self._circulates = False
+        self._seen: set[tuple[object, ...]] = set()
+
+    @property
+    def searches(self) -> list[AnySearch]:
+        """The searches for the reachable states."""
+        return list(self._checked)
+
+    @property
+    def undecided(self) -> str:
+        """The reason why the search cannot prove the property, or ""."""
+        inexact = "" if self._model.is_exact else "too many messages circulate to tell when timers may expire"
+        return self.cycles.undecided or inexact
+
+    @property
+    def is_tested(self) -> bool:
+        """Whether the goal was false in some state, or no further timer expiry could make it so."""
+        return self._model.has_seen_false or not any(state.timers for state in self._model.rules.nodes.states)
+
+    def run(self) -> tuple[Rules, Failure] | None:
+        """Return a counterexample with its rules, or None if there is none or :attr:`undecided` is set."""
+        exact = self.searches[0]
+        if exact.failure is not None:
+            return exact.rules, exact.failure
+        root = self._model.state_of(exact.state_at(0))  # a counterexample without any fault is the most telling
+        if self.cycles.counterexample(root) is not None:
+            return build_counterexample(self.cycles, [], root, self._name)
+        self.has_passed_start = True
+        looks, end = list(CIRCULATION_WORLDS), math.inf
+        while not self.covered and self._limits.worlds < end:
+            for search in self.searches:
+                if search in self._checked and not self.covered and (found := self._take_turn(search, looks)):
+                    return found
+            if self.cycles.undecided:
+                end = min(end, self._limits.worlds + UNDECIDED_WORLDS)
+        return None
+
+    def _take_turn(self, search: AnySearch, looks: list[int]) -> tuple[Rules, Failure] | None:
+        self._advance(search)
+        if search.failure is not None:
+            return search.rules, search.failure
+        if is_look := bool(looks) and search.worlds >= looks[0]:
+            del looks[0]
+        if (is_look or search.complete) and not self._circulates and not self.cycles.undecided:
+            self._look_for_circulation()
+        if search not in self._checked:
+            return None
+        for index in range(self._checked[search], search.worlds):
+            for root in self._roots(search.state_at(index), search.rules):
+                if self.cycles.counterexample(root) is not None:
+                    return build_counterexample(self.cycles, search.path_at(index), root, self._name)
+        self._checked[search] = search.worlds
+        if search.complete:
+            self.covered = search.rules.network
+        return None
+
+    def _advance(self, search: AnySearch) -> None:
+        transitions, before = search.rules.nodes, search.worlds
+        if isinstance(search, DuplicatingSearch):
+            transitions.callbacks_max = transitions.callbacks + SLICE_CALLBACKS
+        try:
+            search.advance(SLICE_WORLDS)
+        except CallbackLimitReached:
+            del self._checked[search]
+        finally:
+            transitions.callbacks_max = math.inf
+        self._limits.count(search.worlds - before)
+
+    def _look_for_circulation(self) -> None:
+        """If messages may circulate, check all states again with their messages, which needs them counted."""
+        if cyclic_deliveries(self._model.rules.nodes):
+            self._circulates, self._checked = True, {self.searches[0]: 0}
+            self._seen.clear()
+
+    def _roots(self, world: GlobalState, rules: Rules) -> Iterator[FairState]:
+        """Yield the states in which faults may stop, given the reachable state ``world``, that need a search."""
+        model, nodes, clients = self._model, world.nodes, world.clients
+        is_fifo = rules.network == "fifo"
+        if self._circulates or rules.is_pruned(nodes):
+            if not model.is_goal(nodes):
+                root = model.state(nodes, clients, rules.in_flight(world))
+                yield from (root,) if is_fifo else self._with_losses(root)
+            return
+        if not model.has_seen_false:
+            model.is_goal(nodes)
+        if (is_fifo and any(world.under_way)) or (nodes, clients) in self._seen:
+            return
+        self._seen.add((nodes, clients))
+        if not rules.clients.can_ask(clients) and model.are_up(nodes) and not model.is_goal(nodes):
+            yield model.state(nodes, clients, ())
+
+    def _with_losses(self, root: FairState) -> Iterator[FairState]:
+        """Yield ``root`` with each subset of its messages that has not been checked yet, the largest first."""
+        queue = [root] if root not in self._seen else []
+        self._seen.add(root)
+        for state in queue:
+            yield state
+            self._limits.count()
+            for index in range(len(state.in_flight)):
+                fewer = state._replace(in_flight=state.in_flight[:index] + state.in_flight[index + 1 :])
+                if fewer not in self._seen:
+                    self._seen.add(fewer)
+                    queue.append(fewer)

@@ -1,0 +1,86 @@
+"""Decides whether a given execution violates ``eventually``, because it ends in a stuck state or closes a fair cycle.
+
+The search, the replay of a token and the game all describe a counterexample through this module, so they agree.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from gostore.check.predicates import Predicate
+from gostore.explore.counterexample_token import Token
+from gostore.explore.diagnosis.failure_trace import FailureTrace
+from gostore.explore.liveness.confirmation import doubt_about
+from gostore.explore.liveness.fair_model import FairModel, FairState
+from gostore.explore.model.global_state import GlobalState, Rules, Step
+
+REPEATS_MAX: Final = 1_000
+"""The number of times that a cycle is repeated to see whether the order of the timers allows it for ever."""
+
+CYCLE_LANDMARK: Final = "the steps from here on repeat for ever"
+"""The label of the line that marks the beginning of a cycle in a diagram."""
+
+
+class Stall(NamedTuple):
+    """The end of an execution of ``length`` steps in which the goal stays false for ever.
+
+    The last ``cycle`` steps repeat. If that is 0, the execution is stuck.
+    """
+
+    length: int
+    cycle: int
+
+    def describe(self, name: str) -> str:
+        """Return the sentence that reports the violation of the predicate ``name``."""
+        if not self.cycle:
+            when = f"after step {self.length}" if self.length else "from the start"
+            return f"{name} stays false for ever: {when}, no message is in flight and no timer is set"
+        first = self.length - self.cycle + 1
+        steps = f"step {first} repeats" if self.cycle == 1 else f"steps {first} to {self.length} repeat"
+        return f"{name} stays false for ever: {steps} without any fault"
+
+
+def stall_of(rules: Rules, goal: Predicate, token: Token) -> Stall | None:
+    """Return how the steps of a replay token violate ``eventually=goal`` at their end, or None if they do not."""
+    trace = FailureTrace.of(rules, token.steps)
+    is_complete = len(trace.worlds) > len(trace.steps)
+    return stall_at_end(FairModel(rules, goal), trace.worlds, trace.steps) if is_complete else None
+
+
+def stall_at_end(model: FairModel, worlds: Sequence[GlobalState], steps: Sequence[Step]) -> Stall | None:
+    """Return how the execution violates ``eventually`` at its end, or None if it does not.
+
+    ``worlds`` holds the state before each of the ``steps`` and the final one, in the network model ``once`` or
+    ``fifo``.
+    """
+    last = worlds[-1]
+    if model.is_goal(last.nodes):
+        return None
+    end = model.state_of(last)
+    if not model.pending(end):
+        return Stall(len(steps), 0)
+    for index in reversed(range(len(steps))):
+        world, step = worlds[index], steps[index]
+        if step.kind not in ("message", "timer") or step.cut or model.is_goal(world.nodes):
+            break
+        if world[:3] == last[:3] and _is_fair_cycle(model, end, steps[index:]):
+            return Stall(len(steps), len(steps) - index)
+    return None
+
+
+def _is_fair_cycle(model: FairModel, state: FairState, cycle: Sequence[Step]) -> bool:
+    """Return whether the steps ``cycle``, which lead from ``state`` back to it, can repeat for ever and are fair."""
+    beginnings = set()
+    while state not in beginnings and len(beginnings) < REPEATS_MAX:
+        beginnings.add(state)
+        waiting = model.pending(state)
+        for step in cycle:
+            if step not in model.steps(state, circulating=step.kind == "timer"):
+                return False
+            waiting -= model.served(state, step)
+            state = model.after(state, step)
+            waiting &= model.pending(state)
+        if waiting:
+            return False
+    return state in beginnings and not doubt_about(model, state, cycle)

@@ -1,0 +1,275 @@
+"""One random execution of the model, on a mutable global state.
+
+:class:`~gostore.explore.model.global_state.Rules` lists all enabled steps and builds a new state for each, whereas a
+random execution needs only one step. This module takes it directly from the memoized transitions, which is many times
+faster. It decides no verdict: the steps of an execution that looks wrong are executed again by the rules.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from random import Random
+from typing import Final
+
+from gostore.explore.model.global_state import GlobalState, Rules, Step
+from gostore.explore.model.monitors import Rejection
+from gostore.explore.model.transitions import Event, Outcome
+from gostore.explore.sampling.scheduler import Phase, draw_cut
+
+KEPT_CUT_SHARE: Final = 0.15
+"""The probability that a phase keeps the cut links of the previous one."""
+
+RECENT_STEPS: Final = 3
+"""A node counts as active if it has taken one of this many latest steps, or of those that led to a reply."""
+
+_START: Final = Event("start")
+
+
+class Execution:
+    """A global state and the ``steps`` that have led to it, in the network model ``once`` or ``fifo``.
+
+    ``is_wrong`` says that the last step has raised an exception or violated the check. ``is_calm`` says that no message
+    was lost or duplicated and no node has crashed. ``cost`` counts what the execution has used up: timer expiries,
+    crashes, and requests without an effect on their node. The search sets ``is_at_target``.
+    """
+
+    def __init__(self, rules: Rules, world: GlobalState, steps: list[Step], *, is_wrong: bool = False) -> None:
+        self.nodes, self.clients, self.steps = list(world.nodes), world.clients, steps
+        self.is_wrong, self.is_calm = is_wrong, not steps
+        self.is_at_target = False
+        self.cost = len(steps)
+        self._rules, self._transitions = rules, rules.nodes
+        self._is_fifo = rules.network == "fifo"
+        self._in_flight = rules.in_flight(world)
+        """The messages that can arrive in this phase. Those of one FIFO channel are in order."""
+        self._held: list[int] = []
+        self._cut = self._requests = 0
+        self._replied_after = 0
+        """The number of steps up to the latest reply of this phase, or 0."""
+        self._now_s = 0.0
+        self._deadlines = {
+            (node, name): seconds
+            for node, state in enumerate(self.nodes)
+            for name, seconds in rules.nodes.states[state].timers
+        }
+        self._timers, self._crashes = world.left.timers, world.left.crashes
+        self._node_timers = list(rules.steering.timers or [self._timers] * rules.count)
+
+    def fork(self) -> Execution:
+        """Return a copy that can be continued independently."""
+        fork = object.__new__(Execution)
+        fork.__dict__.update(self.__dict__)
+        fork.nodes, fork.steps, fork._node_timers = self.nodes[:], self.steps[:], self._node_timers[:]
+        fork._in_flight, fork._held, fork._deadlines = self._in_flight[:], self._held[:], self._deadlines.copy()
+        return fork
+
+    @property
+    def has_replied(self) -> bool:
+        """Whether a client got a reply in the latest phase."""
+        return bool(self._replied_after)
+
+    @property
+    def in_flight(self) -> list[int]:
+        """The numbers of the messages in flight. Each FIFO channel keeps its order."""
+        return self._held + self._in_flight
+
+    def run(self, phase: Phase, rng: Random, observe: Callable[[Execution, int], bool]) -> bool:
+        """Take the steps of one phase, and return whether the execution can continue.
+
+        ``observe`` is called after each step that changes a node or the clients, with the execution and that node. It
+        ends the execution by returning true.
+        """
+        if rng.random() > KEPT_CUT_SHARE:
+            recent = self.steps[: self._replied_after or None][-RECENT_STEPS:]
+            count = self._rules.count
+            self._cut = draw_cut(rng, count, rng.choice(recent).node if recent else rng.randrange(count))
+        self._release(phase, rng)
+        self._requests, self._replied_after = phase.requests, 0
+        nodes, random = self.nodes, rng.random
+        overtaking = phase.timer + phase.request + phase.crash
+        left = phase.length
+        while left:
+            left -= 1
+            step = None
+            if random() < overtaking:
+                step = self._overtaking_step(phase, rng, random() * overtaking)
+            step = step or self._delivery(phase, rng) or self._idle_step(phase, rng)
+            if step is None:
+                return bool(self._held) or self._can_step()
+            node, clients = step.node, self.clients
+            state = nodes[node]
+            self._take(step, phase, rng)
+            if self.is_wrong or ((state != nodes[node] or clients != self.clients) and observe(self, node)):
+                return False
+            if self._replied_after and phase.is_orderly:
+                left = min(left, phase.linger)
+        return True
+
+    # choosing a step
+
+    def _release(self, phase: Phase, rng: Random) -> None:
+        """Let the messages that the previous phase has held back arrive, or lose them."""
+        held, self._held = self._held, []
+        if not self._is_fifo and phase.loss and held:
+            kept = [message for message in held if rng.random() >= phase.loss]
+            self.is_calm &= len(kept) == len(held)
+            held = kept
+        self._in_flight = held + self._in_flight
+
+    def _overtaking_step(self, phase: Phase, rng: Random, draw: float) -> Step | None:
+        if draw < phase.timer:
+            return self._expiry(phase, rng)
+        return self._request(phase, rng) if draw < phase.timer + phase.request else self._fault(rng)
+
+    def _idle_step(self, phase: Phase, rng: Random) -> Step | None:
+        """Choose a step for a state in which no message can arrive."""
+        if rng.random() < phase.request + 0.1:
+            return self._request(phase, rng) or self._expiry(phase, rng) or self._restart()
+        return self._expiry(phase, rng) or self._request(phase, rng) or self._restart()
+
+    def _can_step(self) -> bool:
+        return bool(self._timers or self._crashes or self._rules.clients.can_ask(self.clients))
+
+    def _delivery(self, phase: Phase, rng: Random) -> Step | None:
+        in_flight, messages, count = self._in_flight, self._transitions.messages, self._rules.count
+        while in_flight:
+            index = int(rng.random() * len(in_flight))
+            message = messages[in_flight[index]]
+            sender, to = message.sender, message.to
+            if self._is_fifo:
+                index = next(place for place, one in enumerate(in_flight) if messages[one][:2] == (sender, to))
+            number = in_flight.pop(index)
+            if (
+                self._cut >> sender * count + to & 1
+                or (phase.delay and rng.random() < phase.delay)
+                or (self._is_fifo and any(messages[one][:2] == (sender, to) for one in self._held))
+            ):
+                self._held.append(number)
+            elif self._transitions.states[self.nodes[to]].app < 0:
+                if self._is_fifo:
+                    return Step("lose", to, number)
+                self._held.append(number)
+            elif phase.duplicate and not self._is_fifo and rng.random() < phase.duplicate:
+                self._held.append(number)
+                return Step("double", to, number)
+            else:
+                return Step("message", to, number)
+        return None
+
+    def _expiry(self, phase: Phase, rng: Random) -> Step | None:
+        if not self._timers:
+            return None
+        states, left = self._transitions.states, self._node_timers
+        timed = [
+            state
+            for state in map(states.__getitem__, self.nodes)
+            if state.timers and left[state.node] and phase.ticking >> state.node & 1
+        ]
+        if not timed:
+            return None
+        if phase.is_orderly:
+            deadlines, soonest_s = self._deadlines, math.inf
+            for state in timed:
+                for index in state.due() if len(state.timers) > 1 else (0,):
+                    if (deadline_s := deadlines[state.node, state.timers[index][0]]) < soonest_s:
+                        soonest_s, node, name = deadline_s, state.node, state.timers[index][0]
+            return Step("timer", node, name)
+        state = timed[int(rng.random() * len(timed))]
+        return Step("timer", state.node, state.timers[rng.choice([*state.due()]) if state.timers[1:] else 0][0])
+
+    def _request(self, phase: Phase, rng: Random) -> Step | None:
+        clients = self._rules.clients
+        if not self._requests or not (ready := clients.can_ask(self.clients)):
+            return None
+        client = ready[int(rng.random() * len(ready))]
+        node = clients.asks[client][clients.fronts[self.clients].at[client] // 2].node
+        state = self.nodes[node]
+        if self._transitions.states[state].app < 0:
+            return None
+        if phase.patient:
+            outcome = self._transitions.after(state, Event("request", clients.request(self.clients, client)))
+            if outcome.state == state and not outcome.sent:
+                return None
+        return Step("request", node, client)
+
+    def _fault(self, rng: Random) -> Step | None:
+        """Choose a node, and restart it if it is down or crash it if the budget allows."""
+        node = rng.randrange(len(self.nodes))
+        if self._transitions.states[self.nodes[node]].app < 0:
+            return Step("restart", node)
+        return Step("crash" if self._is_fifo else "restart", node) if self._crashes else None
+
+    def _restart(self) -> Step | None:
+        states = self._transitions.states
+        return next((Step("restart", node) for node, state in enumerate(self.nodes) if states[state].app < 0), None)
+
+    # taking a step
+
+    def _take(self, step: Step, phase: Phase, rng: Random) -> None:
+        """Execute ``step``, whose message has left the network. A crash may interrupt it at one of its saves."""
+        kind, node, what, _ = step
+        transitions, clients, state = self._transitions, self._rules.clients, self.nodes[node]
+        if kind == "message":
+            outcome = transitions.after(state, Event("message", what))
+        elif kind == "timer":
+            self.cost += 1
+            self._now_s = max(self._now_s, self._deadlines[node, what])
+            self._timers -= 1
+            self._node_timers[node] -= 1
+            outcome = transitions.after(state, Event("timer", what))
+        elif kind == "request":
+            outcome = transitions.after(state, Event("request", clients.request(self.clients, what)))
+            self.clients = clients.asked(self.clients, what)
+            self._requests -= 1
+            self.cost += outcome.state == state and not outcome.sent
+        else:
+            outcome = self._faulty_outcome(step, state)
+        is_cut = outcome.cuts and self._crashes and rng.random() < phase.crash
+        if is_cut and (cuts := [*self._rules.cuts(outcome, self._crashes)]):
+            self._take_cut(step._replace(cut=rng.choice(cuts)), outcome)
+        else:
+            self.steps.append(step)
+            self._apply(node, outcome)
+
+    def _faulty_outcome(self, step: Step, state: int) -> Outcome:
+        transitions = self._transitions
+        self.is_calm = False
+        if step.kind == "double":
+            return transitions.after(state, Event("message", step.what))
+        if step.kind == "lose":
+            return Outcome(state, ())
+        if transitions.states[state].app >= 0:
+            self._count_crash(step.node)
+        return Outcome(transitions.crash(state), ()) if step.kind == "crash" else transitions.after(state, _START)
+
+    def _take_cut(self, step: Step, outcome: Outcome) -> None:
+        self.steps.append(step)
+        until = outcome.cuts[abs(step.cut) - 1]
+        self._apply(step.node, until)
+        self._count_crash(step.node)
+        if step.cut > 0 and not self.is_wrong:
+            self._apply(step.node, self._transitions.after(until.state, _START))
+
+    def _count_crash(self, node: int) -> None:
+        self.cost += 1
+        self._crashes -= 1
+        self.is_calm = False
+        self.clients = self._rules.clients.ended(self.clients, node)
+
+    def _apply(self, node: int, outcome: Outcome) -> None:
+        self.nodes[node] = outcome.state
+        for name, seconds in outcome.timers_set:
+            self._deadlines[node, name] = self._now_s + seconds
+        if outcome.sent:
+            self._in_flight += self._rules.travelling(outcome.sent)
+        if outcome.failed is not None:
+            self.is_wrong = True
+        elif outcome.told.replies or outcome.told.delivered:
+            if outcome.told.replies:
+                self._replied_after = len(self.steps)
+            successor = self._rules.clients.told(self.clients, node, outcome.told)
+            if isinstance(successor, Rejection):
+                self.is_wrong = True
+            else:
+                self.clients = successor

@@ -1,0 +1,195 @@
+"""One call of ``gs.explore(..., mode="random")``: runs random executions until one is wrong or a limit is reached."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from random import Random
+from typing import Final
+
+from gostore.check.predicates import satisfies, subject_of
+from gostore.explore.diagnosis.shortening import shorten
+from gostore.explore.limits import SearchLimits
+from gostore.explore.liveness.counterexample import build_counterexample
+from gostore.explore.liveness.cycle_search import CycleSearch
+from gostore.explore.liveness.fair_model import FairModel
+from gostore.explore.model.fixed_random import KINDS
+from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
+from gostore.explore.properties import negation_of, witness_of
+from gostore.explore.report import SearchReport
+from gostore.explore.result import Exploration
+from gostore.explore.sampling.execution import Execution
+from gostore.explore.sampling.random_search import STEPS_MAX, RandomSearch
+from gostore.explore.search.subsumption_search import Failure, violation_in
+from gostore.explore.search_config import Setup
+from gostore.explore.witness import Witness
+
+TIMERS: Final = 200
+"""The timer budget if the user gives none. A failover behind heartbeats takes dozens of expiries."""
+
+OTHER_NUMBERS_SHARE: Final = 0.15
+"""The share of executions for each of the two extreme sequences of random numbers, if the protocol draws any."""
+
+Counterexample = tuple[Rules, Failure]
+
+
+def sample(config: Setup, seed: int | str, end_s: float, worlds_max: int) -> Exploration:
+    """Check the properties of ``config`` on random executions. The result is violated or inconclusive."""
+    spec = config.spec
+    budget = Budget(TIMERS if spec.has_default_timers else spec.timer_budget, spec.crashes)
+    return config.settled(lambda: RandomSession(config, budget, seed, SearchLimits(end_s, worlds_max)).run())
+
+
+class RandomSession:
+    """The random executions for one seed, within ``budget`` and ``limits``. They do not depend on the time."""
+
+    def __init__(self, config: Setup, budget: Budget, seed: int | str, limits: SearchLimits) -> None:
+        self._config, self._budget, self._seed, self._limits = config, budget, seed, limits
+        self._rng = Random(seed)
+        self._searches: dict[str, RandomSearch] = {}
+        self._cycles: dict[str, CycleSearch] = {}
+        self._is_seeking = config.spec.sometimes is not None
+        """Whether a state that satisfies ``sometimes`` is still to be found."""
+        self._reached: tuple[Rules, list[Step]] | None = None
+
+    @property
+    def executions(self) -> int:
+        """The number of executions so far."""
+        return sum(search.executions for search in self._searches.values())
+
+    def run(self) -> Exploration:
+        """Run executions until one is wrong, a limit is reached, or the only property has its witness."""
+        spec, found = self._config.spec, None
+        only_seeks = self._is_seeking and spec.check is None and spec.always is None and spec.eventually is None
+        with self._limits.applied():
+            while found is None and (self._is_seeking or not only_seeks):
+                found = self._sample()
+        report, witness = self._report(self._config), self._witness()
+        if found is None:
+            undecided = next((cycles.undecided for cycles in self._cycles.values() if cycles.undecided), "")
+            result = report.sampled(self.executions, self._limits.stopped, witness, undecided)
+        else:
+            result = report.violation(*found)
+        result.witness = witness
+        return result
+
+    def _report(self, config: Setup) -> SearchReport:
+        rules = [search.rules for search in self._searches.values()]
+        return SearchReport(config, self._budget, [], self._limits.worlds, random_rules=rules, seed=self._seed)
+
+    def _sample(self) -> Counterexample | None:
+        """Run one execution, and return its counterexample if it has one."""
+        answers = KINDS[0]
+        if self._searches and self._searches[answers].rules.nodes.is_random():
+            (answers,) = self._rng.choices(KINDS, (1 - 2 * OTHER_NUMBERS_SHARE, *[OTHER_NUMBERS_SHARE] * 2))
+        if answers not in self._searches and (failed := self._begin(answers)):
+            return failed
+        search = self._searches[answers]
+        before, execution = search.worlds, search.sample()
+        found = self._violation(search.rules, execution) or self._stall(answers, execution)
+        if found is None:
+            self._limits.count(search.worlds - before)
+        else:
+            self._limits.worlds += search.worlds - before
+        return found
+
+    def _begin(self, answers: str) -> Counterexample | None:
+        """Create the search for one sequence of random numbers, or return the violation of the nodes' first start."""
+        config, spec = self._config, self._config.spec
+        is_fifo = config.channels == "fifo"
+        budget = self._budget._replace(doubles=0 if is_fifo else STEPS_MAX)
+        rules = config.rules("fifo" if is_fifo else "once", budget, answers)
+        rules.rescue.end_s = self._limits.end_s
+
+        def is_target(nodes: tuple[int, ...]) -> bool:
+            return self._is_unsafe(rules, nodes) or (self._is_seeking and self._is_sought(rules, nodes))
+
+        try:
+            reads_nodes = spec.always is not None or spec.sometimes is not None
+            self._searches[answers] = RandomSearch(rules, self._rng, is_target if reads_nodes else None)
+        except ViolationFound as error:
+            return rules, Failure(str(error), error.kind, [])
+        if spec.eventually is not None:
+            self._cycles[answers] = CycleSearch(FairModel(rules, spec.eventually), self._limits.count, shallow=True)
+        return None
+
+    def _is_unsafe(self, rules: Rules, nodes: tuple[int, ...]) -> bool:
+        always = self._config.spec.always
+        return always is not None and bool(violation_in(rules, always, nodes))
+
+    def _is_sought(self, rules: Rules, nodes: tuple[int, ...]) -> bool:
+        predicate, names = self._config.spec.sometimes, self._config.names
+        assert predicate is not None
+        return not rules.is_restarting(nodes) and satisfies("sometimes", predicate, rules.apps(nodes), names)
+
+    def _violation(self, rules: Rules, execution: Execution) -> Counterexample | None:
+        """Return the shortened violation of safety in which an execution ends, if any. Note a witness."""
+        if execution.is_wrong:
+            return self._shortened(rules, execution.steps, _end_of(rules, execution.steps).kind)
+        if execution.is_at_target:
+            if self._is_unsafe(rules, tuple(execution.nodes)):
+                return self._shortened(rules, execution.steps, lambda world: self._is_unsafe(rules, world.nodes))
+            self._is_seeking, self._reached = False, (rules, execution.steps)
+        elif execution.is_calm and not execution.in_flight and rules.judges_end:
+            world = GlobalState(tuple(execution.nodes), execution.clients, _no_messages(rules), rules.budget)
+            if rules.is_stuck(world):
+                steps = shorten(rules, execution.steps, lambda end: not rules.in_flight(end) and rules.is_stuck(end))
+                return rules, Failure(rules.clients.at_end(_last_state(rules, steps).clients), "waits", steps)
+        return None
+
+    def _shortened(
+        self, rules: Rules, steps: Sequence[Step], is_target: Callable[[GlobalState], bool] | str
+    ) -> Counterexample:
+        """Shorten an execution. If channels are lossy, any delivery may use an earlier copy of its message."""
+        if rules.network != "fifo":
+            rules = rules.again("growing", rules.budget._replace(doubles=0))
+            steps = [step._replace(kind="message") if step.kind == "double" else step for step in steps]
+        steps = shorten(rules, steps, is_target)
+        if isinstance(is_target, str):
+            return rules, _end_of(rules, steps)
+        always = self._config.spec.always
+        what = "" if always is None else violation_in(rules, always, _last_state(rules, steps).nodes)
+        return rules, Failure(what, "always", steps)
+
+    def _stall(self, answers: str, execution: Execution) -> Counterexample | None:
+        """Let faults stop at the end of an execution, and look for a violation of ``eventually`` from there.
+
+        These searches together get as many states as the executions.
+        """
+        cycles, predicate = self._cycles.get(answers), self._config.spec.eventually
+        if cycles is None or predicate is None or cycles.worlds > self._searches[answers].worlds:
+            return None
+        is_kept = cycles.model.rules.network == "fifo" or self._rng.random() < 0.25
+        root = cycles.model.state(execution.nodes, execution.clients, execution.in_flight if is_kept else ())
+        if cycles.counterexample(root) is None:
+            return None
+        return build_counterexample(cycles, execution.steps, root, subject_of("eventually", predicate))
+
+    def _witness(self) -> Witness | None:
+        if self._reached is None or (predicate := self._config.spec.sometimes) is None:
+            return None
+        first, steps = self._reached
+        rules, failure = self._shortened(first, steps, lambda world: self._is_sought(first, world.nodes))
+        refutation = self._report(negation_of(self._config, predicate)).violation(
+            rules, Failure("", "always", failure.steps)
+        )
+        return witness_of(self._config, refutation)
+
+
+def _no_messages(rules: Rules) -> object:
+    return ((),) * rules.count**2 if rules.network == "fifo" else 0
+
+
+def _last_state(rules: Rules, steps: Sequence[Step]) -> GlobalState:
+    world = rules.first()
+    for step in steps:
+        world = rules.after(world, step)
+    return world
+
+
+def _end_of(rules: Rules, steps: Sequence[Step]) -> Failure:
+    """Return the violation that the last of ``steps`` causes."""
+    try:
+        _last_state(rules, steps)
+    except ViolationFound as error:
+        return Failure(str(error), error.kind, list(steps))
+    raise AssertionError("the random execution and the rules differ")
