@@ -35,5 +35,6 @@ def test_the_examples_run() -> None:
 def test_every_name_of_me_has_an_example() -> None:
     code = "".join(re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL))
     names = [name for name in vars(Me) if not name.startswith("_")]
-    assert len(names) == 11, "ten names, of which save and saved are one"
+    assert len(names) == 15
+    names = [name for name in names if name not in ("call", "quorum", "sleep")]  # they have a page of their own
     assert [name for name in names if f"me.{name}" not in code] == []
