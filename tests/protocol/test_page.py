@@ -23,7 +23,7 @@ def test_the_examples_run() -> None:
         for number, source in enumerate(re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)):
             name = f"<example {number}>"
             linecache.cache[name] = (len(source), None, source.splitlines(keepends=True), name)
-            code = compile(source, name, "exec", flags=ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
+            code = compile(source, name, "exec", flags=ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
             made = eval(code, scope)
             if inspect.iscoroutine(made):
                 await made
