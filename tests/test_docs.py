@@ -29,6 +29,7 @@ STARTED = "import gostore as gs\ncluster = await gs.launch(3)\n"
 PROGRAMS = {
     "README.md": "",
     "docs/quickstart.md": "",
+    "docs/debugger.md": "",
     "docs/explore.md": "",
     "docs/files.md": STARTED,
     "docs/objects.md": STARTED,

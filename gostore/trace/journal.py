@@ -338,8 +338,8 @@ class Journal(SyncTwins):
         :class:`NotSupported` without the notebook packages.
         """
         with collection_paused():
-            by_message = not by_time and any(event.data.get("service") == "protocol" for event in self)
-        return load_view("Steps" if by_message else "Recording", "play")(self, title=title)
+            is_protocol = self.states is not None or any(event.data.get("service") == "protocol" for event in self)
+        return load_view("Steps" if is_protocol and not by_time else "Recording", "play")(self, title=title)
 
     def counts(self) -> dict[str, int]:
         """Return the number of events of each kind, most frequent first."""

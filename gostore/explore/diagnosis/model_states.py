@@ -42,7 +42,7 @@ class ModelStates:
         tracker = self._trackers.setdefault(node, StateTracker())
         observation = tracker.observe(nodes.view(number), state.disk, sorted(repr(name) for name, _ in state.timers))
         if nodes.view(number) is None:  # the object is in a sandbox process
-            observation.changed.update((name, text) for name, text in nodes.attributes(number))
+            observation.changed.update(nodes.remote_state(number))
         self._observed.append((nodes.names[node], time_s, observation._replace(lines=lines), is_start))
 
     def append_to(self, history: StateHistory) -> StateHistory:

@@ -414,6 +414,12 @@ class NodeTransitions:
         state = self.states[number]
         return self._apps[state.node].attributes(state.app, state.disk, state.life) if state.app >= 0 else []
 
+    def remote_state(self, number: int) -> dict[str, str]:
+        """Return the complete text of each attribute in the state of a running node whose object is in a sandbox."""
+        state = self.states[number]
+        remote: Any = self._apps[state.node]
+        return dict(remote.state_texts(state.app, state.disk, state.life))
+
     def source_of(self, node: int) -> PolicySource:
         """Return the source code of a node's protocol class."""
         return self._programs[node].source

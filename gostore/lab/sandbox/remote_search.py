@@ -18,6 +18,7 @@ from gostore.lab.sandbox.reply_decoding import StudentError, action_of
 from gostore.protocol.class_loading import Program
 from gostore.protocol.message_labels import ATTRIBUTES_MAX
 from gostore.protocol.node import Action, Core
+from gostore.protocol.state_observer import StateTracker
 from gostore.protocol.values import pack, short, unpack
 
 if TYPE_CHECKING:
@@ -67,6 +68,9 @@ class SearchHost:
 
     def reseed(self, search: int, seed: int | None) -> bool:
         return self._apps[search].reseed(seed)
+
+    def state_texts(self, search: int, app: int, saved: bytes | None, life: int) -> list[Any]:
+        return list(StateTracker().observe(self._apps[search].view(app, saved, life), None, []).changed.items())
 
     def _unpacked(
         self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
@@ -138,6 +142,10 @@ class RemoteCallbacks:
     def attributes(self, app: int, saved: bytes | None, life: int) -> list[list[str]]:
         answer = self._student.ask("search", "attributes", self._search, app, saved, life)
         return [[short(name), short(text)] for name, text in _pairs(answer, str, str)[:ATTRIBUTES_MAX]]
+
+    def state_texts(self, app: int, saved: bytes | None, life: int) -> list[Any]:
+        """Return the name and the complete text of each attribute in a stored state, for the debugger."""
+        return list(_pairs(self._student.ask("search", "state_texts", self._search, app, saved, life), str, str))
 
     def _ask(self, what: str, *args: Any) -> CallbackResult:
         """Run a search operation in the sandbox, and decode the resulting state and actions.

@@ -24,9 +24,12 @@ from typing import Any, Final
 from gostore.core.events import Event
 from gostore.protocol.call_messages import CALL, REPLY, is_call_message
 from gostore.protocol.message_labels import LARGE_BYTES
+from gostore.protocol.message_labels import label_of as type_of
 from gostore.protocol.state_observer import CHARACTERS_MAX, text_of_value
 from gostore.protocol.value_text import stable_repr
 from gostore.protocol.values import unpack_foreign
+from gostore.recordings.recorder import MESSAGE
+from gostore.recordings.recording import RecordedStep
 from gostore.testbed.state_history import StateChange
 from gostore.trace.export import TESTBED
 from gostore.viz.spacetime.bands import DOWN, INSIDE, fault_bands, injected_faults
@@ -153,8 +156,8 @@ class Document:
                 own = self._rows_of_node.get(row.node) or self._rows_of_node.setdefault(row.node, ([], []))
                 own[0].append(row.time_s)
                 own[1].append(index)
-                if row.kind == "other" and not row.events:
-                    self._item(TEXT, self._texts[str(inputs[row.input]).removeprefix(row.node).lstrip(": ")])
+                if row.input >= 0 and row.kind != "timer" and (not row.events or row.events[0].kind != row.kind):
+                    self._describe_input(inputs[row.input])
                 for event in row.events:
                     if event.kind == "send":
                         self._item(SEND, self._send(run, event, sent))
@@ -186,6 +189,16 @@ class Document:
                 (name, 0, 0, text_of_value(value)) for name, value in _STORE_STATE[event.kind](event.data).items()
             ]
             self._changes.append([index, self._nodes[event.node], splices, {}, [], "", 0])
+
+    def _describe_input(self, step: RecordedStep) -> None:
+        """Add the item of an input that has no event in the journal."""
+        if step.kind != MESSAGE:
+            self._item(TEXT, self._texts[str(step).removeprefix(step.node).lstrip(": ")])
+            return
+        sender, _, data = step.what
+        label = self._types[type_of(unpack_foreign(data))]
+        self._item(RECEIVE, len(self._messages))
+        self._messages.append((self._nodes[sender], self._texts[step.node], label, self._text_of(data)))
 
     def _send(self, run: Run, event: Event, sent: dict[int, int]) -> int:
         """Return the number of the message that ``event`` sends, and enter the message if it is new."""

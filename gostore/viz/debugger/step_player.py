@@ -40,6 +40,8 @@ class Steps(Debugger):
     def __init__(self, journal: Journal, *, title: str = "", about: Sequence[Event] = (), **options: Any) -> None:
         diagram = space_time(journal, list(about) or None, events_max=STILL_ROWS, violation=about, **options)
         run = diagram.whole_run()
+        if about:
+            run.selection = space_time(run.causality, list(about), events_max=ABOUT_ROWS).whole_run().selection
         self.names = sorted({row.node for row in run.rows} - {TESTBED}, key=natural_sort_key)
         if not self.names:
             raise BadRequest("this journal has no events of nodes, so there is nothing to play")
@@ -81,9 +83,9 @@ def frames_of(
             nodes = {} if node is None or state is None else {node: {"state": state}}
             yield frame | {"node": node, "words": parts[0], "nodes": nodes}
             continue
-        if first is not None and row.kind == "recv":
+        if first is not None and first.kind == "recv":
             frame |= {"from": first.data["from"], "text": label_of(causality.cause(first) or first)}
-        elif first is not None and row.kind == "request":
+        elif first is not None and first.kind == "request":
             frame["text"] = " ".join([first.data["name"], *first.data["args"]])
         words = ", ".join(parts)
         words = f": a timer expires{words and '; '}{words}" if row.kind == "timer" else f" {words}"

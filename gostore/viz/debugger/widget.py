@@ -60,6 +60,8 @@ class DebuggerWidget(FallbackWidget):
     data = traitlets.Unicode().tag(sync=True)
     """The document that the front end shows (:func:`gostore.viz.debugger.document.packed`)."""
 
+    _is_full_screen = False
+
     def __init__(self, **traits: Any) -> None:
         super().__init__(**traits)
         self.on_msg(self._on_message)
@@ -79,8 +81,14 @@ class DebuggerWidget(FallbackWidget):
     def _on_message(self, _: Any, request: Any, __: Any) -> None:
         if request == {"type": "save"}:
             self.send({"type": "page", "html": self.html()})
+        elif isinstance(request, dict) and request.get("type") == "screen":
+            self._is_full_screen = bool(request.get("full"))
         else:
             self.handle(request)
+
+    def _keep(self) -> None:
+        if not self._is_full_screen:  # rewriting the cell's output would end the full screen
+            super()._keep()
 
     def html(self) -> str:
         """Return the debugger as one HTML page that needs neither a kernel nor a network."""

@@ -35,7 +35,7 @@ WAY_EACH: Final = 8
 """Baseline allowance of events for each part of an explanation: the effects of a request, or the lost messages."""
 
 LATE_MAX: Final = 3
-"""The number of overtaken messages that an explanation includes, those with the longest delay first."""
+"""The number of links whose most overtaken message an explanation includes."""
 
 
 def select_explanation(causality: Causality, facts: Sequence[Event], most: int) -> list[Event]:
@@ -141,21 +141,21 @@ def _first_of_each_link(drops: Iterable[Event]) -> list[Event]:
 
 
 def _late_messages(causality: Causality, facts: Sequence[Event]) -> list[Event]:
-    """Return the events of the most delayed messages that arrived, before the facts, after a later one of their sender.
+    """Return the events of messages that arrived, before the facts, long after later ones of the same sender.
 
     Such a message can undo newer state long before the violation shows, so it is rarely among the nearest causes. The
     result has the send, the receive, and what the receiver printed, replied or delivered in that step.
     """
     newest: dict[tuple[str, str], int] = {}
-    late = []
+    late: dict[tuple[str, str], tuple[int, Event, Event]] = {}
     for event in sorted([*causality.past(*facts), *facts], key=causality.position):
         if event.kind == "recv" and event.data.get("service") == "protocol" and (send := causality.cause(event)):
             link, position = (send.node, event.node), causality.position(send)
-            if position < newest.get(link, -1):
-                late.append((send, event))
+            if (behind := newest.get(link, -1) - position) > (late[link][0] if link in late else 0):
+                late[link] = behind, send, event
             newest[link] = max(position, newest.get(link, -1))
     events = []
-    for send, receive in heapq.nlargest(LATE_MAX, late, key=lambda pair: pair[1].time_s - pair[0].time_s):
+    for _, send, receive in heapq.nlargest(LATE_MAX, late.values(), key=lambda entry: entry[0]):
         following = (event for event in causality.events[causality.position(receive) :] if event.node == receive.node)
         events += [send, receive, *(event for event in next(steps_of(following)) if event.kind in TELLING)]
     return events

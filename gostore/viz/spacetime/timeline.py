@@ -104,9 +104,8 @@ def _rows_of(
             if step.time_s > time_s or (kinds is None and step.kind in _WITH_EVENT and step.time_s == time_s):
                 break
             waiting.pop()
-            if step.kind not in _WITH_EVENT:
-                yield (row := _silent_row(index, step))
-                last_s = time_s
+            yield (row := _silent_row(index, step))
+            last_s = time_s
         if fits:
             index, step = waiting.pop()
             yield (row := Row(node, step.time_s, event.kind, [event], index, index))
@@ -124,7 +123,7 @@ def _rows_of(
         else:
             row.events.append(event)
         last_s = time_s
-    yield from (_silent_row(index, step) for index, step in reversed(waiting) if step.kind not in _WITH_EVENT)
+    yield from (_silent_row(index, step) for index, step in reversed(waiting))
 
 
 def _fits(step: RecordedStep, event: Event) -> bool:
@@ -135,7 +134,9 @@ def _fits(step: RecordedStep, event: Event) -> bool:
 
 
 def _silent_row(index: int, step: RecordedStep) -> Row:
-    return Row(step.node, step.time_s, "timer" if step.kind == recorder.TIMER else "other", [], index, index)
+    """Return the row of an input without an event: a timer, or one whose event a real node has not sent yet."""
+    kind = {recorder.TIMER: "timer", recorder.MESSAGE: "recv"}.get(step.kind, "other")
+    return Row(step.node, step.time_s, kind, [], index, index)
 
 
 def _number(rows: Sequence[Row], history: StateHistory) -> None:

@@ -69,9 +69,9 @@ def test_a_journal_without_nodes_is_refused() -> None:
         cluster.events.play()
 
 
-def test_a_long_run_costs_no_more_notes_than_a_short_one() -> None:
+def test_the_attributes_of_the_first_callbacks_are_available_as_plain_values() -> None:
     with gs.simulate(2, protocol=Count, seed=1) as cluster:
-        for _ in range(CALLBACKS_MAX):
+        for _ in range(CALLBACKS_MAX // 2):
             cluster.ask_sync("n1", "add", 1)
     assert len(cluster.events.attributes) == CALLBACKS_MAX
 

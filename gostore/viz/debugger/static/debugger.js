@@ -24,6 +24,7 @@ class Debugger {
     new ResizeObserver(() => this.refresh()).observe(this.diagram.element);
     new MutationObserver(() => this.refresh()).observe(document.body, { attributeFilter: ["data-jp-theme-light", "data-vscode-theme-kind"] });
     matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => this.refresh());
+    this.root.addEventListener("fullscreenchange", () => model?.send({ type: "screen", full: Boolean(document.fullscreenElement) }));
     model?.on("change:data", () => this.load(model.get("data")));
     model?.on("msg:custom", (message) => this.onMessage(message));
   }
