@@ -31,7 +31,6 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import socket
 import sys
 import traceback
@@ -44,6 +43,9 @@ from gostore.core.errors import BadRequest, ConfigError, GoStoreError, InternalE
 from gostore.launch.supervisor_start import explain_start_error, open_log
 from gostore.system.descriptors import raise_descriptor_limit
 from gostore.system.files.durability import skip_drive_flush
+from gostore.system.files.local_paths import remove_tree
+from gostore.system.parent_death import is_orphan
+from gostore.system.platforms import WINDOWS
 from gostore.system.process.children import private_streams
 from gostore.system.socket_options import allow_rebinding
 
@@ -271,8 +273,9 @@ def serve(create: Callable[[dict[str, Any], int, int], Supervisor]) -> None:
     raise_descriptor_limit()
     # If this raises, the directory is kept, because the owner needs to read the log in it.
     create(options, commands, answers).run()
-    if options["remove"]:
-        with open(os.devnull, "wb") as nothing:  # Windows cannot remove a directory that contains our open log.
+    # Windows cannot remove the directory while a living owner holds its lock. The owner then removes it.
+    if options["remove"] and (not WINDOWS or is_orphan(options["owner"])):
+        with open(os.devnull, "wb") as nothing:  # Close the log, which is in that directory.
             os.dup2(nothing.fileno(), 1)
             os.dup2(nothing.fileno(), 2)
-        shutil.rmtree(options["remove"], ignore_errors=True)
+        remove_tree(options["remove"])

@@ -50,8 +50,12 @@ def request_death_signal(parent: int) -> bool:
 
 
 def is_orphan(parent: int) -> bool:
-    """Return whether this process has been reparented. Windows never does that; watch a pipe from the parent there."""
-    return not WINDOWS and os.getppid() != parent
+    """Return whether the process that started this one, whose id is ``parent``, has exited."""
+    if WINDOWS:  # It does not reparent orphans.
+        import psutil
+
+        return not psutil.pid_exists(parent)
+    return os.getppid() != parent
 
 
 def exit_when_pipe_closes(pipe: int) -> None:

@@ -177,8 +177,8 @@ def test_the_commands_fs_db_and_status(up: dict[str, Any], tmp_path: Path) -> No
     gostore("fs", "put", "-", "/集群/Zoë", *at, stdin=BINARY)
     assert gostore("fs", "cat", "/集群/Zoë", *at) == BINARY
     assert "集群" in gostore("fs", "ls", "/", *at).decode()
-    gostore("db", "set", "notes", "key", "~/$PATH*", "--create", *at)
-    assert b"~/$PATH*" in gostore("db", "get", "notes", "key", *at)
+    gostore("db", "set", "notes", "~/$PATH*", "42", "--create", *at)
+    assert b"~/$PATH*" in gostore("db", "ls", "notes", *at)
     gostore("db", "backup", tmp_path / "backup", *at)
     assert (tmp_path / "backup").stat().st_size > 0
     assert b"n3" in gostore("status", *at)

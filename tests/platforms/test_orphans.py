@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import os
 import subprocess
 import sys
 import time
@@ -52,6 +53,9 @@ def test_no_node_is_left(killed: str) -> None:
             for process in (supervisor, *nodes):
                 with contextlib.suppress(psutil.Error):
                     process.kill()
+    root = Path(facts["root"])
     if killed == "both":
-        remove_tree(facts["root"])
-    assert not Path(facts["root"]).exists()
+        remove_tree(root)
+    elif killed == "owner" and "WINEPREFIX" in os.environ:
+        root.rmdir()  # It must be empty. Wine's console host keeps the removed log open until the supervisor exits.
+    assert not root.exists()
