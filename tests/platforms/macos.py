@@ -39,4 +39,5 @@ if __name__ == "__main__":
         interpreter = create_environment(Path(folder))
         environment = {**os.environ, "PATH": f"{interpreter.parent}:{os.environ['PATH']}"}
         environment.pop("GOSTORE_START", None)
+        environment["HYPOTHESIS_NO_PLUGINS"] = "1"  # The imitation hides trio, which has one.
         sys.exit(subprocess.call([interpreter, *sys.argv[1:]], env=environment))

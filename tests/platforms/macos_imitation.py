@@ -50,16 +50,18 @@ def install() -> None:
         return
     # These choose their implementation on import, and only that for Linux is installed. epoll stands in for kqueue.
     sysconfig.get_config_vars()
-    for name in ("psutil", "selectors", "shutil", "uuid"):
+    for name in ("ctypes.util", "psutil", "selectors", "shutil", "uuid"):
         importlib.import_module(name)
     sys.modules["_scproxy"] = types.SimpleNamespace(_get_proxies=dict, _get_proxy_settings=dict)
     sys.modules["appnope"] = types.SimpleNamespace(nope=lambda: None)
+    sys.modules["trio"] = None  # It would need kqueue. anyio does without it.
     sys.platform = "darwin"
 
     socket.TCP_KEEPALIVE = vars(socket).pop("TCP_KEEPIDLE")
     for module, names in LINUX_ONLY.items():
         for name in names:
             vars(module).pop(name, None)
+    importlib.import_module("tempfile")._O_TMPFILE_WORKS = False
     fcntl.F_FULLFSYNC, fcntl.fcntl = F_FULLFSYNC, fcntl_with_full_sync
     os.fork, select.poll, resource.setrlimit, stat.S_IFMT = guarded_fork, ApplePoll, apple_setrlimit, file_type
     _setrlimit(resource.RLIMIT_NOFILE, (DESCRIPTORS_DEFAULT, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
