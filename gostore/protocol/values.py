@@ -15,7 +15,7 @@ import dataclasses
 import enum
 from collections.abc import Callable, Iterable
 from functools import partial
-from itertools import islice
+from itertools import chain, islice
 from typing import Any, Final
 
 import msgpack
@@ -58,10 +58,13 @@ def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
     """
     _sender[0] = classes
     try:
-        data: bytes = _packer.pack(value)
+        try:
+            data: bytes = _packer.pack(value)
+        except RecursionError:
+            _reset_packers()
+            data = bytes(_bytes_of(fold(value, _expand_value)))
     except BaseException as error:
-        for packer in _packers:
-            packer.reset()  # discard partial output, which would otherwise precede the next value
+        _reset_packers()
         if isinstance(error, UnsupportedValue):
             raise TypeError(str(error)) from None
         if not isinstance(error, _UNFIT):
@@ -70,6 +73,12 @@ def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
     if len(data) > DEPTH_MAX:
         _check_limits(value, data)
     return data
+
+
+def _reset_packers() -> None:
+    """Discard partial output, which would otherwise precede the next value."""
+    for packer in _packers:
+        packer.reset()
 
 
 def _check_limits(value: Any, data: bytes) -> None:
@@ -119,23 +128,31 @@ def map_scalars(data: bytes, change: Callable[[Any], Any], *, keys: bool = True)
     is true. No class is needed or constructed.
     """
 
+    _sender[0] = NO_CLASSES
+
     def expand(part: Any) -> Opened | None:
         if type(part) in ATOMS:
             return lambda _: change(part), []
         if type(part) is dict and not keys:
-            return lambda values: dict(zip(part, values, strict=True)), list(part.values())
+            return lambda values: _serialized_map([*chain(*zip(part, values, strict=True))]), list(part.values())
         if type(part) is not msgpack.ExtType:
-            return expand_collection(part)
+            return _expand_collection(part)
         if part.code in (ENUM, MIXED_ENUM):
             return None
         code, parts = part.code, _parts_in(part.data)
         kept = 1 if code in (DATACLASS, NAMED_TUPLE) else 0
-        return lambda values: _wrap(_packer, code, parts[:kept] + values), parts[kept:]
+        return lambda values: _serialized_extension(code, parts[:kept] + values), parts[kept:]
 
-    return pack(fold(msgpack.unpackb(data, strict_map_key=False), expand))
+    return bytes(_bytes_of(fold(msgpack.unpackb(data, strict_map_key=False), expand)))
 
 
 # serializing
+
+
+class _Serialized(bytes):
+    """A part of a deeply nested value that has been serialized already."""
+
+    __slots__ = ()
 
 
 def _other(depth: int, value: Any) -> Any:
@@ -144,12 +161,12 @@ def _other(depth: int, value: Any) -> Any:
     ``depth`` is the number of extensions that enclose the value.
     """
     if type(value) is tuple and depth < _RECURSION_MAX:  # the most frequent case
-        return _wrap(_packers[depth + 1], TUPLE, list(value))
+        return _new_tuple(msgpack.ExtType, (TUPLE, _limited(_packers[depth + 1].pack(list(value)))))
     encoded = _encoded(value)
     if encoded is None:
         return _plain(value)
     if depth == _RECURSION_MAX:
-        return fold(value, _expand_value)
+        raise RecursionError  # pack() starts again without recursion
     return _wrap(_packers[depth + 1], *encoded)
 
 
@@ -167,17 +184,51 @@ def _encoded(value: Any) -> Encoded | None:
 def _expand_value(value: Any) -> Opened | None:
     if type(value) in ATOMS:
         return None
-    encoded = _encoded(value)
-    return expand_collection(value) if encoded is None else (partial(_wrap, _packers[-1], encoded[0]), encoded[1])
+    if (encoded := _encoded(value)) is not None:
+        return partial(_serialized_extension, encoded[0]), encoded[1]
+    return _expand_collection(value)
+
+
+def _expand_collection(value: Any) -> Opened | None:
+    if (opened := expand_collection(value)) is None:
+        return None
+    return _serialized_map if isinstance(value, dict) else _serialized_list, opened[1]
+
+
+def _serialized_list(parts: list[Any]) -> _Serialized:
+    return _Serialized(_list_of(TUPLE, map(_bytes_of, parts), len(parts)))
+
+
+def _serialized_map(parts: list[Any]) -> _Serialized:
+    """Serialize a dictionary from its keys and values in turn."""
+    return _Serialized(_limited(_packer.pack_map_header(len(parts) // 2) + b"".join(map(_bytes_of, parts))))
+
+
+def _serialized_extension(code: int, parts: list[Any]) -> _Serialized:
+    return _Serialized(_packer.pack(msgpack.ExtType(code, _list_of(code, map(_bytes_of, parts), len(parts)))))
+
+
+def _bytes_of(part: Any) -> bytes:
+    data: bytes = part if type(part) is _Serialized else _packer.pack(part)
+    return data
+
+
+def _list_of(code: int, parts: Iterable[bytes], count: int) -> bytes:
+    """Return the content of an extension, given its serialized parts."""
+    ordered = sorted(parts) if code in (SET, FROZENSET) else parts
+    return _limited(_packers[-1].pack_array_header(count) + b"".join(ordered))
+
+
+def _limited(data: bytes) -> bytes:
+    """Check the size of a part early, because a value that repeats its parts doubles at each level."""
+    if len(data) > VALUE_SIZE_BYTES_MAX:
+        raise ValueError(f"it takes {len(data):,} bytes or more; at most {VALUE_SIZE_BYTES_MAX:,} can be sent at once")
+    return data
 
 
 def _wrap(packer: msgpack.Packer, code: int, parts: list[Any]) -> msgpack.ExtType:
-    if code in (SET, FROZENSET):
-        data = packer.pack_array_header(len(parts)) + b"".join(sorted(map(packer.pack, parts)))
-    else:
-        data = packer.pack(parts)
-    if len(data) > VALUE_SIZE_BYTES_MAX:  # checked early, because a value that repeats its parts doubles at each level
-        raise ValueError(f"it takes {len(data):,} bytes or more; at most {VALUE_SIZE_BYTES_MAX:,} can be sent at once")
+    is_set = code in (SET, FROZENSET)
+    data = _list_of(code, map(packer.pack, parts), len(parts)) if is_set else _limited(packer.pack(parts))
     return _new_tuple(msgpack.ExtType, (code, data))
 
 

@@ -48,7 +48,21 @@ def global_names(node: ast.stmt, *, annotations: bool = True) -> frozenset[str]:
     for part in ast.walk(node):
         if isinstance(part, ast.ClassDef):
             names |= _outer_names(part)
+            names |= _markers_in(part)
     return frozenset(names)
+
+
+def _markers_in(node: ast.ClassDef) -> set[str]:
+    """Return the names that ``dataclass`` looks up in annotations: ``ClassVar``, or ``t`` in ``t.ClassVar``."""
+    names = set()
+    for statement in node.body if node.decorator_list else ():
+        annotation = statement.annotation if isinstance(statement, ast.AnnAssign) else None
+        match annotation.value if isinstance(annotation, ast.Subscript) else annotation:
+            case ast.Name(name) if name in _MARKERS:
+                names.add(name)
+            case ast.Attribute(ast.Name(module), name) if name in _MARKERS:
+                names.add(module)
+    return names
 
 
 def _counted_in(node: ast.AST) -> set[str]:
@@ -84,7 +98,7 @@ def _head_of(statement: ast.AST) -> list[ast.AST]:
     return [statement] if len(head) == len(parts) else head
 
 
-_SPECIAL: set[str] = {"ClassVar", "InitVar", "KW_ONLY", "typing", "dataclasses"}
+_MARKERS: Final = ("ClassVar", "InitVar", "KW_ONLY")
 
 
 def _without_annotations(statement: ast.stmt) -> ast.stmt:
@@ -93,8 +107,7 @@ def _without_annotations(statement: ast.stmt) -> ast.stmt:
     stripped = copy_tree(statement, lambda node: ast.Pass() if isinstance(node, ast.Nonlocal) else None)
     for node in ast.walk(stripped):
         if isinstance(node, ast.AnnAssign):
-            special = [part for part in ast.walk(node.annotation) if isinstance(part, ast.Name) and part.id in _SPECIAL]
-            node.annotation = ast.Tuple([*special], ast.Load())
+            node.annotation = ast.Constant(None)
     return stripped
 
 

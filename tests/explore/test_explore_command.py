@@ -72,3 +72,41 @@ def test_json_has_the_outcome_and_what_was_checked(explore):
     assert (summary["outcome"], summary["found"], summary["complete"]) == ("inconclusive", None, True)
     assert "no property" in summary["reason"]
     assert summary["checked"]["properties"] == ["no exception"]
+
+
+ROLES = """
+import enum
+from dataclasses import dataclass
+
+import gostore as gs
+
+
+@dataclass
+class Point:
+    x: int
+
+
+class Color(enum.Enum):
+    RED = 1
+
+
+class Cell:
+    def __init__(self, me, value):
+        self.value = value
+
+    def on_request(self, request):
+        self.value = request.args[0] if request.args else self.value
+        request.reply(self.value)
+
+
+CELLS = {"cell": gs.role(Cell, 2, value=None)}
+"""
+
+
+@pytest.mark.parametrize(("reader", "status"), [("cell1", 0), ("cell2", 1)])
+def test_roles_typed_arguments_and_a_client_of_two_nodes(tmp_path, reader, status):
+    (file := tmp_path / "cells.py").write_text(ROLES)
+    ask = f"alice:cell1.write([Point(x=1), {{Color.RED}}]),{reader}.read"
+    result = CliRunner().invoke(main, ["explore", f"{file}:CELLS", "--ask", ask, "--check", "register"])
+    assert result.exit_code == status, result.output
+    assert ("alice asks cell1 to write([Point(x=1), {Color.RED}])" in result.output) == bool(status)

@@ -8,6 +8,7 @@ import functools
 import http
 import os
 import pickle
+import random
 import subprocess
 import sys
 import uuid
@@ -32,6 +33,7 @@ from gostore.protocol.value_classes import ClientClasses, NodeClasses
 from gostore.protocol.value_json import as_plain_json
 from gostore.protocol.value_walk import DEPTH_MAX
 from gostore.protocol.values import copy_value, map_scalars, pack, short, unpack
+from gostore.recordings.checkpoints import ModuleVariables, checkpoint_app, restore_app
 from gostore.trace.journal import Journal
 
 T = TypeVar("T")
@@ -455,6 +457,33 @@ def test_the_nesting_limit_in_a_search(kind: str) -> None:
     assert gs.explore(Chain, 2, ask={"n1": [(kind, DEPTH_MAX)]}, check="once", channels="fifo")
     assert gs.explore(Chain, 2, ask={"n1": [(kind, DEPTH_MAX)]}, check="once").found, "a duplicate is delivered"
     assert "nested too deeply" in str(gs.explore(Chain, 2, ask={"n1": [(kind, DEPTH_MAX + 1)]}, check="once"))
+
+
+def test_the_nesting_limit_with_the_serializer_of_the_browser() -> None:
+    program = (
+        "from gostore.protocol.values import *\nvalue = 0\n"
+        f"for _ in range({DEPTH_MAX - 1}): value = {{1: value}}\n"
+        "data = pack((value,)); assert pack(unpack(data)) == data == map_scalars(data, lambda same: same)"
+    )
+    subprocess.run([sys.executable, "-c", program], env=os.environ | {"MSGPACK_PUREPYTHON": "1"}, check=True)
+
+
+def test_a_checkpoint_restores_classes_of_other_modules_and_stand_ins() -> None:
+    class Keeper:
+        def on_request(self, request):
+            box = Box([Right.READ | Right.WRITE, Color.RED])
+            self.kept = [box, box.items, Ballot(1), *request.args]
+
+    program = prepare(Keeper)
+    first, second = (
+        program.core("n1", (), life=1, rng=random.Random(1), clock=float, saved=None, note=print) for _ in range(2)
+    )
+    first.start()
+    first.request(1, "keep", (local_protocol()[1](7),))
+    checkpoint = checkpoint_app(first, ModuleVariables(type(first.app)))
+    second.resume(lambda cls: restore_app(checkpoint, second, ModuleVariables(cls), int), False, ())
+    assert pack(second.app.kept) == pack(first.app.kept)
+    assert second.app.kept[0].items is second.app.kept[1]
 
 
 def test_cycles_and_repeated_parts_are_refused() -> None:

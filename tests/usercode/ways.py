@@ -84,6 +84,7 @@ CELLS: Final[dict[str, list[str]]] = {
     "two definitions in one cell": [mine(11) + "\n" + mine(12)],
     "inside an if": ["if True:\n" + indent(mine('len("""a\nb\n""") + 8'), "    ")],
     "a subclass without functions": [mine("self.step"), "class First(Mine):\n    step = 1\nclass Second(Mine):\n    step = 2\n", "class Mine(Mine):\n    step = 12\n"],
+    "a dataclass with markers": ["import typing as t\nfrom dataclasses import KW_ONLY, InitVar, dataclass, fields\n@dataclass\nclass Marked:\n    shared: t.ClassVar[list] = [1]\n    seed: InitVar[int] = 0\n    _: KW_ONLY\n    size: int = 2", mine("len(fields(Marked)) + 10 * len(Marked.__match_args__)")],
     "a dataclass": [dedent("""
         from dataclasses import dataclass, field
         from typing import ClassVar

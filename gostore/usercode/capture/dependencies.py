@@ -606,6 +606,8 @@ def _unserializable(name: str, value: object) -> str:
 
 def _home_of(value: Any) -> tuple[str, str] | None:
     """Return the (module, name) from which a library object can be imported, or None if there is none."""
+    if value is dataclasses.KW_ONLY:  # it has no name, and is recognized by its identity
+        return "dataclasses", "KW_ONLY"
     module, name = find_random_export(value) or (getattr(value, "__module__", None), getattr(value, "__name__", None))
     if module == "__main__" or not isinstance(module, str) or not isinstance(name, str):
         return None

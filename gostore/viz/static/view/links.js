@@ -3,6 +3,11 @@
 extend(
   Stage,
   class {
+    // Whether `id` is the client outside the cluster. A protocol may also have a node with its name.
+    isOutside(id) {
+      return id === CLIENT && !this.nodes.has(id);
+    }
+
     // In a small cluster, draw a line for every pair of nodes, even if it has no traffic.
     mesh() {
       if (this.mode !== "cluster" || this.nodes.size > MESH_MAX) return;
@@ -33,7 +38,7 @@ extend(
         const [near, top] = [0.6 * from.r, from.y - 0.8 * from.r];
         return [from.x - near, top, from.x, from.y - from.r * (4.5 + 2.5 * aside), from.x + near, top];
       }
-      const bend = this.mode !== "cluster" || a === CLIENT || b === CLIENT ? 0 : this.spokes ? 0.75 : 0.14;
+      const bend = this.mode !== "cluster" || this.isOutside(a) || this.isOutside(b) ? 0 : this.spokes ? 0.75 : 0.14;
       const mx = (from.x + to.x) / 2;
       const my = (from.y + to.y) / 2;
       const kx = mx + (this.cx - mx) * bend + (to.y - from.y) * aside;
@@ -75,7 +80,7 @@ extend(
           total += rate;
           if (rate > 0.2 && (busiest === null || rate > link.rates[busiest])) busiest = kind;
         }
-        if (busiest === null && (this.nodes.size > MESH_MAX || link.a === CLIENT || link.b === CLIENT)) {
+        if (busiest === null && (this.nodes.size > MESH_MAX || this.isOutside(link.a) || this.isOutside(link.b))) {
           link.line.remove();
           this.links.delete(key);
           continue;

@@ -10,7 +10,7 @@ extend(
       for (const [from, to, kind, count] of pulses) {
         const [a, b] = [from, to].map((id) => (this.nodes.has(id) ? id : CLIENT));
         if (a === b) continue;
-        sight ||= a === CLIENT || b === CLIENT;
+        sight ||= !this.nodes.has(a) || !this.nodes.has(b);
         // A dropped message is animated on the link, but does not count towards its width.
         if (kind !== "drop") this.link(a, b).rates[kind] += count;
         if (this.walking || this.still.matches || document.hidden || !this.width) continue;
