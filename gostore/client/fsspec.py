@@ -316,7 +316,11 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_AbsoluteLocationMeta):
         """Open a file, as in fsspec.
 
         If the ``with`` block raises an exception, nothing is written. This holds for text and compressed files too.
+        By default, text is UTF-8 and lines are written with ``\\n``, so that all systems store the same bytes.
         """
+        if "b" not in mode:
+            options["encoding"] = options.get("encoding") or "utf-8"
+            options.setdefault("newline", None if "r" in mode else "\n")
         if "r" in mode or ("b" in mode and compression is None):
             return super().open(path, mode, block_size, cache_options, compression, **options)
         text_options = {name: options.pop(name) for name in ("encoding", "errors", "newline") if name in options}

@@ -6,6 +6,7 @@ import contextlib
 import functools
 import importlib
 import importlib.util
+import os
 import sys
 import sysconfig
 import types
@@ -21,11 +22,11 @@ _PYTHON: Final = (sysconfig.get_paths()["stdlib"], sysconfig.get_paths()["platst
 
 _FOREIGN: Final = tuple(Path(folder).resolve() for folder in (*_PYTHON, PACKAGE_ROOT))
 
-GIVEN: Final = ("datetime", "itertools", "numpy", "os", "pickle", "posix", "random", "secrets", "time", "uuid")
-"""The modules for which a node imports a replacement instead of the original."""
+GIVEN: Final = ("datetime", "itertools", "numpy", "os", os.name, "pickle", "random", "secrets", "time", "uuid")
+"""The modules for which a node imports a replacement instead of the original. ``os.name`` is posix or nt."""
 
 _DIFFERENT: Final = {
-    "datetime": {"now", "today", "utcnow"}, "numpy": {"random"}, "os": {"getrandom", "urandom"}, "posix": {"urandom"}
+    "datetime": {"now", "today", "utcnow"}, "numpy": {"random"}, "os": {"getrandom", "urandom"}, os.name: {"urandom"}
 }  # fmt: skip
 """The names that behave differently on a node, for the replaced modules in which only a few names do."""
 

@@ -63,9 +63,9 @@ def options(cluster: Testbed) -> dict[str, Any]:
 
 def test_a_url_is_enough(options: dict[str, Any]) -> None:
     fsspec.register_implementation("gostore", GoStoreFileSystem, clobber=True)  # as the entry point does
-    with fsspec.open("gostore://urls/a.txt", "w", **options) as file:
+    with fsspec.open("gostore://urls/a.txt", "w", newline="", **options) as file:
         file.write("süß\n")
-    with fsspec.open("gostore://urls/a.txt", "a", **options) as file:
+    with fsspec.open("gostore://urls/a.txt", "a", newline="", **options) as file:
         file.write("two\n")
     with fsspec.open("gostore://urls/a.txt", **options) as file:
         assert file.read().decode() == "süß\ntwo\n"

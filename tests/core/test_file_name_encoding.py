@@ -1,7 +1,5 @@
 from __future__ import annotations
 
-import os
-
 from hypothesis import example, given
 from hypothesis import strategies as st
 
@@ -24,4 +22,4 @@ def test_ordinary_names_are_stored_as_they_are(name: str) -> None:
 
 
 def test_names_as_python_writes_them() -> None:
-    assert file_name_encoding.from_text(os.fsdecode(b"/d/caf\xe9")) == "/d/" + file_name_encoding.from_local(b"caf\xe9")
+    assert file_name_encoding.from_text("/d/caf\udce9") == "/d/" + file_name_encoding.from_local(b"caf\xe9")

@@ -66,5 +66,5 @@ def test_a_notebook_shows_the_line_of_the_user_and_all_lines_of_a_defect() -> No
         assert message in text
         assert ".py" not in text
     for text, function in ((whole, "in simulate("), (whole_mine, "in SimRunner.run_sync("), (defect, "in simulate(")):
-        assert "gostore/sim/" in text
+        assert "gostore/sim/" in text.replace("\\", "/")
         assert function in text

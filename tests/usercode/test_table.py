@@ -92,7 +92,7 @@ def notebook(folder: Path) -> Iterator[Notebook]:
         run(ROLES)
         for way, cells in WAYS.items():
             for cell in cells:
-                run(cell.replace("{folder!r}", repr(str(folder))).replace("{folder}", str(folder)))
+                run(cell.replace("{folder!r}", repr(str(folder))).replace("{folder}", folder.as_posix()))
             notebook.called[way] = int(run(f"classes[{way!r}] = Mine; del Mine; print(classes[{way!r}]().answer())"))
         yield notebook
     finally:

@@ -131,7 +131,7 @@ class ProtocolEnvironment:
                 return virtual_time.time_module(self._shown(), self.sleep)
             case _ if (entropy := self._entropy()) is None:
                 return imported(name)
-            case "os" | "posix":
+            case "os" | "posix" | "nt":
                 return virtual_random.os_module(entropy)
         return virtual_random.load_fresh_module(name, {**vars(builtins), "__import__": self.modules.find})
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import random
 import time
 import uuid
@@ -48,8 +49,11 @@ CLOCKS: Final = {
     "time.perf_counter_ns()": 1e9,
     "time.process_time()": 1,
     "time.thread_time_ns()": 1e9,
-    "time.clock_gettime(time.CLOCK_REALTIME)": 1,
-    "time.clock_gettime_ns(time.CLOCK_MONOTONIC)": 1e9,
+    **(
+        {"time.clock_gettime(time.CLOCK_REALTIME)": 1, "time.clock_gettime_ns(time.CLOCK_MONOTONIC)": 1e9}
+        if hasattr(time, "clock_gettime")
+        else {}
+    ),
     "time.mktime(time.localtime())": 1,
     "__import__('calendar').timegm(time.gmtime())": 1,
     "int(time.strftime('%S'))": 1,
@@ -93,7 +97,7 @@ CHANCE: Final = [
     "Generator(PCG64()).random()",
     "Generator(np.random.MT19937()).random()",
     "SeedSequence().generate_state(2).tolist()",
-    "__import__('posix').urandom(8)",
+    f"__import__({os.name!r}).urandom(8)",
 ]
 
 STEADY: Final = ("monotonic", "perf_counter", "process_time", "thread_time", "MONOTONIC")
