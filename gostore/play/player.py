@@ -285,10 +285,11 @@ class Player(DebuggerWidget):
             document, positions = document_of(game, self.title, self._prologue, too_late, self.landmarks)
             violation = GameJournal(game).sentence()
         view = {name: value for name, value in self.view.items() if name not in ("nodes", "before", "flight")}
+        subjects = [repr(option.step.what) for option in self._options]  # two messages may have the same words
         return document.finished(
             key="game", note=self._note, clock="step", violation=violation, turning=turning,
             canAnalyse=bool(violation) and last not in self._turning, isShort=True,
-            game=view | {"scope": self.scope, "positions": positions},
+            game=view | {"scope": self.scope, "positions": positions, "subjects": subjects},
         )  # fmt: skip
 
     def _nodes(self, held: Mapping[str, Mapping[str, str]], events: Sequence[Event] = ()) -> dict[str, Any]:

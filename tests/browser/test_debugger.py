@@ -140,7 +140,7 @@ def _play_by_keyboard(page: DebuggerPage) -> None:
 
     choose("ask: enter", 1)
     assert page.driver.switch_to.active_element.get_attribute("data-option"), "the focus stays at a choice"
-    choose("enter ← n1", 2)
+    choose("from n1: enter", 2)
     assert page.texts(".gd-change") == ["heard added enter"]
     page.press("u")
     page.reach(1)

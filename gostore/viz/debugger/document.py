@@ -53,7 +53,6 @@ _STATUS_KINDS: Final = frozenset({"request", "reply", "node_started", "node_fail
 _STORE_STATE: Final[dict[str, Callable[[Mapping[str, Any]], dict[str, Any]]]] = {
     "view": lambda data: {"epoch": data["epoch"], "online": set(data["online"])},
     "master": lambda data: {"master": data["member"]},
-    "raft_leader": lambda data: {f"elected in {data['group']}, term": data["term"]},
 }
 """The store's nodes have no attributes to show, but these kinds of event say what a node knows."""
 
@@ -110,7 +109,7 @@ class Document:
             self._encode_changes()
         self._run, self._start, self._row_of_input, self._rows_of_node, self._encoded = run, len(self), {}, {}, 0
         shown = self._add_rows(run, first, self._restated(run.rows[:first]))
-        self._add_bands(run, shown)
+        self._add_bands(run, shown, first)
         self._add_marks(run, shown)
         for node, program in run.history.programs.items():
             lines = program.source.source.rstrip().split("\n")
@@ -209,7 +208,10 @@ class Document:
         self._sends.append((event, number))
         to, content = data.get("to") or "an address", data.get("content", b"")
         if data.get("service") != PROTOCOL:
-            label, text = frame_of(data), self._texts[f"{{'request': {data.get('request')}, 'bytes': {data['bytes']}}}"]
+            label, text = (
+                _store_type(data),
+                self._texts[repr({name: data.get(name) for name in ("frame", "request", "bytes")})],
+            )
         else:
             label, text = data["function"], self._text_of(run.contents.get(id(event), content))
             if data["bytes"] > LARGE_BYTES:
@@ -225,7 +227,7 @@ class Document:
         else:  # the journal lacks the send
             number, is_own = len(self._messages), data.get("service") == PROTOCOL
             text = self._texts[""] if arrived is None else self._text_of(arrived)
-            label = data["function"] if is_own else frame_of(data)
+            label = data["function"] if is_own else _store_type(data)
             self._messages.append((self._nodes[str(data["from"])], self._texts[event.node], self._types[label], text))
         if (short := self._alterations.get(number)) is not None:
             self._altered[number] = self._texts[short] if arrived is None else self._text_of(arrived)
@@ -249,24 +251,29 @@ class Document:
             number = self._text_of_content[content] = self._texts[_message_text(content)]
         return number
 
-    def _add_bands(self, run: Run, indexes: Sequence[int]) -> None:
+    def _add_bands(self, run: Run, indexes: Sequence[int], first: int) -> None:
         last = len(self) - 1
-        events = [(index, event) for index, row in enumerate(run.rows) for event in row.events
+        events = [(index, event) for index, row in enumerate(run.rows[first:], first) for event in row.events
                   if event.kind in _STATUS_KINDS or event.kind == "fault"]  # fmt: skip
         faults = {id(event) for event in injected_faults(run.causality)}
         changes = [
             (indexes[row], event) for row, event in events if id(event) in faults or event.kind == "node_started"
         ]
-        for band in fault_bands(changes, last, list(self._nodes)):
+        # A node that is down or holds a lock at the end of the previous part stays so.
+        names = list(self._nodes)
+        begun = {
+            names[node]: (look, self._start) for node, look, _, end, _ in self._bands
+            if look in (INSIDE, DOWN) and end >= self._start
+        }  # fmt: skip
+        for band in fault_bands(changes, last, names):
             self._bands.append((self._nodes[band.node], band.look, max(band.first, self._start), band.last, band.label))
-        begun: dict[str, tuple[str, int]] = {}
         for row, event in events:
             if event.kind != "fault" and (status := state_after([event])) is not None:
                 if (before := begun.pop(event.node, None)) is not None:
                     self._bands.append((self._nodes[event.node], before[0], before[1], indexes[row], before[0]))
                 if status in (INSIDE, DOWN):
                     begun[event.node] = status, max(indexes[row], 0)
-        self._bands += [(self._nodes[node], look, first, last + 1, look) for node, (look, first) in begun.items()]
+        self._bands += [(self._nodes[node], look, row, last + 1, look) for node, (look, row) in begun.items()]
 
     def _add_marks(self, run: Run, indexes: Sequence[int]) -> None:
         facts = sorted({max(indexes[run.row_of(event)], 0) for event in run.facts})
@@ -339,6 +346,11 @@ class Document:
             "selection": self._selection, "states": states, "sources": sources,
             "sourceOf": {node: sources.index(source) for node, source in self._sources.items()}, **more,
         }  # fmt: skip
+
+
+def _store_type(data: Mapping[str, Any]) -> str:
+    """Return the type of a message of GoStore's own services: the remote function, or else the kind of frame."""
+    return frame_of(data).rpartition(" ")[2]
 
 
 def _message_text(content: bytes | str) -> str:

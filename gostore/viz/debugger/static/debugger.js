@@ -52,6 +52,8 @@ class Debugger {
       make("div", { class: "gd-bar" }, this.title,
         button("analyse", "Find the turning point", "Find the step after which the violation was unavoidable", () => this.request({ type: "analyse" }, "Looking for the turning point …")),
         button("take-over", "Take over from here", "Be the network from this step on (O)", () => this.request({ type: "branch", step: this.trace.stepAt(this.cursor) }, "Starting the game …")),
+        button("search-failure", "Show me how it breaks", "Search the orders of steps for a short failure", () => this.request({ type: "search" }, "Searching …")),
+        button("again", "Start again", "Forget all branches", () => this.request({ type: "again" })),
         button("return", "Back to the run", "Leave the game", () => this.request({ type: "return" })),
         button("save", "Save", "Save as one HTML file that works without the notebook", () => ((this.isSaving = true), this.say("Writing the page …"), this.model.send({ type: "save" }))),
         button("full", "Full screen", "Use the whole screen (F)", () => (document.fullscreenElement ? document.exitFullscreen() : this.root.requestFullscreen())),
@@ -66,7 +68,7 @@ class Debugger {
         group(button("scope", "Selection", "Only the steps that explain the failure, or that you asked for (E)", () => ((this.isScoped = !this.isScoped), this.filter())),
           button("causes", "Causes", "Only the causes of this step (C)", () => ((this.causes = this.causes ? null : this.trace.causesOf((this.effect = this.cursor))), (this.isScoped = false), this.filter()))),
         group(button("zoom-out", "−", "Zoom out (−)", () => this.diagram.zoomBy(1)), button("zoom-in", "+", "Zoom in (+)", () => this.diagram.zoomBy(-1)))),
-      this.chips, this.overview.element, make("div", { class: "gd-main" }, this.diagram.element, this.inspector.element, this.help), this.moves.element, this.note);
+      this.chips, this.overview.element, make("div", { class: "gd-main" }, this.diagram.element, this.moves.element, this.inspector.element, this.help), this.note);
   }
 
   // -- the kernel
@@ -303,7 +305,7 @@ class Debugger {
   drawChips() {
     const { trace } = this;
     const focused = [...this.chips.querySelectorAll("button")].indexOf(document.activeElement);
-    const toggles = (name, hidden, all, labelOf) => make("span", { class: "gd-group" }, ...all.slice(0, CHIPS_MAX).map((item) => {
+    const toggles = (name, hidden, all, labelOf) => all.slice(0, CHIPS_MAX).map((item) => {
       const chip = this.button(name, "", "Click to hide or show; Shift-click to show only this", (event) => {
         const isAlone = hidden.size === all.length - 1 && !hidden.has(item);
         if (event.shiftKey) all.forEach((other) => (other === item || isAlone ? hidden.delete(other) : hidden.add(other)));
@@ -314,7 +316,7 @@ class Debugger {
       chip.setAttribute("aria-pressed", !hidden.has(item));
       chip.append(labelOf(item));
       return chip;
-    }));
+    });
     const places = trace.marks.map(([kind, row, label]) => {
       const chip = this.button("mark", `${label} ${trace.stepAt(row)}`, (kind === "turning" && trace.turning) || `Go to step ${trace.stepAt(row)}`, () => this.go(row));
       chip.dataset.kind = kind;
@@ -333,8 +335,8 @@ class Debugger {
       else this.goToMatch(-1);
     }));
     const types = [...trace.types.keys()].sort((one, other) => (trace.types.length > CHIPS_MAX ? trace.typeCounts[other] - trace.typeCounts[one] : 0));
-    this.chips.replaceChildren(toggles("node", this.hiddenNodes, trace.lanes, (node) => trace.nodes[node]), toggles("type", this.hiddenTypes, types, (type) => this.typeLabel(type)),
-      make("span", { class: "gd-group gd-places" }, ...clues, ...places));
+    const filters = [...toggles("node", this.hiddenNodes, trace.lanes, (node) => trace.nodes[node]), ...toggles("type", this.hiddenTypes, types, (type) => this.typeLabel(type))];
+    this.chips.replaceChildren(make("span", { class: "gd-group gd-toggles" }, ...filters), make("span", { class: "gd-group gd-places" }, ...clues, ...places));
     if (focused >= 0) (this.chips.querySelectorAll("button")[focused] ?? this.root).focus({ preventScroll: true });
   }
 
@@ -354,6 +356,7 @@ class Debugger {
     const focused = document.activeElement;
     const offered = {
       analyse: this.model && trace.canAnalyse && !trace.isShort, "take-over": this.model && trace.canBranch,
+      "search-failure": this.model && trace.game, again: this.model && trace.game,
       return: this.model && trace.canReturn, save: this.model, scope: trace.selection?.length, full: this.model && document.fullscreenEnabled,
     };
     for (const [name, isOffered] of Object.entries(offered)) controls[name].hidden = !isOffered;

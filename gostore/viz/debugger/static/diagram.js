@@ -101,7 +101,7 @@ class Diagram {
     element.append(
       make("span", { class: "gd-number", style: `width: ${this.left - (hasTime ? 66 : 8)}px` }, step < 0 || step === trace.rows.step[row - 1] ? "" : String(step)),
       hasTime ? make("span", { class: "gd-time" }, trace.rows.time[row].toFixed(trace.rows.time[row] < 100 ? 4 : 2)) : "",
-      make("span", { class: "gd-words", style: `margin-left: ${this.right - this.left + 12}px` }, ...flags, ...app.sentenceOf(row), " ", make("code", {}, fields)),
+      make("span", { class: "gd-words", style: `margin-left: ${this.right - this.left + 12}px` }, ...flags, ...app.sentenceOf(row), " ", fields && make("code", {}, fields)),
     );
     element.title = element.lastChild.textContent.slice(0, 400);
     Object.assign(element.dataset, { current: this.isCurrent(row), found: app.isFound(row), mark: marks[0]?.[0] ?? "", ahead: Boolean(trace.game) && row > app.cursor });

@@ -14,10 +14,7 @@ class Moves {
     this.scope = make("p", { class: "gd-scope" });
     this.branches = make("span", { class: "gd-branches" });
     this.options = make("div", { class: "gd-options" });
-    this.actions = make("span", { class: "gd-group" },
-      app.button("search-failure", "Show me how it breaks", "Search the orders of steps for a short failure", () => app.request({ type: "search" }, "Searching …")),
-      app.button("again", "Start again", "Forget all branches", () => app.request({ type: "again" })));
-    this.element = make("section", { class: "gd-moves" }, make("div", { class: "gd-bar" }, this.lights, this.branches, this.actions), this.scope, this.options);
+    this.element = make("section", { class: "gd-moves" }, make("div", { class: "gd-bar" }, this.lights, this.branches), this.scope, this.options);
   }
 
   draw() {
@@ -25,7 +22,6 @@ class Moves {
     const { game } = trace;
     this.element.hidden = !game;
     if (!game) return;
-    this.actions.hidden = Boolean(trace.offline);
     const position = game.positions[cursor];
     const isCurrent = position === game.at;
     this.element.dataset.busy = pending > 0;
@@ -49,18 +45,20 @@ class Moves {
   drawOptions() {
     const { app } = this;
     const { game, nodes } = app.trace;
-    const columns = nodes.map((name, node) => make("div", { "data-node": node, role: "group", "aria-label": name }, make("b", {}, name)));
+    const columns = nodes.map((name, node) => make("div", { "data-node": node, role: "group", "aria-label": name }, make("b", {}, name), make("div")));
     const lines = new Map(); // a move -> its line, to which its variants are added
     game.options.forEach(([node, kind, words, off], option) => {
-      const [sign, meaning] = VARIANTS[kind] ?? [words, kind === "message" ? `deliver ${words}` : words];
+      // The sender comes first, because the end of a long message is cut off.
+      const [sign, meaning] = VARIANTS[kind] ?? (kind === "message" ? [words.replace(/^(.*) ← (.*)$/s, "from $2: $1"), `deliver ${words}`] : [words, words]);
+      const key = `${node} ${game.subjects[option]} ${words}`;
       const title = game.hints[option] || meaning;
       const button = make("button", { "data-option": option, "data-kind": kind, title: off || title, "aria-label": VARIANTS[kind] ? `${title}: ${words}` : title }, sign);
       button.disabled = Boolean(off);
       button.onclick = () => app.pending || app.request({ type: "act", option });
-      if (VARIANTS[kind]) lines.get(`${node} ${words}`)?.append(button);
-      else lines.set(`${node} ${words}`, columns[node].appendChild(make("div", {}, button)));
+      if (VARIANTS[kind]) lines.get(key)?.append(button);
+      else lines.set(key, columns[node].lastChild.appendChild(make("span", { class: "gd-move" }, button)));
     });
-    this.options.replaceChildren(...columns.filter((column) => column.children.length > 1));
+    this.options.replaceChildren(...columns.filter((column) => column.lastChild.children.length));
   }
 
   // Return the last position of each execution that has been tried.
