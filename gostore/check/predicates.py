@@ -48,6 +48,11 @@ def satisfies(argument: str, predicate: Predicate, nodes: Mapping[str, Any], nam
         raise
     except AssertionError as error:
         raise _misuse(argument, predicate, f"failed an assertion ({error})") from error
+    return truth_of(argument, predicate, result)
+
+
+def truth_of(argument: str, predicate: Predicate, result: Any) -> bool:
+    """Convert the result of a predicate to a boolean. Raises :class:`ConfigError` for a description of a violation."""
     if str(getattr(result, "dtype", "")) == "bool":
         return bool(result.all())  # a NumPy boolean or boolean array
     if result is None or isinstance(result, Number) or (isinstance(result, Sized) and not len(result)):

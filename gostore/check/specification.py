@@ -315,6 +315,16 @@ class Specification:
         """The name of the invariant function (the field ``always``), or "" if there is none."""
         return "" if self.always is None else name_of(self.always)
 
+    def without(self, *functions: str) -> Self:
+        """Return a copy without the named functions of the nodes, and without ``peek`` if no other one is left."""
+        others = {"always", "sometimes", "eventually", "prune"} - set(functions)
+        peek = self.peek if any(getattr(self, name) is not None for name in others) else None
+        return self.replace(**dict.fromkeys(functions), peek=peek)
+
+    def with_timers(self, timers: int) -> Self:
+        """Return a copy with a budget of ``timers`` for all nodes together, unless each node has its own."""
+        return self if isinstance(self.timers, Mapping) else self.replace(timers=min(timers, BUDGET_MAX))
+
     def replace(self, **changes: Any) -> Self:
         """Return a copy in which the given fields are changed. A class as ``protocol`` fills roles that have none."""
         if "protocol" in changes and any(role.protocol is None for role in roles_in(self.protocol).values()):

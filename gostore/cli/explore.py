@@ -40,9 +40,21 @@ from gostore.core.errors import BadRequest
     help="An invariant in the file: a function that gets the nodes' objects by name and returns what is wrong.",
 )  # fmt: skip
 @click.option(
-    "--peek", metavar="REQUEST", help="Pass each node's reply to this request to the invariant, instead of its object."
+    "--sometimes", metavar="FUNCTION",
+    help="A function in the file that must return True in some reachable state. The shortest way there is shown.",
+)  # fmt: skip
+@click.option(
+    "--eventually", metavar="FUNCTION",
+    help="A function in the file that must come to return True in every fair execution, once faults stop.",
+)  # fmt: skip
+@click.option(
+    "--peek", metavar="REQUEST", help="Pass each node's reply to this request to the functions, instead of its object."
 )
-@click.option("--timers", default=2, show_default=True, type=click.IntRange(0, 50), help="Timer expiries per run.")
+@click.option(
+    "--timers", metavar="N|NODE=N,...",
+    help="Timer expiries per run: a total, or a budget for each node, as in n1=2,n3=1. The default is 2, or 200 in "
+    "the random mode.",
+)  # fmt: skip
 @click.option("--crashes", default=0, show_default=True, type=click.IntRange(0, 50), help="Power failures per run.")
 @click.option("--channels", default="lossy", show_default=True, type=click.Choice(["lossy", "fifo"]))
 @click.option(
@@ -50,6 +62,18 @@ from gostore.core.errors import BadRequest
     help="Interchangeable nodes, such as n2,n3,n4. The search verifies the symmetry, and skips the states that differ "
     "only in these names. Repeat the option for another group.",
 )  # fmt: skip
+@click.option(
+    "--partition", multiple=True, metavar="NODE,...",
+    help="A group of nodes that no message enters or leaves. Repeat the option for another group.",
+)  # fmt: skip
+@click.option(
+    "--prune", metavar="FUNCTION", help="A function in the file: no step follows a state in which it is True."
+)
+@click.option(
+    "--mode", default="exhaustive", show_default=True, type=click.Choice(["exhaustive", "random"]),
+    help="The random mode finds deep bugs in large instances, but never reports that a property holds.",
+)  # fmt: skip
+@click.option("--seed", type=int, help="The seed of the random mode. The default is 0.")
 @click.option("--limit", "limit_s", default=45.0, show_default=True, type=float, metavar="SECONDS")
 @checking_command
 def explore(
@@ -60,11 +84,17 @@ def explore(
     initial: str | None,
     kinds: tuple[str, ...],
     always: str | None,
+    sometimes: str | None,
+    eventually: str | None,
     peek: str | None,
-    timers: int,
+    timers: str | None,
     crashes: int,
     channels: str,
     symmetric: tuple[str, ...],
+    partition: tuple[str, ...],
+    prune: str | None,
+    mode: str,
+    seed: int | None,
     limit_s: float,
 ) -> None:
     """Model check a protocol class, and show the shortest counterexample.
@@ -73,7 +103,7 @@ def explore(
 
     The search tries every interleaving of messages, timers and crashes within the given bounds. The exit status is 0
     if the properties hold, 1 for a violation, 2 if the file or an option is invalid, and 3 if the search is
-    inconclusive: it was cut off, or no property was given or evaluated.
+    inconclusive: it was cut off or random, or no property was given or evaluated.
     """
     from gostore.check.initial_value import FROM_HISTORY
     from gostore.check.specification import Specification
@@ -81,26 +111,32 @@ def explore(
     from gostore.usercode.reference_loading import load_reference
 
     module, protocol = load_reference(where, "protocol", context=where)
-    invariant = None
-    if always is not None and (invariant := getattr(module, always, None)) is None:
-        raise BadRequest(f"--always {always}: {where.rpartition(':')[0]} has no such function")
+    named = {"always": always, "sometimes": sometimes, "eventually": eventually, "prune": prune}
+    functions: dict[str, Any] = {
+        option: getattr(module, name, None) for option, name in named.items() if name is not None
+    }
+    if missing := [option for option, function in functions.items() if function is None]:
+        raise BadRequest(f"--{missing[0]} {named[missing[0]]}: {where.rpartition(':')[0]} has no such function")
     requests = _requests(ask, vars(module))
     spec = Specification(
-        protocol, nodes, channels=channels, ask=requests, timers=timers, crashes=crashes, check=_check(check),
-        initial=FROM_HISTORY if initial is None else json_or_text(initial), kinds=_kinds(kinds), always=invariant,
-        symmetric=[[name.strip() for name in group.split(",")] for group in symmetric] or None,
-        peek=peek,
+        protocol, nodes, channels=channels, ask=requests, timers=_timers(timers), crashes=crashes, check=_check(check),
+        initial=FROM_HISTORY if initial is None else json_or_text(initial), kinds=_kinds(kinds),
+        symmetric=_groups(symmetric), partition=_groups(partition), peek=peek, **functions,
     )  # fmt: skip
-    result = search(spec, limit_s=limit_s)
+    result = search(spec, limit_s=limit_s, mode=mode, seed=seed)
+    witness = result.witness
     if wants_json():
         summary: dict[str, Any] = {"found": result.found, "steps": list(result.steps), "worlds": result.worlds}
         summary |= {"complete": result.complete, "token": result.token, "wall_s": round(result.wall_s, 3)}
         summary["distinct_states"] = result.distinct_states
+        summary["witness"] = witness and {"steps": list(witness.steps), "token": witness.token}
         print_json(summary | result.verdict_fields())
     else:
         click.echo(escape_control_characters(str(result), lines=True))
         if result.token is not None:
             click.echo(f"\nToken: {result.token}")
+        elif result.found is None and witness is not None:
+            click.echo(f"\nToken of the witness: {witness.token}")
     sys.exit(result.exit_status)
 
 
@@ -121,6 +157,29 @@ def _check(text: str | None) -> Any:
     if not is_custom_model(model):
         raise BadRequest(f"--check {text}: a model needs a method step(state, operation)")
     return model
+
+
+def _groups(texts: tuple[str, ...]) -> list[list[str]] | None:
+    """Parse a repeated option such as ``n1,n2`` into groups of nodes."""
+    return [[name.strip() for name in group.split(",")] for group in texts] or None
+
+
+def _timers(text: str | None) -> int | dict[str, int]:
+    """Parse ``--timers``: a total such as ``3``, or budgets such as ``n1=2,n3=1``."""
+    from gostore.check.specification import DEFAULT_TIMERS
+
+    if text is None:
+        return DEFAULT_TIMERS
+    try:
+        if "=" not in text:
+            return int(text)
+        budgets = [item.split("=") for item in text.split(",")]
+        by_node = {node.strip(): int(most) for node, most in budgets}
+    except ValueError:
+        raise BadRequest(f"--timers {text}: expected a number, or budgets such as n1=2,n3=1") from None
+    if len(by_node) < len(budgets):
+        raise BadRequest(f"--timers {text}: a node is named twice")
+    return by_node
 
 
 def _kinds(texts: tuple[str, ...]) -> dict[str, str | None] | None:

@@ -102,7 +102,7 @@ class Exploration(Verdict):
         It is None if a schedule cannot express the counterexample. A schedule controls neither which timer expires nor
         whether a save survives a crash.
         """
-        if self._token is None or self._setup is None or self._token.kind == "eventually":
+        if self._token is None or self._setup is None:
             return None
         if self._schedule is _UNKNOWN:
             self._schedule = schedule_of(self._token, self._setup, self._always)

@@ -52,18 +52,20 @@ NEEDS_PEEK: Final = (
 )
 
 
-def model_check(subject: ProtocolSubject, spec: Specification, start: Any, worlds_max: int, answers: bool) -> None:
+def model_check(
+    subject: ProtocolSubject, spec: Specification, start: Any, worlds_max: int, answers: bool, **options: Any
+) -> None:
     """Model-check the student's class, and record the coverage and any loss of points on the submission ``subject``.
 
     The arguments are those of :meth:`~gostore.lab.class_under_test.ProtocolSubject.explore`. Raises :class:`Wrong` for
     a violation.
     """
-    if spec.always is not None and spec.peek is None:
+    if spec.reads_nodes and spec.peek is None:
         raise Inconclusive(NEEDS_PEEK, hint="This is a mistake in the lab's checks. Tell your teacher.")
     try:
         with_class = spec.replace(protocol=subject.program())
         with subject.on_one_cpu():
-            result = search(with_class, start=start, worlds_max=worlds_max, limit_s=UNLIMITED_S)
+            result = search(with_class, start=start, worlds_max=worlds_max, limit_s=UNLIMITED_S, **options)
     except PolicyError as error:
         _refuse_class(subject, spec, error, start, answers)
         return
@@ -71,6 +73,8 @@ def model_check(subject: ProtocolSubject, spec: Specification, start: Any, world
         raise KeyboardInterrupt
     subject.evidence += _evidence_of(result, worlds_max)
     if result.found is not None:
+        if result.counterexample is None:  # no execution reaches a state that satisfies ``sometimes``
+            raise Wrong(result.sentence)
         if result.continued is not None:
             raise _continued_failure(result, start)
         _replay_failure(subject, spec, result)
@@ -90,7 +94,7 @@ def _evidence_of(result: Exploration, worlds_max: int) -> CheckEvidence:
     if not result.stopped:
         return evidence
     if result.worlds >= worlds_max:
-        return replace(evidence, cut_off=(CutOffSearch(result.worlds, checked.seen["complete_fault_levels"]),))
+        return replace(evidence, cut_off=(CutOffSearch(result.worlds, checked.seen.get("complete_fault_levels", 0)),))
     return replace(evidence, gaps=(f"a search stopped after {result.worlds:,} states: {result.stopped}",))
 
 
@@ -126,7 +130,7 @@ def _refuse_class(subject: ProtocolSubject, spec: Specification, error: PolicyEr
         if cluster.failures:
             raise error
     subject.withhold_points(f"your class cannot be model-checked: {error.message}", NOT_SEARCHABLE)
-    if start is None:
+    if start is None and spec.partition is None and spec.prune is None:
         random_orders(partial(subject.simulate_scenario, spec), spec, answers=answers)
 
 
@@ -137,6 +141,8 @@ def _continued_failure(result: Exploration, start: Any) -> Wrong:
     for event in continued.events:
         start.events.append(event)
     start.events.states = continued.states
+    if _is_of_liveness(result):
+        return Wrong(str(result.found), time_s=max([start.sim.now, *(one.time_s for one in continued.events)]))
     point = result.turning_point(worlds_max=FUTURES_MAX, limit_s=UNLIMITED_S)
     return Wrong(
         f"{result.found}, {plural(len(result.steps), 'step')} later", time_s=continued.about[-1].time_s,
@@ -156,11 +162,18 @@ def _replay_failure(subject: ProtocolSubject, spec: Specification, result: Explo
         return
     subject.searched = spec, str(result.token)
     subject.clusters.append(replay.cluster)
+    if _is_of_liveness(result):
+        raise Wrong(str(result.found), time_s=replay.cluster.sim.now)
     point = replay.turning_point(worlds_max=FUTURES_MAX, limit_s=UNLIMITED_S)
     raise Wrong(
         text, time_s=replay.cluster.sim.now, hint=UNANSWERED if WAITS in text else "", about=replay.about,
         late=_describe_point(point), too_late=replay.event_of(point.step),
     )  # fmt: skip
+
+
+def _is_of_liveness(result: Exploration) -> bool:
+    """Return whether the counterexample violates ``eventually``, so that it has no turning point."""
+    return result.counterexample is not None and result.counterexample.kind == "eventually"
 
 
 def _describe_point(point: TurningPoint) -> str:

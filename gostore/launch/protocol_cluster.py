@@ -17,16 +17,20 @@ from gostore.core.errors import (
     BadRequest,
     ConfigError,
     Forgotten,
+    GoStoreError,
+    NotSupported,
     PolicyError,
     Timeout,
     Unavailable,
+    UnknownFunction,
     Unreachable,
 )
 from gostore.core.events import Event
 from gostore.launch.cluster_dir import FILES, ClusterDirectory
 from gostore.launch.process_cluster import ProcessClusterBase
 from gostore.protocol import auxiliary_programs, prepare_nodes
-from gostore.protocol.class_loading import Runnable
+from gostore.protocol.attribute_values import unpack_attributes
+from gostore.protocol.class_loading import Program, Runnable
 from gostore.protocol.roles import role_of
 from gostore.protocol.saved_value import LIFE
 from gostore.protocol.value_classes import table_of
@@ -34,7 +38,7 @@ from gostore.protocol.values import pack, unpack, unpack_embedded
 from gostore.recordings.input_log import delete_input_logs, read_input_logs
 from gostore.recordings.recording import Recording
 from gostore.system.process.signals import SIGVTALRM
-from gostore.testbed.base import check_number
+from gostore.testbed.base import STATUS_TIMEOUT_S, check_number
 from gostore.testbed.protocol_cluster import ProtocolCluster, attributes_in, unwrap_reply
 from gostore.testbed.recording_builder import recording_of
 from gostore.testbed.state_history import StateHistory, history_of_recording
@@ -107,6 +111,18 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         config = super()._config(name, join, **options)
         own = self._program_of(name)
         return config if own is self._program else replace(config, policies={"protocol": own.source.to_wire()})
+
+    async def _node_objects(self) -> dict[str, Any] | None:
+        copies = {}
+        for name, reply in (await self._ask_all("attribute_values", STATUS_TIMEOUT_S)).items():
+            if isinstance(reply, UnknownFunction):
+                raise NotSupported(f"{name} runs a version of GoStore that cannot send its attributes: use peek=")
+            if isinstance(reply, GoStoreError):
+                return None
+            program = self._program_of(name)
+            cls = program.user_class if isinstance(program, Program) else None
+            copies[name] = unpack_attributes(reply, self.classes, cls or object)
+        return copies
 
     # recording
 

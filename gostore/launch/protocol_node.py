@@ -28,6 +28,7 @@ from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
 from gostore.node_process import StoppableNode, open_real_node, run_forked
 from gostore.programs.program import runnable_of
+from gostore.protocol.attribute_values import pack_attributes
 from gostore.protocol.channels import FifoChannelEndpoint
 from gostore.protocol.driver import SERVICE, Driver
 from gostore.protocol.saved_value import begin_incarnation
@@ -75,6 +76,13 @@ class ProtocolAdmin(ControlService):
     async def status(self, call: Call) -> dict[str, Any]:
         """Return this node's status report. It has no metrics until the user's protocol has started on the node."""
         return self._node.status()
+
+    @remote
+    async def attribute_values(self, call: Call) -> dict[str, Any]:
+        """Return the packed attributes of the user's protocol object. Raises :class:`Unavailable` before its start."""
+        if self._node.driver is None or self._node.driver.core.app is None:
+            raise Unavailable("the protocol is not running")
+        return pack_attributes(self._node.driver.core.app)
 
     @remote
     async def statistics(self, call: Call) -> dict[str, Any]:

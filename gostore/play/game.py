@@ -11,9 +11,12 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, TypeVar
 
+from gostore.check.predicates import satisfies, subject_of
 from gostore.core.errors import BadRequest, PolicyError
 from gostore.explore.counterexample_token import Token, Walk, cut_text, encode_steps, shrink_counterexample, text_of
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
+from gostore.explore.liveness.fair_model import FairModel
+from gostore.explore.liveness.trace_verdict import stall_at_end
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.object_states import HiddenStateFound
 from gostore.explore.model.transitions import Outcome
@@ -57,6 +60,12 @@ class Position:
     children: list[int] = field(default_factory=list)
     after_loss: bool = False
     """Whether a message was dropped on the way here, so that a request may remain unanswered."""
+    reached: bool = False
+    """Whether ``sometimes`` was true here or on the way here."""
+    settled: bool = False
+    """Whether ``eventually`` is true here."""
+    cycle: int = 0
+    """The number of steps up to here that can repeat for ever, if that violates ``eventually``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +89,13 @@ def with_invariant(found: Setup, always: Invariant | None) -> Setup:
     return found if always is None else replace(found, spec=found.spec.replace(always=always, peek=found.peek))
 
 
+def _path_to(position: Position, positions: list[Position]) -> list[Position]:
+    path = [position]
+    while path[-1].parent is not None:
+        path.append(positions[path[-1].parent])
+    return path[::-1]
+
+
 class Game:
     """An interactive game: the tree of protocol executions that a user has tried by hand, and the current position.
 
@@ -97,6 +113,7 @@ class Game:
         """Maps each position that repeats a recorded run to the number of its step in the recording."""
         self._budget = budget
         self.answers = answers
+        self._fair: FairModel | None = None
         self._stale = True
         self._safely(lambda: None)
 
@@ -133,7 +150,7 @@ class Game:
         if len(self.positions) >= POSITIONS_MAX:
             raise BadRequest(f"{POSITIONS_MAX:,} steps were tried; begin a new game")
         parent = self.at
-        position = self._safely(lambda: self._after(self.positions[parent], told, len(self.positions)))
+        position = self._safely(lambda: self._after(self.positions, parent, told))
         self.positions[parent].children.append(position.number)
         self.positions.append(position)
         self.at = position.number
@@ -162,7 +179,9 @@ class Game:
             )
             self.take(("double" if again else kind, node, what, cut))
 
-    def _after(self, parent: Position, told: GameTokenStep, number: int) -> Position:
+    def _after(self, positions: list[Position], after: int, told: GameTokenStep) -> Position:
+        """Return the position that the step ``told`` reaches from the position ``after``; it extends ``positions``."""
+        parent, number = positions[after], len(positions)
         walk = parent.walk.copy()
         step = walk.step_of(told)
         rules, before = walk.rules, walk.world
@@ -179,6 +198,7 @@ class Game:
             position.wrong, position.kind = str(error), error.kind
         else:
             self._judge(position)
+            self._judge_predicates(position, positions)
         return position
 
     def _judge(self, position: Position) -> None:
@@ -188,6 +208,20 @@ class Game:
             position.wrong, position.kind = wrong, "always"
         elif not position.after_loss and rules.is_stuck(world):
             position.wrong, position.kind = rules.clients.at_end(world.clients), "waits"
+
+    def _judge_predicates(self, position: Position, positions: list[Position]) -> None:
+        """Evaluate ``sometimes`` and ``eventually`` for the execution through ``positions`` to the new ``position``."""
+        spec, rules, nodes = self.found.spec, position.walk.rules, position.walk.world.nodes
+        position.reached = position.parent is not None and positions[position.parent].reached
+        if spec.sometimes is not None and not position.reached and not rules.is_restarting(nodes):
+            position.reached = satisfies("sometimes", spec.sometimes, rules.apps(nodes), self.names)
+        if spec.eventually is None or self._fair is None or position.wrong:
+            return
+        position.settled, path = self._fair.is_goal(nodes), _path_to(position, positions)
+        stall = stall_at_end(self._fair, [one.walk.world for one in path], [one.step for one in path if one.step])
+        if stall is not None:
+            position.wrong, position.kind = stall.describe(subject_of("eventually", spec.eventually)), "eventually"
+            position.cycle = stall.cycle
 
     # A step may reveal more node state to track (Depends); all positions are then rebuilt.
 
@@ -214,17 +248,25 @@ class Game:
         walk = Walk(rules)
         words = "All nodes have started." if self.found.start is None else "So far, all is as in the recording."
         first = Position(0, None, None, words, walk.world, None, (), walk)
+        goal = self.found.spec.eventually
+        self._fair = None if goal is None else FairModel(rules, goal)
         self._judge(first)
+        self._judge_predicates(first, [])
         rebuilt = [first]
         for old in self.positions[1:]:
             assert old.parent is not None
             assert old.told is not None
-            rebuilt.append(self._after(rebuilt[old.parent], old.told, old.number))
+            rebuilt.append(self._after(rebuilt, old.parent, old.told))
             rebuilt[old.parent].children.append(old.number)
         self.positions = rebuilt
         self._stale = False
 
     # available moves
+
+    @property
+    def is_pruned(self) -> bool:
+        """Whether the specification's ``prune`` is true in the current position, so that no step follows."""
+        return self._safely(lambda: self.now.walk.rules.is_pruned(self.now.walk.world.nodes))
 
     def possible(self) -> list[Step]:
         """Return the enabled steps, without the drops of a lossy network. There are none after a violation."""
@@ -270,7 +312,8 @@ class Game:
                 yield Option(step.node, step.kind, words, step)
         for node, number in enumerate(world.nodes):
             state = rules.nodes.states[number]
-            if state.app >= 0 and not world.left.timers:
+            is_spent = not world.left.timers or bool(world.node_timers and not world.node_timers[node])
+            if state.app >= 0 and is_spent:
                 for index in state.due():
                     name = state.timers[index][0]
                     yield Option(
@@ -310,10 +353,7 @@ class Game:
 
     def path(self, number: int | None = None) -> list[Position]:
         """Return the nodes of the game tree from its root to the position ``number``, by default the current one."""
-        positions = [self.positions[self.at if number is None else number]]
-        while positions[-1].parent is not None:
-            positions.append(self.positions[positions[-1].parent])
-        return positions[::-1]
+        return _path_to(self.positions[self.at if number is None else number], self.positions)
 
     def step_numbers(self) -> list[int]:
         """Return the step number of each position of :meth:`path`.
@@ -328,10 +368,12 @@ class Game:
     def steps(self) -> list[Step]:
         """Return the steps of the execution that the user has chosen so far.
 
-        Message drops are omitted unless channels are FIFO: in a lossy network, such a message just never arrives.
+        Message drops are omitted unless channels are FIFO: in a lossy network, such a message just never arrives. A
+        violation of ``eventually`` keeps them, because it would otherwise deliver these messages.
         """
         steps = [position.step for position in self.path() if position.step is not None]
-        return steps if self.found.channels == "fifo" else [step for step in steps if step.kind != "lose"]
+        keeps_drops = self.found.channels == "fifo" or self.now.kind == "eventually"
+        return steps if keeps_drops else [step for step in steps if step.kind != "lose"]
 
     def fewest(self) -> tuple[GameTokenStep, ...]:
         """Shrink the current execution by removing unneeded steps one at a time, and return those that remain."""

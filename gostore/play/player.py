@@ -14,6 +14,7 @@ from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import Event
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.diagnosis.turning_point import TurningPoint, turning_point
+from gostore.explore.liveness.trace_verdict import CYCLE_LANDMARK
 from gostore.explore.model.global_state import Budget
 from gostore.explore.replay.recording_replay import RecordingReplay, repeat_run, replay_recording
 from gostore.explore.replay.to_schedule import schedule_of
@@ -240,7 +241,10 @@ class Player(DebuggerWidget):
         """
         self.game.load(steps)
         end, steps_taken = self._last_position(), self.game.step_numbers()[-1]
-        wrong = GameJournal(self.game).sentence() or "No violation"
+        now = self.game.now
+        wrong = GameJournal(self.game).sentence() or ("The state is reached" if now.reached else "No violation")
+        if now.cycle:
+            self.landmarks[self.game.path()[-1 - now.cycle].number] = CYCLE_LANDMARK
         self.game.at = 0
         if not end:
             return f"{wrong}, before the first step."
@@ -256,7 +260,11 @@ class Player(DebuggerWidget):
         self._wrong = story.sentence() if now.wrong else ""
         steps = len(game.path()) - 1
         says = now.words
-        if now.wrong and steps:
+        if now.cycle:
+            self.landmarks[game.path()[-1 - now.cycle].number] = CYCLE_LANDMARK
+        if not now.wrong and game.is_pruned:
+            note = f"{note} No step follows, because prune is true here.".strip()
+        if now.wrong and steps and now.kind != "eventually":
             fewer = len(game.fewest())
             says += f". You broke it in {steps} {'moves' if game.recorded else 'steps'}." + (
                 f" {fewer} are enough." if fewer < steps else " Each of them is needed."
@@ -478,10 +486,14 @@ def play(
     initial: Any = FROM_HISTORY,
     kinds: Mapping[str, str | None] | None = None,
     always: Callable[[Any], object] | None = None,
+    sometimes: Callable[[Any], object] | None = None,
+    eventually: Callable[[Any], object] | None = None,
     peek: str | None = None,
-    timers: int | None = None,
+    timers: int | Mapping[str, int] | None = None,
     crashes: int | None = None,
     others: Mapping[str, Any] | None = None,
+    partition: Sequence[Sequence[str]] | None = None,
+    prune: Callable[[Any], object] | None = None,
     channels: str | None = None,
     token: str | None = None,
     run: Any = None,
@@ -509,13 +521,18 @@ def play(
     is_recording = isinstance(protocol, Recording | RecordingReplay | str | PathLike)
     spec = specification_of(
         nodes if is_recording else protocol, nodes=None if is_recording else nodes, ask=ask, check=check, kinds=kinds,
-        always=always, peek=peek, others=others, channels=channels,
+        always=always, peek=peek, others=others, channels=channels, sometimes=sometimes, eventually=eventually,
+        partition=partition, prune=prune, timers=timers if isinstance(timers, Mapping) else None,
     )  # fmt: skip
     if initial is not FROM_HISTORY:
         spec = spec.replace(initial=initial)
     if is_recording:
         return play_recording(protocol, spec, step=step)
     is_given = isinstance(protocol, Specification)
+    if isinstance(timers, int) and isinstance(spec.timers, Mapping):
+        spec = spec.replace(timers=0)  # the number replaces the budgets of the single nodes
+    if isinstance(timers, Mapping):
+        timers = spec.timer_budget
     timers = fault_limit("timers", timers, spec.timer_budget if is_given else TIMERS)
     crashes = fault_limit("crashes", crashes, spec.crashes if is_given else CRASHES)
     parsed = None if token is None else Token.parse(token)
@@ -533,7 +550,7 @@ def play(
         spec = spec.replace(nodes=list(run.nodes), channels=run.channels, ask=asks_of_run(run))
     if not is_given:
         spec = with_defaults(spec, infers_check=ask is None or run is not None)
-    config = setup_for(spec.replace(timers=min(timers, BUDGET_MAX), crashes=min(crashes, BUDGET_MAX)))
+    config = setup_for(spec.with_timers(timers).replace(crashes=min(crashes, BUDGET_MAX)))
     answers = "any" if parsed is None else parsed.answers
     player = make_player(config, answers=answers, timers=timers, crashes=crashes, not_checked=not_checked)
     if run is not None:

@@ -8,6 +8,7 @@ from typing import Final
 from gostore.check.custom_model import CustomModel
 from gostore.check.deliveries import CHECKS, Delivered
 from gostore.check.history import Outcome
+from gostore.check.predicates import Predicate, name_of, subject_of
 from gostore.check.specification import Specification
 from gostore.play.game import Game
 from gostore.play.steps_to_events import GameJournal
@@ -47,6 +48,11 @@ def lights_of(game: Game, journal: GameJournal) -> list[Light]:
     if spec.always is not None:
         answered = spec.peek is None or any(answer is not None for answer in game.invariant_argument().values())
         lights.append(Light(_readable(spec.invariant_name), kind == "always", kind == "always" or answered))
+    if spec.sometimes is not None:
+        lights.append(Light(_predicate_name("sometimes", spec.sometimes), False, game.now.reached))
+    if spec.eventually is not None:
+        violated = kind == "eventually"
+        lights.append(Light(_predicate_name("eventually", spec.eventually), violated, violated or game.now.settled))
     return [*lights, Light(NO_EXCEPTION, kind == "failed")]
 
 
@@ -59,8 +65,8 @@ def _has_judged(spec: Specification, journal: GameJournal) -> bool:
 
 
 def has_property(spec: Specification) -> bool:
-    """Return whether ``spec`` has a check or an invariant."""
-    return spec.check is not None or spec.always is not None
+    """Return whether ``spec`` has anything to check."""
+    return spec.has_property
 
 
 def describe_checked(spec: Specification) -> str:
@@ -73,6 +79,10 @@ def describe_checked(spec: Specification) -> str:
     sentences = [] if spec.check is None else [_describe_check(spec)]
     if spec.always is not None:
         sentences.append(_summary(spec.always) or f"The invariant {spec.invariant_name} holds.")
+    if spec.sometimes is not None:
+        sentences.append(f"Some execution reaches a state in which {subject_of('sometimes', spec.sometimes)} is true.")
+    if spec.eventually is not None:
+        sentences.append(f"Once faults stop, {subject_of('eventually', spec.eventually)} becomes true.")
     return f"Checked: {' '.join(sentences)}"
 
 
@@ -87,6 +97,11 @@ def _describe_check(spec: Specification) -> str:
 def _summary(function: object) -> str:
     """Return the first line of a function's docstring, or "" if it has none or is another kind of callable."""
     return (function.__doc__ or "").strip().partition("\n")[0] if hasattr(function, "__name__") else ""
+
+
+def _predicate_name(argument: str, predicate: Predicate) -> str:
+    name = name_of(predicate)
+    return argument if name == "<lambda>" else f"{argument} {_readable(name)}"
 
 
 def _readable(name: str) -> str:

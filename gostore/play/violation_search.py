@@ -7,21 +7,19 @@ reach violations that are too deep for the first two.
 
 from __future__ import annotations
 
-import random
+import math
 import time
-from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
-from functools import partial
+from dataclasses import dataclass, replace
 from typing import Final
 
 from gostore.check.specification import BUDGET_MAX, Specification
-from gostore.explore.counterexample_token import Token, shrink_counterexample
-from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
+from gostore.explore.counterexample_token import Token
+from gostore.explore.limits import SearchLimits
+from gostore.explore.model.global_state import Budget
 from gostore.explore.result import Exploration
 from gostore.explore.run import search
-from gostore.explore.search.subsumption_search import Failure, Invariant, violation_in
+from gostore.explore.sampling.session import RandomSession
 from gostore.explore.search_config import Setup
-from gostore.play.game import NETWORKS
 from gostore.play.property_status import has_property
 from gostore.viz.cluster.view_model import plural
 
@@ -35,15 +33,8 @@ WHOLE_WORLDS: Final = 30_000
 RANDOM_SHARE: Final = 0.3
 """The share of the time limit that is reserved for random executions."""
 
-RUNS: Final = 300
-STEPS_PER_NODE: Final = 30
-"""The maximum number of steps per node in each of the ``RUNS`` random executions."""
-
-AVOIDING_SHARE: Final = 0.75
-"""The share of executions in which clients wait until their node would take a request, for example as the leader."""
-
-_WEIGHTS: Final = {"message": (4, 16), "request": (1, 4), "timer": (0.5, 2), "double": (0, 1), "fault": (0.05, 0.5)}
-"""The relative frequencies of the kinds of step. Each execution draws one of the two values for each kind."""
+RANDOM_STEPS: Final = 100_000
+"""The number of steps of all random executions together."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +57,9 @@ def find_violation(found: Setup, budget: Budget, limit_s: float, *, is_partial: 
     """
     end_s = time.monotonic() + limit_s
     exhaustive_end_s = end_s - RANDOM_SHARE * limit_s
-    whole = found.spec.replace(timers=min(budget.timers, BUDGET_MAX), crashes=min(budget.crashes, BUDGET_MAX))
+    # A state that no execution reaches has no steps to show.
+    found = replace(found, spec=found.spec.without("sometimes"))
+    whole = found.spec.with_timers(budget.timers).replace(crashes=min(budget.crashes, BUDGET_MAX))
     part = _small_part(whole)
     result = search(part, start=found.start, limit_s=(1 - RANDOM_SHARE) * limit_s, worlds_max=PART_WORLDS)
     covers_game = result.complete and part is whole
@@ -79,22 +72,14 @@ def find_violation(found: Setup, budget: Budget, limit_s: float, *, is_partial: 
     sentences = [_describe(result, whole, is_partial)]
     token = None
     if not covers_game:
-        played: list[int] = []
-        token = random_counterexample(found, budget, _seeds_until(end_s, played))
-        runs = plural(len(played), "random execution")
+        sampled = random_search(found, budget, RANDOM_STEPS, end_s)
+        token, runs = sampled.counterexample, plural(sampled.checked.seen.get("executions", 0), "random execution")
         sentences.append(f"That is only a part of this game; {runs} of all of it found nothing either.")
     if not has_property(whole):
         sentences.append("No property was checked, so the class may still be wrong.")
     elif is_partial:
         sentences.append("The class may still be wrong in what the game does not check.")
     return SearchAnswer(token, " ".join(sentences))
-
-
-def _seeds_until(end_s: float, played: list[int]) -> Iterator[int]:
-    """Yield up to :data:`RUNS` seeds until the time ``end_s``, and append each to ``played``."""
-    while len(played) < RUNS and time.monotonic() < end_s:
-        played.append(len(played))
-        yield played[-1]
 
 
 def _small_part(spec: Specification) -> Specification:
@@ -107,7 +92,7 @@ def _small_part(spec: Specification) -> Specification:
     timers, crashes = min(spec.timer_budget, SEARCHED), min(spec.crashes, 1)
     if (ask, timers, crashes) == (dict(clients), spec.timer_budget, spec.crashes):
         return spec
-    return spec.replace(ask=ask, timers=timers, crashes=crashes)
+    return spec.with_timers(timers).replace(ask=ask, crashes=crashes)
 
 
 def _describe(result: Exploration, spec: Specification, is_partial: bool) -> str:
@@ -124,79 +109,6 @@ def _describe(result: Exploration, spec: Specification, is_partial: bool) -> str
     return result.sentence
 
 
-def random_counterexample(found: Setup, budget: Budget, seeds: Iterable[int]) -> Token | None:
-    """Play one random execution for each seed, and return the first violation, shrunk; or None if there is none."""
-    remaining = iter(seeds)
-    current: list[int] = []
-
-    def attempts() -> Iterator[int]:
-        yield from list(current)  # the execution that revealed untracked state, and was restarted for that
-        for seed in remaining:
-            current[:] = [seed]
-            yield seed
-
-    def play_all() -> Token | None:
-        rules, always = found.rules(NETWORKS[found.channels], budget), found.spec.always
-        for seed in attempts():
-            if (failure := _random_failure(rules, always, random.Random(seed))) is not None:
-                failure = shrink_counterexample(rules, _thinned(rules, always, failure), always)
-                return Token.of(found, rules, failure.steps, failure.what, failure.kind)
-        return None
-
-    return found.settled(play_all)
-
-
-def _random_failure(rules: Rules, always: Invariant | None, rng: random.Random) -> Failure | None:
-    # Swarm testing: different bugs need different mixtures of messages, timers and faults.
-    weights = {kind: rng.choice(choices) for kind, choices in _WEIGHTS.items()}
-    avoids_refusals = rng.random() < AVOIDING_SHARE
-
-    def choose(world: GlobalState) -> Step | None:
-        enabled: dict[str, list[Step]] = {}
-        for step in rules.steps(world):
-            if not (avoids_refusals and _is_refused(rules, world, step)):
-                enabled.setdefault("fault" if step.cut or step.kind not in weights else step.kind, []).append(step)
-        if kinds := [kind for kind in enabled if weights[kind]]:
-            return rng.choice(enabled[rng.choices(kinds, [weights[kind] for kind in kinds])[0]])
-        return None
-
-    return _first_failure(rules, always, choose, STEPS_PER_NODE * rules.count)
-
-
-def _is_refused(rules: Rules, world: GlobalState, step: Step) -> bool:
-    """Return whether ``step`` is a request that its node refuses at once."""
-    return step.kind == "request" and any(not ok for _, ok, _ in rules.outcome(world, step).told.replies)
-
-
-def _thinned(rules: Rules, always: Invariant | None, failure: Failure) -> Failure:
-    """Remove each step that ``failure`` does not need, from the last to the first, with the steps that depend on it.
-
-    This shortens a long execution much faster than :func:`shrink_counterexample`, which removes single steps only.
-    """
-    for index in reversed(range(len(failure.steps) - 1)):
-        steps = [*failure.steps[:index], *failure.steps[index + 1 :]]
-        shorter = _first_failure(rules, always, partial(_next_enabled, rules, iter(steps)), len(steps))
-        if shorter is not None and shorter.kind == failure.kind:
-            failure = shorter
-    return failure
-
-
-def _next_enabled(rules: Rules, steps: Iterator[Step], world: GlobalState) -> Step | None:
-    enabled = set(rules.steps(world))
-    return next((step for step in steps if step in enabled), None)
-
-
-def _first_failure(
-    rules: Rules, always: Invariant | None, choose: Callable[[GlobalState], Step | None], length: int
-) -> Failure | None:
-    """Take up to ``length`` steps that ``choose`` selects, and return the first violation or None."""
-    world, steps = rules.first(), list[Step]()
-    while len(steps) < length and (step := choose(world)) is not None:
-        steps.append(step)
-        try:
-            world = rules.after(world, step)
-        except ViolationFound as error:
-            return Failure(str(error), error.kind, steps)
-        if always is not None and (violation := violation_in(rules, always, world.nodes)):
-            return Failure(violation, "always", steps)
-    return None
+def random_search(found: Setup, budget: Budget, steps_max: int, end_s: float = math.inf) -> Exploration:
+    """Play random executions of a game, of ``steps_max`` steps in all, until one has a violation or ``end_s``."""
+    return found.settled(lambda: RandomSession(found, budget, 0, SearchLimits(end_s, steps_max)).run())

@@ -108,6 +108,12 @@ class Program:
         program._definitions, program._originals = self._definitions, self._originals
         return program
 
+    @property
+    def user_class(self) -> type | None:
+        """The protocol class as the user's program has it, or None if only a source was given."""
+        defined = self._definitions.get(self.name)
+        return defined if isinstance(defined, type) else None
+
     def user_classes(self) -> list[type]:
         """Return the classes of typed values as the user's program has them; none if only a source was given."""
         bundled = module_bundle.read(self.source.source) if self._definitions else ()

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import asyncio
 import weakref
-from collections.abc import Callable, Hashable, Mapping
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Hashable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import Context
 from dataclasses import dataclass
 from functools import partial
@@ -471,6 +471,17 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         for record in self._places.values():
             if record.wire is not None:
                 record.wire.watch()
+
+    async def _node_objects(self) -> dict[str, Any]:
+        return self.running_apps()
+
+    @contextmanager
+    def _after_callbacks(self, observer: Callable[[Mapping[str, Any]], None]) -> Iterator[None]:
+        self.always(observer)
+        try:
+            yield
+        finally:
+            self._watchers.remove(observer)
 
     @property
     def has_invariants(self) -> bool:

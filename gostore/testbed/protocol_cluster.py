@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
+import asyncio
 import copy
 import logging
 import weakref
 from abc import abstractmethod
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final
 
 from gostore.check.broadcasts import Restart, Submission
 from gostore.check.history import History, Outcome
+from gostore.check.predicates import satisfies
 from gostore.client.nodes import ProcessState
 from gostore.client.status.snapshot import SCHEMA_VERSION
 from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
-from gostore.core.errors import BadRequest, ConfigError, NotSupported, RequestFailed, Timeout
+from gostore.core.errors import BadRequest, ConfigError, NotSupported, RequestFailed, Timeout, Unavailable
 from gostore.core.events import Event
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.lazy_views import load_view
@@ -25,9 +29,13 @@ from gostore.protocol.role_programs import RolePrograms
 from gostore.protocol.value_classes import ClassTable
 from gostore.recordings.recording import Recording
 from gostore.testbed.base import STATUS_TIMEOUT_S, Cluster, check_number
+from gostore.testbed.eventual_condition import ConditionWait
 from gostore.usercode.runtime.error_reports import line_below, note_failure
 
 ASK_TIMEOUT_S: Final = 10.0
+
+PEEK_TIMEOUT_S: Final = 0.5
+"""The time that :meth:`ProtocolCluster.eventually` waits for a node's reply to ``peek``."""
 
 DELIVERIES_KEPT_MAX: Final = 500_000
 """Maximum number of deliveries kept. Beyond it the oldest are dropped, and checks of deliveries become inconclusive.
@@ -292,6 +300,39 @@ class ProtocolCluster(Cluster):
         Real processes raise :class:`NotSupported`.
         """
         raise NotSupported("real processes cannot be stopped after every step: use gs.simulate(...)")
+
+    async def _wait_for_predicate(
+        self, predicate: Callable[[Any], Any], within_s: float, peek: str | None
+    ) -> float | None:
+        def is_true(nodes: Mapping[str, Any] | None) -> bool:
+            return bool(nodes) and satisfies("eventually", predicate, nodes or {}, self.nodes)
+
+        async def is_met() -> bool:
+            return is_true(await (self._node_objects() if peek is None else self._replies_to(peek)))
+
+        wait = ConditionWait(is_met)
+        with self._after_callbacks(partial(wait.notice, is_true)) if peek is None else nullcontext():
+            return await wait.run(within_s)
+
+    async def _replies_to(self, peek: str) -> dict[str, Any]:
+        """Return each running node's reply to the request ``peek``, or None if it refuses or does not reply at once."""
+
+        async def reply_of(name: str) -> Any:
+            try:
+                return await self.ask(name, peek, timeout_s=PEEK_TIMEOUT_S)
+            except (RequestFailed, Timeout, Unavailable):
+                return None
+
+        names = [name for name in self.nodes if self.life_of(name).alive]
+        return dict(zip(names, await asyncio.gather(*map(reply_of, names)), strict=True))
+
+    @abstractmethod
+    async def _node_objects(self) -> dict[str, Any] | None:
+        """Return the protocol object of each running node, or a copy of it; None if one is not available just now."""
+
+    def _after_callbacks(self, observer: Callable[[Mapping[str, Any]], None]) -> AbstractContextManager[None]:
+        """Call ``observer`` with the nodes' objects after each callback in this block. Real processes cannot."""
+        return nullcontext()
 
     def _on_event(self, event: Event) -> None:
         if event.kind == "node_started" and (event.data["incarnation"] > 1 or self.history or self._delivered):

@@ -17,7 +17,7 @@ from gostore.lab.handout import handout, skeleton
 from gostore.lab.known_bugs import mistakes_of, solutions_of
 from gostore.lab.submissions import extract_class_source
 from gostore.lab.ui.notebook_interface import OpenLab
-from gostore.play.violation_search import random_counterexample
+from gostore.play.violation_search import random_search
 
 FOLDER = Path(__file__).parents[2] / "labs"
 LABS = {lab.number: lab for lab in find_labs(FOLDER) if lab.kind == "protocol"}
@@ -43,9 +43,7 @@ def violation(lab: Lab, source: Any, runs: int) -> Token | None:
     spec = lab.specification
     assert spec is not None
     found = setup_for(spec.replace(protocol=extract_class_source(source, lab.class_name)))
-    return random_counterexample(
-        found, Budget(spec.timers, spec.crashes, 0 if spec.channels == "fifo" else 5), range(runs)
-    )
+    return random_search(found, Budget(spec.timer_budget, spec.crashes), 30 * runs).counterexample
 
 
 @pytest.mark.parametrize("number", LABS)

@@ -230,9 +230,7 @@ def turning_point(
             "a turning point is defined for violations of safety, not of eventually=; the counterexample's sentence "
             "names the step after which it is stuck, or the steps that repeat"
         )
-    found = replace(
-        found, spec=found.spec.replace(prune=None) if found.spec.always else found.spec.replace(prune=None, peek=None)
-    )
+    found = replace(found, spec=found.spec.without("prune"))  # a pruned state is not the end of an execution
     always = found.spec.always if always is None else always
     what = (violation or token.what).partition("\n")[0]
     end_s = time.monotonic() + limit_s

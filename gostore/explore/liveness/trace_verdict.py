@@ -71,7 +71,7 @@ def stall_at_end(model: FairModel, worlds: Sequence[GlobalState], steps: Sequenc
 
 def _is_fair_cycle(model: FairModel, state: FairState, cycle: Sequence[Step]) -> bool:
     """Return whether the steps ``cycle``, which lead from ``state`` back to it, can repeat for ever and are fair."""
-    beginnings = set()
+    beginnings: set[FairState] = set()
     while state not in beginnings and len(beginnings) < REPEATS_MAX:
         beginnings.add(state)
         waiting = model.pending(state)

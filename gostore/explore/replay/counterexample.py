@@ -135,8 +135,10 @@ class CounterexampleReplay(ReplayResult):
         """
         shown: dict[str, Any] = {"title": self.violation or (self.token.what if self._is_failure else "")} | options
         stall = self._director.stall
-        if stall is not None and stall.cycle and (event := self.event_of(stall.length - stall.cycle)) is not None:
-            shown.setdefault("landmarks", [(event, CYCLE_LANDMARK)])
+        if stall is not None and stall.cycle and self.step == stall.length:
+            began_s = self._director.began[-stall.cycle]
+            before = [event for event in self.cluster.events if event.time_s < began_s]
+            shown.setdefault("landmarks", [(event, CYCLE_LANDMARK) for event in before[-1:]])
         if "too_late" not in shown and self._is_failure and self.token.steps and self.token.kind != "eventually":
             shown["too_late"] = self.turning_point().step
         director = self._director

@@ -38,7 +38,11 @@ def schedule_of(token: Token, found: Setup, always: Invariant | None = None) -> 
     always = found.spec.always if always is None else always
     if found.names != Specification(nodes=len(found.names)).names:  # a simulation starts with the nodes n1, n2, ...
         return None
-    if found.peek is not None or any(kind == "timer" or cut for kind, _, _, cut in token.steps):
+    if (
+        found.peek is not None
+        or token.kind == "eventually"
+        or any(kind == "timer" or cut for kind, _, _, cut in token.steps)
+    ):
         return None
     steps = _build_schedule(token, found)
     return steps if len(steps) <= STEPS_MAX and _reproduces(steps, found, always) else None

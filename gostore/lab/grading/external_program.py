@@ -15,7 +15,7 @@ from typing import Any, Final
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest
 from gostore.lab.check_coverage import CheckEvidence
-from gostore.lab.checks import Draws, Wrong
+from gostore.lab.checks import Draws, Inconclusive, Wrong
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.errors import NO_GRADE, GraderUnavailable
 from gostore.lab.random_orders import ORDERS, random_orders
@@ -67,11 +67,17 @@ class ProgramSubject(ProtocolSubject):
             raise GraderUnavailable(f"{SUPERVISOR_EXITED}. {NO_GRADE}")
         return super().trouble()
 
-    def _search(self, spec: Specification, start: Any, worlds_max: int, answers: bool) -> None:
+    def _search(self, spec: Specification, start: Any, worlds_max: int, answers: bool, **options: Any) -> None:
         """Run the requests with random message orders instead of model checking. Raises :class:`Wrong` on a failure.
 
-        The random runs earn the points, because no change to the program would make a search possible.
+        The random runs earn the points, because no change to the program would make a search possible. Raises
+        :class:`Inconclusive` for a specification that they cannot judge.
         """
+        if spec.predicates or spec.partition is not None or spec.prune is not None:
+            raise Inconclusive(
+                "sometimes, eventually, partition and prune need the model checker, which cannot run a program",
+                hint="Submit a Python class for this lab.",
+            )
         gap = f"a program cannot be model-checked, so {ORDERS} runs with random message orders replaced the search"
         self.evidence += CheckEvidence(gaps=(gap,))
         random_orders(partial(self.simulate_scenario, spec), spec, answers=answers)

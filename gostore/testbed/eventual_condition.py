@@ -1,0 +1,48 @@
+"""Waits until a user's predicate is true of a running cluster: ``await cluster.eventually(has_leader, within_s=3)``."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Any, Final
+
+POLL_S: Final = 0.02
+"""The shortest interval between two evaluations that no step of a node has caused."""
+
+POLLS_MAX: Final = 5_000
+"""The number of such evaluations in a long wait, whose interval grows accordingly."""
+
+
+class ConditionWait:
+    """One wait for the condition ``is_met``, which a simulation may also report through :meth:`notice`."""
+
+    def __init__(self, is_met: Callable[[], Awaitable[bool]]) -> None:
+        self._is_met = is_met
+        self._noticed = asyncio.Event()
+        self._error: Exception | None = None
+
+    def notice(self, is_met: Callable[[Any], bool], nodes: Any) -> None:
+        """Evaluate the condition after a step of a simulated node. An exception is kept for the waiting caller."""
+        if self._noticed.is_set():
+            return
+        try:
+            if is_met(nodes):
+                self._noticed.set()
+        except Exception as error:
+            self._error = error
+            self._noticed.set()
+
+    async def run(self, within_s: float) -> float | None:
+        """Return the seconds after which the condition was met, or None if that has not happened ``within_s``."""
+        loop = asyncio.get_running_loop()
+        began_s, poll_s = loop.time(), min(max(POLL_S, within_s / POLLS_MAX), 1.0)
+        while not (self._noticed.is_set() or await self._is_met()):
+            if (left_s := began_s + within_s - loop.time()) <= 1e-9:
+                return None
+            with suppress(TimeoutError):
+                async with asyncio.timeout(min(poll_s, left_s)):
+                    await self._noticed.wait()
+        if self._error is not None:
+            raise self._error
+        return loop.time() - began_s
