@@ -233,7 +233,7 @@ class Node(StoppableNode):
 
 
 def main_in_child(config: NodeConfig, sockets: dict[str, socket.socket], ready_fd: int) -> int:
-    """Run a node in a process that the cluster launcher has forked, and return its exit status.
+    """Run a node in a child of a launched cluster's supervisor, and return its exit status.
 
     ``sockets`` holds already bound sockets under the keys ``"tcp"``, ``"udp"`` and ``"rest"``. The outcome of the start
     is reported on ``ready_fd``; see :func:`gostore.node_process.run_forked`.

@@ -1,1 +1,1 @@
-"""Operating system helpers: network addresses, file descriptors, memory, child processes, event loop and terminal."""
+"""Everything that differs between operating systems: files, processes, sockets, memory, event loop and terminal."""
