@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from gostore.system.files.binary_io import read_at
 from gostore.system.procfs import stat_of
 
 _ARM: Final = platform.machine() in ("aarch64", "arm64")
@@ -118,9 +119,9 @@ class IdleDetector:
         turns = []
         for name, (wchan, schedstat) in self._files.items():
             try:
-                if os.pread(wchan, 2, 0)[:1] in (b"0", b"") and self._runs(name):
+                if read_at(wchan, 2, 0)[:1] in (b"0", b"") and self._runs(name):
                     return BUSY
-                turn = os.pread(schedstat, 100, 0)
+                turn = read_at(schedstat, 100, 0)
                 known = self._known.get(name)
                 if known is None or known[0] != turn:
                     known = self._known[name] = turn, self._waits(name)

@@ -8,8 +8,6 @@ all input, and a program that uses no clocks, timers or threads behaves the same
 from __future__ import annotations
 
 import os
-import select
-import sys
 import time
 from typing import Final, NamedTuple
 
@@ -22,6 +20,7 @@ from gostore.programs.idle_detection import (
     IdleDetector,
     ThreadStatus,
 )
+from gostore.system.process.pipes import PipeReader, PipeWriter
 from gostore.system.process.usage import descendants, processor_s
 
 WORK_S_MAX: Final = 10.0
@@ -80,15 +79,8 @@ class ProgramProcess:
     ``now_s`` is the current simulated time.
     """
 
-    def __init__(self, pid: int, stdin: int, stdout: int, log: str, now_s: float) -> None:
+    def __init__(self, pid: int, stdin: PipeWriter, stdout: PipeReader, log: str, now_s: float) -> None:
         self._pid, self._stdin, self._stdout, self._log = pid, stdin, stdout, log
-        os.set_blocking(stdin, False)
-        os.set_blocking(stdout, False)
-        self._printing = select.poll()
-        self._printing.register(stdout, select.POLLIN)
-        self._both = select.poll()
-        self._both.register(stdout, select.POLLIN)
-        self._both.register(stdin, select.POLLOUT)
         self._partial_line = b""
         """The last, incomplete line of output, whose newline has not arrived yet."""
         self._lines: list[bytes] = []
@@ -110,16 +102,18 @@ class ProgramProcess:
         if self._lines_written % PROCESSES_EVERY == 1 and self.watched:
             known = [process.pid for process in self._processes]
             self._processes += [IdleDetector(pid) for pid in descendants(self._pid) if pid not in known]
-        view = memoryview(line)
+        view, progress = memoryview(line), CLOCK()
         while view and not self._ended:
             try:
-                view = view[os.write(self._stdin, view) :]
-            except BlockingIOError:
-                if not self._both.poll(DEAF_S_MAX * 1000):
-                    return self._take_output(wrong=f"has not read its input for {DEAF_S_MAX:.0f} s")
-                self._read()
+                written = self._stdin.write(view, PAUSES_S[1])
             except OSError:
                 break  # the program has closed its stdin, and has probably exited
+            if written:
+                view, progress = view[written:], CLOCK()
+            elif not self._read() and CLOCK() - progress > DEAF_S_MAX:
+                return self._take_output(wrong=f"has not read its input for {DEAF_S_MAX:.0f} s")
+            elif self._printed_bytes() > PRINTED_BYTES_MAX:
+                return self._take_output(wrong=self._exceeded_limit(0.0, 0.0))
         return self.settle()
 
     def wait(self, now_s: float) -> ProgramOutput:
@@ -129,7 +123,9 @@ class ProgramProcess:
             _sleep(ahead_s)
         elif ahead_s < -LAG_S_MAX:
             self._zero_s = CLOCK() - now_s
-        return self.settle()
+        if self.watched or self._read() or self._ended:
+            return self.settle()
+        return self._take_output(CLOCK() + SILENCE_MS / 1000)  # it has been silent since the last look
 
     def settle(self) -> ProgramOutput:
         """Wait until the external program is idle, has exited or exceeds a time or output limit; return its output."""
@@ -141,7 +137,7 @@ class ProgramProcess:
             if self._ended:
                 return self._take_output(ended=True)
             idle, wakes_s, turns, ticks = self._inspect()
-            unread = self._unread()
+            unread = self._stdin.unread_bytes() if AVAILABLE else 0
             same = len(turns) < 2 or turns == self._turns
             if not same:
                 self._ticks = ticks
@@ -176,8 +172,8 @@ class ProgramProcess:
 
     def close(self) -> None:
         """Close the pipes to the external program's stdin and stdout."""
-        for file in (self._stdin, self._stdout):
-            os.close(file)
+        self._stdin.close()
+        self._stdout.close()
         for process in self._processes:
             process.close()
 
@@ -194,11 +190,14 @@ class ProgramProcess:
             return f"has not read its input for {DEAF_S_MAX:.0f} s"
         if worked_s > WORK_S_MAX:
             return f"has worked for more than {WORK_S_MAX:.0f} s without reading its next line"
-        if sum(map(len, self._lines)) + len(self._partial_line) > PRINTED_BYTES_MAX:
+        if self._printed_bytes() > PRINTED_BYTES_MAX:
             return f"has printed more than {PRINTED_BYTES_MAX >> 20} MiB after one line"
         if worked_s and os.path.getsize(self._log) > LOG_BYTES_MAX:
             return f"has written more than {LOG_BYTES_MAX >> 20} MiB to stderr"
         return ""
+
+    def _printed_bytes(self) -> int:
+        return sum(map(len, self._lines)) + len(self._partial_line)
 
     def _is_busy_polling(self, took_s: float, worked: float) -> bool:
         """Return whether the program busy-polls for input, and so never becomes idle."""
@@ -210,9 +209,8 @@ class ProgramProcess:
         """Read all available output into the line buffer. Return whether there was any."""
         size = 0
         while not self._ended and size < PRINTED_BYTES_MAX:
-            try:
-                data = os.read(self._stdout, 1 << 16)
-            except BlockingIOError:
+            data = self._stdout.read(1 << 16, 0)
+            if data is None:
                 break
             if not data:
                 self._ended = True
@@ -222,23 +220,13 @@ class ProgramProcess:
             self._lines += lines
         return size > 0
 
-    def _unread(self) -> int:
-        """Return the number of bytes in the stdin pipe that the program has not read yet."""
-        if not AVAILABLE:
-            return 0
-        import fcntl
-        import termios
-
-        size = fcntl.ioctl(self._stdin, termios.FIONREAD, b"\0\0\0\0")
-        return int.from_bytes(size, sys.byteorder)
-
     def _inspect(self) -> ThreadStatus:
         if self.watched:
             try:
                 return self._threads()
             except IdleDetectionUnavailable:
                 self.watched = False
-        return ThreadStatus(not self._printing.poll(SILENCE_MS), CLOCK() + SILENCE_MS / 1000, ())
+        return ThreadStatus(not self._stdout.wait(SILENCE_MS / 1000), CLOCK() + SILENCE_MS / 1000, ())
 
     def _threads(self) -> ThreadStatus:
         wakes_s, ticks = NEVER, 0

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -18,6 +17,8 @@ from gostore.programs.supervisor_client import SupervisorClient
 from gostore.protocol.class_loading import Program as ClassProgram
 from gostore.protocol.class_loading import Runnable, StartArguments
 from gostore.protocol.node import Core
+from gostore.system.platforms import WINDOWS
+from gostore.system.process.command_line import find_program
 
 Word = str | os.PathLike[str]
 
@@ -49,12 +50,13 @@ def program(
 def _resolve_command(words: list[str]) -> tuple[str, ...]:
     """Return the command with absolute paths, because every node runs in a different working directory."""
     first = words[0]
-    path = shutil.which(first)
+    path = find_program(first)
     if path is None:
         file = Path(first)
         if file.is_file():
             hint = "" if os.sep in first else f" and call it ./{first}"
-            remedy = f"run `chmod +x {first}`{hint}, or put its interpreter before it"
+            chmod = "" if WINDOWS else f"run `chmod +x {first}`{hint}, or "
+            remedy = f"{chmod}put its interpreter before it"
             raise ConfigError(f"{first} is not executable: {remedy}")
         raise ConfigError(f"there is no program {first!r}")
     return os.path.abspath(path), *map(_absolute_path, words[1:])

@@ -31,6 +31,7 @@ from gostore.protocol.saved_value import begin_incarnation
 from gostore.protocol.value_json import as_plain_json
 from gostore.protocol.value_walk import is_plain_value
 from gostore.protocol.values import pack, unpack
+from gostore.system.process.async_pipes import connect_input
 from gostore.usercode.runtime.virtual_time import Clock
 
 EXIT_FAILED: Final = 65
@@ -62,9 +63,8 @@ def run(cls: type, data_dir: Path | None) -> int:
 
 
 async def _serve(program: Runnable, place: Path) -> int:
-    reader = asyncio.StreamReader(limit=LINE_BYTES_MAX)
     try:
-        await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
+        reader = await connect_input(LINE_BYTES_MAX)
     except ValueError:
         raise BadRequest("--stdio reads from a pipe, as from `cat FILE | gostore node --stdio ...`") from None
     node = StdioNode(program, place)

@@ -3,16 +3,16 @@
 The cluster's process sends commands over a socket (:mod:`gostore.programs.supervisor_client`). It receives the pipes of
 each program, so messages do not pass through the supervisor. When the socket closes for any reason, the supervisor
 kills every program and its children.
+
+Windows cannot pass pipes, and needs no such process, because a job object kills each program with its descendants. The
+cluster's process calls :class:`ProgramSupervisor` directly there.
 """
 
 from __future__ import annotations
 
 import contextlib
 import os
-import shutil
-import signal
 import socket
-import subprocess
 import sys
 import tempfile
 from pathlib import Path
@@ -21,7 +21,11 @@ from typing import Any, Final
 import msgpack
 
 from gostore.system import pipe_framing
-from gostore.system.parent_death import PR_SET_PDEATHSIG, prctl
+from gostore.system.files.local_paths import remove_tree
+from gostore.system.parent_death import prctl
+from gostore.system.process.guarded_child import GuardedChild
+from gostore.system.process.pipes import PipeReader, PipeWriter, send_pipes
+from gostore.system.process.signals import kill_tree
 from gostore.system.process.usage import descendants
 
 END_S: Final = 1.0
@@ -34,7 +38,7 @@ class ProgramSupervisor:
     """Supervises the processes of all external programs of one cluster. A number identifies each program."""
 
     def __init__(self) -> None:
-        self._programs: dict[int, subprocess.Popen[bytes]] = {}
+        self._programs: dict[int, GuardedChild] = {}
         self._root = Path(tempfile.mkdtemp(prefix="gostore-programs-"))
 
     def start(self, number: int, command: list[str], directory: str, log: str) -> tuple[int, str, str, str]:
@@ -47,57 +51,42 @@ class ProgramSupervisor:
         Path(working_dir).mkdir(parents=True, exist_ok=True)
         try:
             with open(log, "ab") as errors:
-                # `preexec_fn` is safe here: this process has no other thread that could hold a lock during the fork.
-                process = subprocess.Popen(
-                    command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, cwd=working_dir, bufsize=0,
-                    start_new_session=True, preexec_fn=lambda: prctl(PR_SET_PDEATHSIG, signal.SIGKILL),  # noqa: PLW1509
-                )  # fmt: skip
+                process = GuardedChild(command, cwd=working_dir, stderr=errors)
         except OSError as error:
             return 0, working_dir, log, f"cannot be started: {error.strerror or error}"
         self._programs[number] = process
         return process.pid, working_dir, log, ""
 
-    def pass_pipes(self, number: int, to: socket.socket) -> None:
-        """Send the descriptors of a program's stdin and stdout pipes over the socket ``to``, then close them here."""
-        pipes = [pipe for pipe in (self._programs[number].stdin, self._programs[number].stdout) if pipe is not None]
-        socket.send_fds(to, [b"."], [pipe.fileno() for pipe in pipes])
-        for pipe in pipes:
-            pipe.close()
+    def pipes(self, number: int) -> tuple[PipeWriter, PipeReader]:
+        """Return the pipes to a program's stdin and from its stdout."""
+        return self._programs[number].stdin, self._programs[number].stdout
 
     def status(self, number: int) -> int | None:
         """Return the exit status of a program that has closed its stdout, or None if it does not exit in time."""
-        try:
-            return self._programs[number].wait(END_S)
-        except subprocess.TimeoutExpired:
-            return None
+        return self._programs[number].wait(END_S)
 
     def kill(self, number: int) -> None:
         """Kill a node's external program and all its descendant processes."""
         process = self._programs.pop(number, None)
-        if process is None:
-            return
-        for pid in descendants(process.pid):
-            _kill(pid)
-        with contextlib.suppress(ProcessLookupError, PermissionError):
-            os.killpg(process.pid, signal.SIGKILL)
-        process.kill()
-        process.wait()
+        if process is not None:
+            if not process.is_reaped:
+                kill_tree(process.pid)
+            process.kill()
 
     def close(self) -> None:
-        """Kill all programs, even descendants that left their process group, and delete the temporary files."""
+        """Kill all programs and delete the temporary files."""
         for number in list(self._programs):
             self.kill(number)
-        while remaining := descendants(os.getpid()):
-            for pid in remaining:
-                _kill(pid)
-                with contextlib.suppress(ChildProcessError):
-                    os.waitpid(pid, 0)
-        shutil.rmtree(self._root, ignore_errors=True)
+        remove_tree(self._root)
 
 
-def _kill(pid: int) -> None:
-    with contextlib.suppress(ProcessLookupError, PermissionError):
-        os.kill(pid, signal.SIGKILL)
+def _kill_orphans() -> None:
+    """Kill the descendants of programs that left their process group. Linux has made them children of this process."""
+    while remaining := descendants(os.getpid()):
+        for pid in remaining:
+            kill_tree(pid)
+            with contextlib.suppress(ChildProcessError):
+                os.waitpid(pid, 0)
 
 
 def send(to: socket.socket, value: Any) -> None:
@@ -120,12 +109,9 @@ def main() -> None:
             result = getattr(keeper, method)(number, *arguments)
             send(cluster, result)
             if method == "start" and result[0]:
-                keeper.pass_pipes(number, cluster)
+                send_pipes(cluster, *keeper.pipes(number))
     except (EOFError, OSError):
         pass
     finally:
+        _kill_orphans()
         keeper.close()
-
-
-if __name__ == "__main__":
-    main()

@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 import contextlib
-import signal
 import socket
 import subprocess
-import sys
 import threading
 import weakref
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from gostore.core.errors import GoStoreError
 from gostore.programs.process import ProgramProcess
-from gostore.programs.supervisor import receive, send
+from gostore.programs.supervisor import ProgramSupervisor, receive, send
+from gostore.system import interpreter
 from gostore.system.descriptors import connections_max
+from gostore.system.process.children import start_detached
+from gostore.system.process.pipes import CAN_PASS_PIPES, PipeReader, PipeWriter, receive_pipes
+from gostore.system.process.signals import signal_name
 from gostore.usercode.module_origin import on_first_import
 
 SUPERVISOR_EXITED: Final = "the supervisor process of the programs has exited"
@@ -44,7 +46,7 @@ class SupervisorClient:
         """Whether a program has printed output without receiving input. Such a run is not exactly reproducible."""
         self.watched = True
         """Whether the operating system has allowed idle detection for every program so far."""
-        self._supervisor: socket.socket | None = None
+        self._supervisor: ProgramSupervisor | _SupervisorProcess | None = None
         self._numbers = 0
         self._lock = threading.Lock()
         self._finalizer: Any = None
@@ -55,30 +57,32 @@ class SupervisorClient:
         The program runs in ``directory`` if that exists, otherwise in a temporary directory. ``log`` is the file for
         its stderr; if it is empty, a temporary file is used. Raises :class:`ProgramError`.
         """
-        if self._supervisor is None:
-            self._start_supervisor()
-        assert self._supervisor is not None
-        self._numbers = number = self._numbers + 1
-        with self._lock:
-            pid, working_dir, log, error = self._call("start", number, command, directory, log)
+        with self._lock, _allowing_processes():
+            if self._supervisor is None:
+                connections_max()  # raises the limit on open files: each program needs several descriptors
+                self._supervisor = _SupervisorProcess() if CAN_PASS_PIPES else ProgramSupervisor()
+                self._finalizer = weakref.finalize(self, self._supervisor.close)
+            self._numbers = number = self._numbers + 1
+            pid, working_dir, log, error = self._supervisor.start(number, list(command), directory, log)
             if error:
                 raise ProgramError(f"{command[0]} {error}")
-            _, pipes, _, _ = socket.recv_fds(self._supervisor, 1, 2)
-        return number, working_dir, ProgramProcess(pid, pipes[0], pipes[1], log, now_s)
+            stdin, stdout = self._supervisor.pipes(number)
+        return number, working_dir, ProgramProcess(pid, stdin, stdout, log, now_s)
 
     def how_ended(self, number: int) -> str:
         """Describe, for an error message, how a program that has closed its stdout terminated."""
+        assert self._supervisor is not None
         with self._lock:
-            status = self._call("status", number)
+            status = self._supervisor.status(number)
         if status is None:
             return "has closed its standard output"
-        return f"was ended by {signal.Signals(-status).name}" if status < 0 else f"has ended with status {status}"
+        return f"was ended by {signal_name(-status)}" if status < 0 else f"has ended with status {status}"
 
     def kill(self, number: int) -> None:
         """Have the supervisor process kill a node's external program and all its descendants."""
         if self._supervisor is not None:
             with self._lock:
-                self._call("kill", number)
+                self._supervisor.kill(number)
 
     def close(self) -> None:
         """Kill all programs and delete their temporary files. Calling it again has no effect."""
@@ -86,28 +90,47 @@ class SupervisorClient:
             self._finalizer()
             self._supervisor = None
 
-    def _start_supervisor(self) -> None:
-        connections_max()  # raises the limit on open files: each program needs several descriptors
-        with contextlib.ExitStack() as stack:
-            for enter in on_first_import:  # a simulation forbids starting processes; allow this one
-                stack.enter_context(enter())
-            self._supervisor, other = socket.socketpair()
-            with other:
-                process = subprocess.Popen(
-                    [sys.executable, "-P", "-m", "gostore.programs.supervisor", str(other.fileno())],
-                    pass_fds=[other.fileno()], stdin=subprocess.DEVNULL, start_new_session=True,
-                )  # fmt: skip
-        self._finalizer = weakref.finalize(self, _close, process, self._supervisor)
+
+@contextlib.contextmanager
+def _allowing_processes() -> Iterator[None]:
+    """Lift the ban on starting processes that a running simulation imposes."""
+    with contextlib.ExitStack() as stack:
+        for enter in on_first_import:
+            stack.enter_context(enter())
+        yield
+
+
+class _SupervisorProcess:
+    """Has the methods of :class:`ProgramSupervisor`, and runs them in a process of its own."""
+
+    def __init__(self) -> None:
+        self._socket, other = socket.socketpair()
+        with other:
+            self._process = start_detached(
+                interpreter.command("from gostore.programs.supervisor import main; main()", str(other.fileno())),
+                pass_fds=[other.fileno()], stdin=subprocess.DEVNULL,
+            )  # fmt: skip
+
+    def start(self, number: int, command: list[str], directory: str, log: str) -> Any:
+        return self._call("start", number, command, directory, log)
+
+    def pipes(self, number: int) -> tuple[PipeWriter, PipeReader]:
+        """Receive the pipes, which the process sends right after it has started the program."""
+        return receive_pipes(self._socket)
+
+    def status(self, number: int) -> Any:
+        return self._call("status", number)
+
+    def kill(self, number: int) -> None:
+        self._call("kill", number)
+
+    def close(self) -> None:
+        self._socket.close()
+        self._process.wait()
 
     def _call(self, *command_parts: Any) -> Any:
-        assert self._supervisor is not None
         try:
-            send(self._supervisor, command_parts)
-            return receive(self._supervisor)
+            send(self._socket, command_parts)
+            return receive(self._socket)
         except (EOFError, OSError):
             raise ProgramError(SUPERVISOR_EXITED) from None
-
-
-def _close(process: subprocess.Popen[bytes], keeper: socket.socket) -> None:
-    keeper.close()
-    process.wait()

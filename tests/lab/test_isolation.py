@@ -173,6 +173,35 @@ def test_it_changes_nothing_of_other_processes_and_files(tmp_path: Path) -> None
     assert (found.stdout, found.returncode) == ("", 0), found.stderr
 
 
+LIMITS = """
+import os, resource
+from gostore.lab.sandbox import confine
+
+assert confine.confine() == []
+print(*resource.getrlimit(resource.RLIMIT_NOFILE))
+for arguments in ((0, resource.RLIMIT_NOFILE, (9, 9)), (os.getppid(), resource.RLIMIT_NOFILE)):
+    try:
+        resource.prlimit(*arguments)
+    except PermissionError:
+        print("refused")
+"""
+
+
+def test_it_reads_its_own_limits_but_sets_none_and_reads_no_others() -> None:
+    found = subprocess.run([sys.executable, "-c", LIMITS], capture_output=True, text=True, check=False)
+    assert found.stdout.split() == [str(confine.FILES_MAX)] * 2 + ["refused"] * 2, found.stderr
+
+
+def test_memory_is_limited_beyond_what_the_interpreter_has_reserved() -> None:
+    """The allocator of free-threaded Python reserves 1 GiB at the start."""
+    code = (
+        "import mmap; reserved = mmap.mmap(-1, 1 << 30, prot=0); from gostore.lab.sandbox import confine; "
+        "confine.confine(); print(len(bytes(512 << 20)), flush=True); bytes(1536 << 20)"
+    )
+    found = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
+    assert (found.stdout.strip(), found.stderr.split()[-1]) == (str(512 << 20), "MemoryError")
+
+
 def test_an_old_kernel_lets_it_empty_no_file_and_send_no_signal(tmp_path: Path) -> None:
     """Rights of Landlock that are not asked for behave as on Linux 5.13."""
     file = tmp_path / "marks.csv"

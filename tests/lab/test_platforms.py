@@ -306,7 +306,7 @@ def test_the_autograder_for_gradescope_grades_where_it_is_unpacked(five: Lab, tm
 def test_nbgrader_releases_grades_and_gives_feedback(
     five: Lab, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
-    """Three submissions: a right one, the untouched start, and one that ends its kernel."""
+    """A right submission, the untouched start, one that ends its kernel, and one whose grader cannot start."""
     course = tmp_path_factory.mktemp("elsewhere") / "course"
     command("lab", "export", "20", "--labs", five.folder.parent, "--nbgrader", course)
     assert not list(course.rglob("hidden.py")), "the lab is the teacher's own, and its hidden checks stay so"
@@ -330,12 +330,15 @@ def test_nbgrader_releases_grades_and_gives_feedback(
         cell for cell in released["cells"] if cell["source"][:5] == "class" or "class Five" in cell["source"][0]
     )
     start = answer["source"]
-    for student, source in (("ada", GOOD), ("bob", start), ("eve", "import os\nos._exit(0)")):
+    without_python = f"{GOOD}import sys\nsys.executable = 'absent'"
+    for student, source in (("ada", GOOD), ("bob", start), ("eve", "import os\nos._exit(0)"), ("joe", without_python)):
         folder = course / "submitted" / student / "20_five"
         folder.mkdir(parents=True)
         answer["source"] = source
         (folder / "20_five.ipynb").write_text(json.dumps(released))
-    nbgrader("autograde", "20_five", status=1)  # eve's cannot be run
+    errors = nbgrader("autograde", "20_five", status=1)  # eve's and joe's cannot be run
+    words = ["lab", "grade", "20", course / "submitted" / "bob", "--labs", five.folder.parent, "--gradebook"]
+    subprocess.run([sys.executable, "-m", "gostore.cli", *words, course / "gradebook.db"], env=environment, check=False)
     nbgrader("generate_feedback", "20_five")
     nbgrader("export", "--to", "grades.csv")
     with (course / "grades.csv").open() as lines:
@@ -343,4 +346,7 @@ def test_nbgrader_releases_grades_and_gives_feedback(
     assert (float(grades["ada"]), float(grades["bob"])) == (4, 0)
     assert float(grades.get("eve") or 0) == 0
     feedback = (course / "feedback" / "bob" / "20_five" / "20_five.html").read_text()
+    assert "graded again outside this notebook: 0 of 4 points" in feedback
+    assert "the grader's process for the class did not start" in errors
+    assert not (course / "autograded" / "joe").exists(), "a failure of the grader gives no score"
     assert "Mend this first" in feedback, "the untouched class returns nothing"

@@ -1,4 +1,4 @@
-"""Connects an event loop to the standard input and output of a child process."""
+"""Connects an event loop to the standard input and output of a child process, or to its own input."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import queue
 import subprocess
+import sys
 import threading
 from collections.abc import Callable
 from typing import IO, NamedTuple
@@ -34,6 +35,17 @@ async def connect_pipes(process: subprocess.Popen[bytes], line_size_bytes_max: i
     output, _ = await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), process.stdout)
     transport, _ = await loop.connect_write_pipe(asyncio.BaseProtocol, process.stdin)
     return ChildPipes(reader, transport.write, transport.close, output.close)
+
+
+async def connect_input(line_size_bytes_max: int) -> asyncio.StreamReader:
+    """Return a reader for this process's standard input. On POSIX systems, raises ``ValueError`` if that is a file."""
+    loop, reader = asyncio.get_running_loop(), asyncio.StreamReader(limit=line_size_bytes_max)
+    if WINDOWS:
+        pipe = open(sys.stdin.fileno(), "rb", buffering=0, closefd=False)  # noqa: ASYNC230, SIM115 - the thread closes it
+        threading.Thread(target=_copy_output, args=(pipe, loop, reader), daemon=True).start()
+    else:
+        await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
+    return reader
 
 
 def _copy_output(pipe: IO[bytes], loop: asyncio.AbstractEventLoop, reader: asyncio.StreamReader) -> None:

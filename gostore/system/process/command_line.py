@@ -1,8 +1,9 @@
-"""Splits a command line into its words by the rules of this system's shell."""
+"""Splits a command line and finds its program by the rules of this system's shell."""
 
 from __future__ import annotations
 
 import shlex
+import shutil
 
 from gostore.system.platforms import WINDOWS
 
@@ -14,3 +15,12 @@ def split_command(line: str) -> list[str]:
     if WINDOWS:
         lexer.escape = ""
     return list(lexer)
+
+
+def find_program(name: str) -> str | None:
+    """Return the executable file that a command names, or None. On Windows, ``./node`` also finds ``node.exe``."""
+    if not WINDOWS:
+        return shutil.which(name)
+    suffixes = (".exe", ".com", ".bat", ".cmd")  # Windows starts no other file without its interpreter
+    candidates = [name] if name.lower().endswith(suffixes) else [name + suffix for suffix in suffixes]
+    return next(filter(None, map(shutil.which, candidates)), None)

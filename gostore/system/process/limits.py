@@ -31,6 +31,20 @@ Tick = Callable[[FrameType | None], None]
 _PROBE_BYTES: Final = 64 << 20
 
 
+def data_bytes() -> int | None:
+    """Return this process's memory in bytes, as :func:`cap_memory` counts it, or None if it is unknown."""
+    if sys.platform == "win32":
+        import psutil
+
+        usage = psutil.Process().memory_info()
+        return int(max(usage.private, usage.rss))
+    else:
+        if sys.platform == "linux":
+            with contextlib.suppress(OSError, IndexError), open("/proc/self/statm", "rb", buffering=0) as file:
+                return int(file.read(256).split()[5]) * os.sysconf("SC_PAGE_SIZE")
+        return memory_bytes()
+
+
 def is_allocation_refused(size_bytes: int) -> bool:
     """Return whether allocating this much memory fails. The memory is not touched, so the test is fast."""
     try:
@@ -65,13 +79,6 @@ if sys.platform == "win32":
     _delete_timer = win32.function(
         "kernel32", "DeleteTimerQueueTimer", wintypes.BOOL, wintypes.HANDLE, wintypes.HANDLE, wintypes.HANDLE
     )
-
-    def data_bytes() -> int | None:
-        """Return this process's memory in bytes, as :func:`cap_memory` counts it, or None if it is unknown."""
-        import psutil
-
-        usage = psutil.Process().memory_info()
-        return int(max(usage.private, usage.rss))
 
     @functools.cache
     def _own_job() -> Job | None:
@@ -155,13 +162,6 @@ if sys.platform == "win32":
             yield restart
 
 else:
-
-    def data_bytes() -> int | None:
-        """Return this process's memory in bytes, as :func:`cap_memory` counts it, or None if it is unknown."""
-        if sys.platform == "linux":
-            with contextlib.suppress(OSError, IndexError), open("/proc/self/statm", "rb", buffering=0) as file:
-                return int(file.read(256).split()[5]) * os.sysconf("SC_PAGE_SIZE")
-        return memory_bytes()
 
     @functools.cache
     def can_cap_memory() -> bool:

@@ -7,8 +7,12 @@ end does overlapped (asynchronous) I/O, and the child's end is an ordinary block
 from __future__ import annotations
 
 import os
+import socket
 import sys
 from typing import Any, Final
+
+CAN_PASS_PIPES: Final[bool] = sys.platform != "win32"
+"""Whether :func:`send_pipes` works on this system."""
 
 if sys.platform == "win32":
     import _winapi
@@ -107,6 +111,14 @@ if sys.platform == "win32":
         ours, theirs = _named_pipe(_ACCESS_OUTBOUND, _winapi.GENERIC_READ | _WRITE_ATTRIBUTES, os.O_RDONLY)
         return PipeWriter(ours), theirs
 
+    def send_pipes(channel: socket.socket, writer: PipeWriter, reader: PipeReader) -> None:
+        """Raise ``OSError``; see :data:`CAN_PASS_PIPES`."""
+        raise OSError("Windows cannot pass pipes over a socket")
+
+    def receive_pipes(channel: socket.socket) -> tuple[PipeWriter, PipeReader]:
+        """Raise ``OSError``; see :data:`CAN_PASS_PIPES`."""
+        raise OSError("Windows cannot pass pipes over a socket")
+
 else:
     import select
 
@@ -181,3 +193,18 @@ else:
         """Return our end of a new pipe, and the descriptor that a child gets as its input."""
         theirs, ours = os.pipe()
         return PipeWriter(ours), theirs
+
+    def send_pipes(channel: socket.socket, writer: PipeWriter, reader: PipeReader) -> None:
+        """Hand the pipes of a child to the process at the other end of a Unix socket, and close them here."""
+        socket.send_fds(channel, [b"."], [writer.fileno(), reader.fileno()])
+        writer.close()
+        reader.close()
+
+    def receive_pipes(channel: socket.socket) -> tuple[PipeWriter, PipeReader]:
+        """Return the pipes that :func:`send_pipes` has sent. Raises ``OSError``."""
+        _, descriptors, _, _ = socket.recv_fds(channel, 1, 2)
+        if len(descriptors) != 2:
+            for descriptor in descriptors:
+                os.close(descriptor)
+            raise OSError("the pipes of a child process did not arrive; are too many files open?")
+        return PipeWriter(descriptors[0]), PipeReader(descriptors[1])

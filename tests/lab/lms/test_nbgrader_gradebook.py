@@ -72,6 +72,66 @@ def test_the_marks_replace_those_of_nbgrader(five: Lab, course: Path) -> None:
 
 
 @pytest.mark.slow
+def test_only_the_notebook_that_nbgrader_grades_counts_and_scores_entered_by_hand_stay(five: Lab, course: Path) -> None:
+    ada = course / "submitted" / "ada" / "20_five"
+    (ada / "20_five.py").write_text(CELL.format(6))
+    (ada / "old").mkdir()
+    (ada / "old" / "20_five.ipynb").write_text((ada / "20_five.ipynb").read_text().replace("return 5", "return 6"))
+    with opened(course) as book:
+        book.find_grade("says_five", "20_five", "20_five", "eve").manual_score = 2
+        book.db.commit()
+    executed = course / "autograded" / "eve" / "20_five" / "20_five.ipynb"
+    executed.parent.mkdir(parents=True)
+    executed.write_text(json.dumps({"cells": [], "metadata": {}, "nbformat": 4, "nbformat_minor": 5}))
+    graded(five, course, course / "gradebook.db")
+    said = graded(five, course, course / "gradebook.db")
+    assert "the marks of 2 submissions" in said
+    assert said.count("nbgrader grades only submitted/ada/20_five/20_five.ipynb") == 2
+    assert "eve: says_five keeps the score 2 that was entered by hand; the grader gives 0" in said
+    assert said.count("entered by hand") == 1, "the scores of the first run do not count as entered by hand"
+    with opened(course) as book:
+        assert [book.find_submission("20_five", student).score for student in ("ada", "eve")] == [4, 2]
+    (cell,) = json.loads(executed.read_text())["cells"]
+    assert "it said 6" in cell["outputs"][0]["text"]
+
+
+HALF = """
+from nbgrader.plugins import BasePlugin
+
+class Half(BasePlugin):
+    def late_submission_penalty(self, student_id, score, total_seconds_late):
+        return score / 2
+
+c.AssignLatePenalties.plugin_class = Half
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("config", "share", "left"),
+    [("c.LateSubmissionPlugin.penalty_method = 'zero'", 1, 0), ("", 1, 0), (HALF, 0.5, 2), ("", None, 4)],
+    ids=["zero", "zero, but not in the file", "a plugin", "no policy"],
+)
+def test_a_late_penalty_follows_the_new_score(
+    five: Lab, course: Path, config: str, share: float | None, left: float
+) -> None:
+    (course / "nbgrader_config.py").write_text(config)
+    with opened(course) as book:
+        book.update_or_create_assignment("20_five", duedate="2020-01-01")
+        book.find_grade("says_five", "20_five", "20_five", "ada").auto_score = 0
+        for student, score in (("ada", 1), ("eve", 4)):
+            book.update_or_create_submission("20_five", student, timestamp="2020-01-05")
+            notebook = book.find_submission_notebook("20_five", "20_five", student)
+            notebook.late_submission_penalty = share and share * score
+        book.db.commit()
+    said = graded(five, course, course / "gradebook.db")
+    with opened(course) as book:
+        submissions = [book.find_submission("20_five", student) for student in ("ada", "eve")]
+        assert [each.score - each.late_submission_penalty for each in submissions] == [left, 0]
+    assert ("ada: the late penalty" in said) == (share is not None)
+
+
+@pytest.mark.slow
 def test_another_file_is_refused_before_the_work_and_stays_as_it_is(five: Lab, course: Path) -> None:
     (course / "notes.txt").write_text("Hello")
     with closing(sqlite3.connect(course / "other.db")) as other:
