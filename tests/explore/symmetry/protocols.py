@@ -152,3 +152,29 @@ class HastyRegister(Register):
 class StuckRegister(Register):
     def needed(self):
         return len(self.me.peers) + 1
+
+
+class Tickets:
+    """Hands out the next number after asking a majority. Two concurrent requests can get the same number."""
+
+    def on_start(self):
+        self.number = 0
+
+    def on_call(self, sender, number):
+        self.number = max(self.number, number)
+        return self.number
+
+    async def on_request(self, request):
+        answers = await self.me.quorum(0)
+        number = self.highest(answers) + 1
+        await self.me.quorum(number)
+        self.me.deliver(number)
+        return number
+
+    def highest(self, answers):
+        return max(answers.values())
+
+
+class TrustsTheLastName(Tickets):
+    def highest(self, answers):
+        return answers[max(answers)]  # asymmetric

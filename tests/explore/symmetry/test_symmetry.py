@@ -22,6 +22,7 @@ from tests.explore.symmetry.protocols import Election, Forgetful, HastyRegister,
 ALL = ["n1", "n2", "n3"]
 ELECTION = gs.Specification(Election, 3, always=one_leader)
 REGISTER = gs.Specification(Register, 3, ask={"n1": [("write", 5)], "n2": ["read"], "n3": ["read"]}, check="register")
+TICKETS = gs.Specification(protocols.Tickets, 3, ask={"n1": ["next", "next"]}, check="once")
 COMMIT = Instance(TWO_PHASE, 4, True).specification()
 
 
@@ -59,6 +60,11 @@ def test_states_that_refer_to_other_nodes_have_one_representative(channels):
     assert len(orbits) <= reduced.distinct_states < full.distinct_states / 4
 
 
+def all_differ(deliveries):
+    numbers = [number for own in deliveries.values() for number in own]
+    return "a number was handed out twice" if len(set(numbers)) < len(numbers) else ""
+
+
 SCENARIOS = {
     "timers": (ELECTION, ALL, "holds"),
     "crashes": (ELECTION.replace(crashes=1), ALL, "holds"),
@@ -75,6 +81,13 @@ SCENARIOS = {
     "history with crashes": (REGISTER.replace(crashes=1), ALL[1:], "holds"),
     "stale read": (REGISTER.replace(protocol=HastyRegister), ALL[1:], "violated"),
     "deadlock": (REGISTER.replace(protocol=StuckRegister), ALL[1:], "violated"),
+    "async": (TICKETS, ALL[1:], "holds"),
+    "async with crashes": (TICKETS.replace(crashes=1, ask={"n1": ["next"]}), ALL[1:], "holds"),
+    "async, concurrent": (
+        TICKETS.replace(ask={name: ["next"] for name in ALL}, check=Delivered(all_differ)),
+        ALL,
+        "violated",
+    ),
     "deliveries": (REGISTER.replace(check="once"), ALL[1:], "holds"),
     "a delivery repeated after a crash": (REGISTER.replace(check="once", crashes=1), ALL[1:], "violated"),
 }
@@ -83,7 +96,7 @@ SCENARIOS = {
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_the_reduction_keeps_the_verdict_and_the_length_of_the_counterexample(name):
     spec, nodes, outcome = SCENARIOS[name]
-    full, reduced = gs.explore(spec), gs.explore(spec, symmetric=nodes)
+    full, reduced = (gs.explore(spec, symmetric=given, worlds_max=200_000) for given in (None, nodes))
     assert reduced.outcome == full.outcome == (outcome or full.outcome)
     assert len(reduced.steps) == len(full.steps)
     if reduced.found:
@@ -103,6 +116,11 @@ def test_a_class_that_tells_names_apart_is_refused_with_the_line(protocol):
     with pytest.raises(ConfigError, match=rf"{protocol.__name__} does not treat n\d and n\d alike") as refusal:
         gs.explore(ELECTION.replace(protocol=protocol), symmetric=ALL)
     assert f"line {number}: {line.strip()}" in str(refusal.value)
+
+
+def test_an_async_class_is_refused_with_the_line():
+    with pytest.raises(ConfigError, match=r"line \d+: return answers\[max\(answers\)\]"):
+        gs.explore(TICKETS.replace(protocol=protocols.TrustsTheLastName), symmetric=ALL[1:])
 
 
 def spells_out_names(nodes):
