@@ -184,6 +184,7 @@ class NodeTransitions:
         self._next_copies: dict[int, int] = {}
         """Maps a message number to the number of its next copy."""
         self._known: dict[tuple[int, Event], Outcome] = {}
+        self._restarts: dict[tuple[int, bytes | None, int, float], Outcome] = {}
         self._indexes = {name: index for index, name in enumerate(names)}
         local_apps = LocalCallbacks(programs, self.answers, parts.shared, parts.clock)
         remote_apps = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
@@ -263,7 +264,7 @@ class NodeTransitions:
     def _run(self, number: int, event: Event) -> Outcome:
         before = self.states[number]
         if event.kind == "start":
-            return self._start(before.node, before.disk, before.life + 1, before.clock_s)
+            return self._restart(before)
         assert before.app >= 0, "a node that is down gets no events"
         effects = _EffectCollector.continuing(before)
         args = self._arguments(effects, event)
@@ -287,6 +288,15 @@ class NodeTransitions:
             effects.fire(event.what)
             return (event.what,)
         return event.what, *self._requests[event.what]
+
+    def _restart(self, before: State) -> Outcome:
+        """Return the outcome of a restart. It loads the class anew, which is slow, but depends on little of a state."""
+        inputs = before.node, before.disk, before.life + 1, before.clock_s
+        if self.answers.source is not None:
+            return self._start(*inputs)
+        if inputs not in self._restarts:
+            self._restarts[inputs] = self._start(*inputs)
+        return self._restarts[inputs]
 
     def _start(self, node: int, disk: bytes | None, life: int, clock_s: float) -> Outcome:
         peers = tuple(name for name in self.names if name != self.names[node])

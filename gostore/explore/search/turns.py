@@ -60,11 +60,12 @@ def worlds_saved(searches: Sequence[_AnySearch], winner: _AnySearch, worlds_max:
 def _turns(searches: Sequence[_AnySearch], *, is_early: bool) -> Iterator[tuple[int, int]]:
     last, race, first = len(searches) - 1, _Race(), FIRST_WORLDS
     if isinstance(searches[last], DuplicatingSearch):
-        if searches[0].rules.budget.crashes:
+        if crashes := searches[0].rules.budget.crashes:
             yield last, GLANCE_WORLDS
         if is_early:
             yield 0, EARLY_WORLDS
-            yield last, GLANCE_WORLDS
+            if not crashes:
+                yield last, GLANCE_WORLDS
             first -= EARLY_WORLDS
             while first > 0 and race.is_behind(searches[0], searches[last]):
                 yield last, SLICE_WORLDS

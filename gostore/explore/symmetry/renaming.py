@@ -209,11 +209,12 @@ class Symmetry:
     @property
     def _is_random(self) -> bool:
         """Whether the nodes have drawn random numbers, which differ from node to node."""
-        return self._nodes.answers.used or NAMES in self._parts.shared
+        return NAMES in self._parts.shared or self._nodes.is_random()
 
     def _are_alike(self, swap: Swap, one: int | bytes, other: int | bytes) -> bool:
         """Return whether two node states, or two packed values, hold the same data with the two names exchanged."""
-        return self._shape(one).matches(self._shape(other), *swap.names, only_names=self._is_random)
+        own, image = self._shape(one), self._shape(other)
+        return own.matches(image, *swap.names, only_names=own.atoms != image.atoms and self._is_random)
 
     def _shape(self, of: int | bytes) -> Shape:
         shape = self._shapes.get(of)

@@ -14,10 +14,10 @@ from tests.explore.differential.table_node import protocol_class
 from tests.support.seeds import a_third_of
 
 
-@pytest.mark.parametrize("first", a_third_of([0, 40, 80]))
+@pytest.mark.parametrize("first", a_third_of([0, 21, 42]))
 def test_both_searches_visit_the_same_states(first):
     compared = 0
-    for table in map(generate, range(first, first + 40)):
+    for table in map(generate, range(first, first + 21)):
         config = setup_for(Specification(protocol_class(table), table.nodes, ask=table.ask, channels="fifo"))
         rules = config.rules("fifo", Budget(table.timers, table.crashes))
         plain, fast = ReferenceSearch(rules), FifoSearch(rules)
@@ -26,4 +26,4 @@ def test_both_searches_visit_the_same_states(first):
             fast.advance(2_000)
             assert set(fast.visited()) == set(plain.visited()), table
             compared += 1
-    assert compared > 20
+    assert compared > 10

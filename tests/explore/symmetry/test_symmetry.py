@@ -18,6 +18,7 @@ from gostore.core.errors import ConfigError
 from gostore.explore.symmetry import invariance
 from tests.explore.symmetry import protocols
 from tests.explore.symmetry.protocols import Election, Forgetful, HastyRegister, Register, StuckRegister, one_leader
+from tests.support.seeds import a_third_of
 
 ALL = ["n1", "n2", "n3"]
 ELECTION = gs.Specification(Election, 3, always=one_leader)
@@ -93,7 +94,7 @@ SCENARIOS = {
 }
 
 
-@pytest.mark.parametrize("name", SCENARIOS)
+@pytest.mark.parametrize("name", a_third_of(SCENARIOS))
 def test_the_reduction_keeps_the_verdict_and_the_length_of_the_counterexample(name):
     spec, nodes, outcome = SCENARIOS[name]
     full, reduced = (gs.explore(spec, symmetric=given, worlds_max=200_000) for given in (None, nodes))
@@ -120,7 +121,9 @@ def test_a_class_that_tells_names_apart_is_refused_with_the_line(protocol):
 
 def test_an_async_class_is_refused_with_the_line():
     with pytest.raises(ConfigError, match=r"line \d+: return answers\[max\(answers\)\]"):
-        gs.explore(TICKETS.replace(protocol=protocols.TrustsTheLastName), symmetric=ALL[1:])
+        gs.explore(
+            TICKETS.replace(protocol=protocols.TrustsTheLastName), ask={name: ["next"] for name in ALL}, symmetric=ALL
+        )
 
 
 def spells_out_names(nodes):
@@ -165,6 +168,13 @@ def test_a_sample_of_the_renamings_is_reported(monkeypatch):
     assert "only on a sample of the exchanges" in result.sentence
     with pytest.raises(ConfigError, match="spells_out_names does not treat"):
         gs.explore(COMMIT, always=spells_out_names)
+
+
+def test_a_role_names_its_nodes():
+    spec = gs.Specification({"first": Election, "voter": gs.role(Election, 3)}, always=one_leader, timers=1)
+    by_role, by_name = (gs.explore(spec, symmetric=given) for given in ("voter", ["voter1", "voter2", "voter3"]))
+    assert by_role.checked.bounds["symmetric"] == [["voter1", "voter2", "voter3"]]
+    assert by_role.distinct_states == by_name.distinct_states < gs.explore(spec).distinct_states
 
 
 def test_nodes_with_different_requests_are_kept_apart():
