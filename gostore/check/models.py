@@ -98,8 +98,8 @@ def freeze(value: Any) -> FrozenValue:
     if isinstance(value, list | tuple):
         return ("array", *map(freeze, value))
     if isinstance(value, dict):
-        pairs = zip(map(_key_text, value), map(freeze, value.values()), strict=True)
-        return ("map", *chain.from_iterable(sorted(pairs, key=itemgetter(0))))
+        pairs = sorted(zip(map(_key_text, value), map(freeze, value.values()), strict=True), key=itemgetter(0))
+        return ("map", *chain.from_iterable(pairs))
     if isinstance(value, set | frozenset):
         return ("set", *sorted(map(freeze, value), key=repr))
     if isinstance(value, Enum | EnumStandIn):

@@ -20,16 +20,13 @@ from gostore.core.policy_slots import PolicySource
 from gostore.protocol.callback_names import CALLBACKS, checked_callbacks, misspelled
 from gostore.protocol.class_discovery import value_classes_in
 from gostore.protocol.node import Core
-from gostore.protocol.shared_classes import shareable_classes
 from gostore.protocol.suspending_core import InputHistory, SuspendingCore, may_suspend
 from gostore.protocol.value_classes import NodeClasses
 from gostore.protocol.values import pack, unpack
 from gostore.usercode import module_bundle
-from gostore.usercode.capture.dependencies import is_local
-from gostore.usercode.capture.from_object import ROLE, capture
 from gostore.usercode.runtime.environment import ProtocolEnvironment
 from gostore.usercode.runtime.error_reports import describe_failure
-from gostore.usercode.runtime.loader import Code
+from gostore.usercode.runtime.loader import ROLE, Code
 from gostore.usercode.runtime.module_isolation import IsolatedModules
 from gostore.usercode.runtime.original_classes import ORIGINALS
 from gostore.usercode.runtime.resource_limits import ResourceLimits
@@ -85,6 +82,11 @@ class Program:
     @classmethod
     def of(cls, protocol: type, role: Mapping[str, Any] | None = None, also: Iterable[type] = ()) -> Self:
         """Compile a class of the running program. The other arguments are as for :func:`capture`."""
+        # Real nodes and the grader's sandbox never capture a class, and start faster without these modules.
+        from gostore.protocol.shared_classes import shareable_classes
+        from gostore.usercode.capture.dependencies import is_local
+        from gostore.usercode.capture.from_object import capture
+
         source, definitions = capture(protocol, role, also)
         program = cls(source)
         program._definitions = definitions

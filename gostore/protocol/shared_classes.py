@@ -23,6 +23,7 @@ from gostore.protocol.value_classes import fields_of, is_standard
 from gostore.protocol.value_headers import code_of
 from gostore.protocol.value_walk import ATOMS
 from gostore.usercode.module_origin import GIVEN, home_of
+from gostore.usercode.syntax_trees import parse
 
 _REPLACED_BUILTINS: Final = frozenset({"print", "open", "input", "breakpoint", "help", "globals", "eval", "exec"})
 _WRAPPED: Final = ("__func__", "__wrapped__", "func", "fget", "fset", "fdel")
@@ -77,14 +78,14 @@ def _with_nested(members: Iterable[tuple[str, Any]], prefix: str) -> Iterator[tu
 def _assigned_owners(source: str) -> set[str]:
     """Return the names ``x`` in all assignments to ``x.attribute``, and "" if any class may be assigned to."""
     owners = set()
-    for node in ast.walk(ast.parse(source)):
+    for node in ast.walk(parse(source)):
         match node:
             case ast.Attribute(ctx=ast.Store() | ast.Del(), value=ast.Name(id=name) | ast.Attribute(attr=name)):
                 owners.add("" if name in ("cls", "__class__") else name)
             case ast.Attribute(ctx=ast.Store() | ast.Del(), value=ast.Call(func=ast.Name(id="type"))):
                 owners.add("")
-            case ast.Call(func=ast.Name(id="setattr" | "delattr"), args=[owner, *_]) if ast.unparse(owner) != "self":
-                owners.add("")
+            case ast.Call(func=ast.Name(id="setattr" | "delattr"), args=[owner, *_]):
+                owners.add("self" if getattr(owner, "id", "") == "self" else "")
     return owners
 
 

@@ -118,11 +118,11 @@ def stand_in(code: int, text: str, values: Sequence[Any]) -> Any:
     """
     if code in (ENUM, MIXED_ENUM):
         (value,) = values
-        base = type(value) if code == MIXED_ENUM else object
+        base: Any = type(value) if code == MIXED_ENUM else object
         if code == MIXED_ENUM and base not in ENUM_BASES:
             raise ValueError(f"a member of {text!r:.100} cannot be a {base.__name__}")
         cls = _class_for(code, text, base)
-        member = object.__new__(cls) if base is object else base.__new__(cls, value)
+        member: object = object.__new__(cls) if base is object else base.__new__(cls, value)
         vars(member)["value"] = value
         return member
     cls = _class_for(code, text, object)
@@ -137,7 +137,7 @@ def stand_in(code: int, text: str, values: Sequence[Any]) -> Any:
 
 def values_of(value: StandIn) -> list[Any]:
     """Return the values from which :func:`stand_in` has created ``value``."""
-    return list(value) if value.__wire__[0] == NAMED_TUPLE else list(vars(value).values())  # type: ignore[call-overload]
+    return list(value) if value.__wire__[0] == NAMED_TUPLE else list(vars(value).values())
 
 
 @functools.lru_cache(maxsize=HEADERS_CACHED)

@@ -80,11 +80,11 @@ def code_of(cls: Any) -> int | None:
         return MIXED_ENUM if issubclass(cls, ENUM_BASES) else ENUM
     if issubclass(cls, tuple):
         return NAMED_TUPLE if isinstance(getattr(cls, "_fields", None), tuple) else None
-    return DATACLASS if dataclasses.is_dataclass(cls) and not issubclass(cls, (*ENUM_BASES, set, frozenset)) else None
+    return DATACLASS if not issubclass(cls, (*ENUM_BASES, set, frozenset)) and dataclasses.is_dataclass(cls) else None
 
 
 def declared_fields(cls: Any) -> dict[str, str]:
     """Map each field of a dataclass or named tuple to its word in a header."""
     if issubclass(cls, tuple):
-        return {name: name for name in cls._fields}  # type: ignore[attr-defined]
+        return {name: name for name in cls._fields}
     return {field.name: field.name if field.compare else UNCOMPARED + field.name for field in dataclasses.fields(cls)}

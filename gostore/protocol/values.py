@@ -30,7 +30,7 @@ VALUE_SIZE_BYTES_MAX: Final = 1024 * 1024
 """The maximum serialized size of one message, saved value, delivery or reply."""
 
 TUPLES_DEEP_MAX: Final = DEPTH_MAX
-"""The maximum nesting depth of tuples, which is that of all containers."""
+"""The maximum nesting depth of tuples and other extensions that :func:`unpack` reads."""
 
 _RECURSION_MAX: Final = 16
 """The number of nested extensions that are converted by recursion, which is fast but takes 40 KB of stack per level."""
@@ -297,7 +297,7 @@ def _extension(classes: ClassTable, depth: int, code: int, data: bytes) -> Any:
     """Deserialize an extension that ``depth`` others enclose."""
     if depth >= _RECURSION_MAX:
         try:
-            return fold(msgpack.ExtType(code, data), partial(_expand_packed, classes))
+            return fold(msgpack.ExtType(code, data), partial(_expand_packed, classes), TUPLES_DEEP_MAX + 1 - depth)
         except RecursionError:
             raise ValueError(_TOO_DEEP) from None
     parts = msgpack.unpackb(data, ext_hook=partial(_extension, classes, depth + 1), strict_map_key=False)

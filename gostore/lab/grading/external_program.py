@@ -6,7 +6,7 @@ model-check a class run the program with many random message orders instead.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
@@ -49,8 +49,9 @@ class ProgramSubject(ProtocolSubject):
         return SimpleNamespace(missing=())
 
     def simulate(
-        self, nodes: int | Sequence[str], draws: Draws | int, *, clocks_differ: bool = False, **options: Any
-    ) -> Any:
+        self, nodes: int | Sequence[str] | Mapping[str, Any], draws: Draws | int, *, clocks_differ: bool = False,
+        **options: Any,
+    ) -> Any:  # fmt: skip
         """Create a simulated cluster.
 
         ``clocks_differ`` is ignored, because a program does not read its node's clock.

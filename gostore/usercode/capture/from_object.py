@@ -9,13 +9,11 @@ from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import PolicySource
 from gostore.usercode.capture.dependencies import Collector, NotSerializable, is_local
 from gostore.usercode.capture.module_collection import with_modules
+from gostore.usercode.runtime.loader import ROLE
 
 SOURCE_SIZE_BYTES_MAX: Final = 1024 * 1024
 """The maximum size, in bytes, of a class's source with its dependencies. A larger source is rejected before it is sent.
 """
-
-ROLE: Final = "__role__"
-"""The global name under which a protocol's source defines the roles of its cluster and its own parameters."""
 
 
 class Capture(NamedTuple):
@@ -68,7 +66,7 @@ def _define_after(collector: Collector, cls: type, role: Mapping[str, Any] | Non
         if collector.bindings.get(other.__name__, other) is other or not is_local(other):
             collector.expression(other, cls, other.__name__)
     if role is not None:
-        parameters = []
+        parameters: list[str] = []
         for name, value in role["parameters"].items():
             try:
                 parameters.append(f"{name!r}: {collector.expression(value, cls, f'parameter_{len(parameters)}')}")

@@ -28,6 +28,9 @@ from gostore.usercode.syntax_trees import compile_tree, fill_locations, parse
 VIRTUAL: Final = "__virtual__"
 """A name that is present in the builtins of user code only if that code runs on virtual time."""
 
+ROLE: Final = "__role__"
+"""The global name under which a protocol's source defines the roles of its cluster and its own parameters."""
+
 
 class Code:
     """A user's source, compiled once with a limit on loop iterations and calls; each node loads its own class from it.
