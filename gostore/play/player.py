@@ -14,7 +14,7 @@ from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import Event
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.diagnosis.turning_point import TurningPoint, turning_point
-from gostore.explore.liveness.trace_verdict import CYCLE_LANDMARK
+from gostore.explore.liveness.trace_verdict import CYCLE_LANDMARK, REACHED_LANDMARK
 from gostore.explore.model.global_state import Budget
 from gostore.explore.replay.recording_replay import RecordingReplay, repeat_run, replay_recording
 from gostore.explore.replay.to_schedule import schedule_of
@@ -290,7 +290,9 @@ class Player(DebuggerWidget):
         game, last = self.game, self._last_position()
         too_late, turning = self._turning.get(last, (None, ""))
         with visiting(game, last):
-            document, positions = document_of(game, self.title, self._prologue, too_late, self.landmarks)
+            reached = [position.number for position in game.path() if position.reached][:1]
+            landmarks = self.landmarks | dict.fromkeys(reached, REACHED_LANDMARK)
+            document, positions = document_of(game, self.title, self._prologue, too_late, landmarks)
             violation = GameJournal(game).sentence()
         view = {name: value for name, value in self.view.items() if name not in ("nodes", "before", "flight")}
         subjects = [repr(option.step.what) for option in self._options]  # two messages may have the same words

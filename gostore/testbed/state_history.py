@@ -106,14 +106,14 @@ class StateHistory:
         with ResourceLimits(len(self.programs)).applied():
             for index in range(self.replayed, min(self.replayed + count, len(self.inputs))):
                 if self._characters > CHARACTERS_MAX:
-                    self.end(f"the states of this run exceed {CHARACTERS_MAX:,} characters")
+                    self._end(f"the states of this run exceed {CHARACTERS_MAX:,} characters")
                     return
                 self.replayed = index + 1
                 step = self.inputs[index]
                 if self._is_known(step) and (reason := self._replay(index, step)):
                     self.gaps[step.node] = step.time_s, reason
 
-    def end(self, reason: str) -> None:
+    def _end(self, reason: str) -> None:
         """Give up the inputs that have not been replayed yet. ``reason`` tells the user why."""
         for step in self.inputs[self.replayed :]:
             if self._is_known(step):
@@ -159,7 +159,7 @@ class StateHistory:
         try:
             if is_start:
                 if (program := self._program_of(step)) is None:
-                    return "it runs an external program, which keeps its state to itself"
+                    return "it runs no protocol class, but a program or a part of the grader"
                 self._nodes[step.node] = _NodeReplay(program, step)
             node = self._nodes[step.node]
             if node.core.failed or (actions := node.take(step)) is None:

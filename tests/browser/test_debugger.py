@@ -34,12 +34,16 @@ class Echo:
         self.heard.append(message["text"])
 
 
-def test_a_saved_page_works_alone_and_keeps_text_as_text(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
+@pytest.mark.slow
+def test_every_control_works_in_a_saved_page(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
     (tmp_path / "stale_read.py").write_text(STALE_READ)
     answer = load(tmp_path / "stale_read.py").answer
     chromium.get(answer.space_time().save(tmp_path / "run.html").as_uri())
     DebuggerPage(tools, chromium).operate_run()
+    assert tools.errors_of(chromium) == []
 
+
+def test_a_saved_page_works_alone_and_keeps_text_as_text(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
     with gs.simulate(2, protocol=Echo, seed=1) as cluster:
         for text in (MARKUP, MARKUP, "last"):
             cluster.ask_sync("n1", "say", text)

@@ -13,7 +13,7 @@ from gostore.core.events import Event
 from gostore.core.verdict import CheckCoverage
 from gostore.explore.counterexample_token import Token, hash_of
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint, turning_point
-from gostore.explore.liveness.trace_verdict import CYCLE_LANDMARK
+from gostore.explore.liveness.trace_verdict import CYCLE_LANDMARK, REACHED_LANDMARK
 from gostore.explore.replay.arguments import replay_specification
 from gostore.explore.replay.director import Director
 from gostore.explore.replay.result import ReplayResult
@@ -145,7 +145,10 @@ class CounterexampleReplay(ReplayResult):
         shown.setdefault(
             "branch", partial(load_view("open_failure", "play"), director.found, self.token, director.always)
         )
-        shown.setdefault("violation", events_of(self.cluster, self.about))
+        last = self.cluster.events.recent(1)
+        if self.token.kind == "sometimes" and self.same and last:
+            shown.setdefault("landmarks", [(last[0], REACHED_LANDMARK)])
+        shown.setdefault("violation", events_of(self.cluster, self.about) or (last if self.violation else ()))
         return self.cluster.space_time(**shown)
 
     def __repr__(self) -> str:

@@ -8,7 +8,7 @@ from dataclasses import fields
 from functools import partial
 from html import escape
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from gostore.core.errors import BadRequest, ErrorWithGlossary, NotFound
 from gostore.core.policy_slots import PolicySource
@@ -30,9 +30,6 @@ if TYPE_CHECKING:
     from gostore.lab.ui.regrade_on_change import GradeWatcher
     from gostore.trace import Journal
 
-STATES_MAX: Final = 20_000
-"""The number of steps of a check's run whose node states are fetched from the sandbox."""
-
 Solution = type | str | Path
 """A class, its source code, or the name of a notebook or Python file that defines it."""
 
@@ -47,8 +44,7 @@ def _keep_states(journal: Journal) -> None:
     """Compute the node states of a run for the debugger now, because they need the sandbox, which is about to end."""
     if journal.states is not None:
         history = journal.states()
-        history.advance(STATES_MAX)
-        history.end(f"a lab shows the states of its first {STATES_MAX:,} steps")
+        history.advance(len(history.inputs))
         journal.states = lambda: history
 
 

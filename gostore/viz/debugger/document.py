@@ -19,6 +19,7 @@ import zlib
 from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
 from typing import Any, Final
 
 from gostore.core.events import Event
@@ -281,6 +282,9 @@ class Document:
         self.marks += [
             ("violation", row, "Violation") if run.is_violation else ("event", row, "Event") for row in facts[-1:]
         ]
+        if not facts:
+            failures = (index for index, row in enumerate(run.rows) for e in row.events if e.kind == "node_failed")
+            self.marks += [("violation", max(indexes[row], 0), "Exception") for row in islice(failures, 1)]
         if (turning := run.turning_row()) is not None:
             self.marks.append(("turning", max(indexes[turning], 0), "Turning point"))
         self.marks += [("landmark", max(indexes[run.row_of(event)], 0), label) for event, label in run.landmarks]

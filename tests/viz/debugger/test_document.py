@@ -172,3 +172,26 @@ def test_real_processes_have_their_states() -> None:
     assert [(frame["node"], frame["kind"]) for frame in frames[2:4]] == [("n1", "request"), ("n2", "recv")]
     assert len(frames) == len(cluster.recording_sync().steps())
     assert frames[2]["nodes"]["n1"]["attributes"] == [["request", "<request enter()>"]]
+
+
+class Polite:
+    def on_start(self) -> None:
+        self.heard = False
+        if self.me.name == "n1":
+            self.me.send("n2", "after you")
+
+    def on_message(self, sender: str, message: str) -> None:
+        self.heard = True
+        self.me.send(sender, message)
+
+
+@pytest.mark.parametrize(
+    ("goal", "expected"),
+    [
+        ({"eventually": lambda apps: False}, {"landmark": 2, "violation": 4}),
+        ({"sometimes": lambda apps: apps["n1"].heard}, {"landmark": 2}),
+    ],
+)
+def test_a_cycle_and_a_witness_are_marked_in_the_diagram_and_in_the_game(goal: Any, expected: Any) -> None:
+    found = gs.explore(Polite, 2, **goal)
+    assert marks_of(found.space_time().debugger()) == marks_of(found.play()) == expected

@@ -318,7 +318,7 @@ class Debugger {
       return chip;
     });
     const places = trace.marks.map(([kind, row, label]) => {
-      const chip = this.button("mark", `${label} ${trace.stepAt(row)}`, (kind === "turning" && trace.turning) || `Go to step ${trace.stepAt(row)}`, () => this.go(row));
+      const chip = this.button("mark", kind === "landmark" ? `Step ${trace.stepAt(row)}: ${label}` : `${label} ${trace.stepAt(row)}`, (kind === "turning" && trace.turning) || `Go to step ${trace.stepAt(row)}`, () => this.go(row));
       chip.dataset.kind = kind;
       return chip;
     }).filter((chip) => chip.dataset.kind !== "fact");

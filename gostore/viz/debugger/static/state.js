@@ -59,7 +59,7 @@ class Inspector {
     const { trace } = app;
     const [first, last] = this.rows;
     const parts = trace.marks.filter(([, row]) => first <= row && row <= last).map(([kind, , label]) => {
-      const why = kind === "violation" ? (trace.violation ?? trace.title) : kind === "turning" ? trace.turning || "after this step, no order of messages avoids the violation" : "";
+      const why = label === "Violation" ? (trace.violation ?? trace.title) : kind === "turning" ? trace.turning || "after this step, no order of messages avoids the violation" : "";
       return make("p", { class: "gd-banner", "data-kind": kind }, make("b", {}, label), why && `: ${why}`);
     });
     for (let row = first; row <= Math.min(last, first + 40); row++) {
