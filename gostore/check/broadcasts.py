@@ -21,10 +21,11 @@ _HOW: Final = "send each value in a request of its own, as in ask('n1', 'broadca
 
 
 class Submission(NamedTuple):
-    """A request with arguments that has reached ``node`` and was not refused: a broadcast or a proposal.
+    """A request with arguments to ``node`` that was not refused: a broadcast or a proposal.
 
     ``position`` is the number of entries in the list of deliveries that came before it. ``acknowledged`` is true if the
-    client got a reply. ``operation`` is the request in the history, if there is one.
+    client got a reply. ``operation`` is the request in the history, if there is one. ``has_arrived`` is false if
+    it may not have reached the node.
     """
 
     node: str
@@ -32,6 +33,7 @@ class Submission(NamedTuple):
     position: int
     acknowledged: bool
     operation: Any = None
+    has_arrived: bool = True
 
 
 class Restart(NamedTuple):
@@ -88,7 +90,7 @@ class BroadcastRun:
             if lacking is not None and number in first:
                 text = f"agreement is violated: {first[number].node} delivered {value}, but {lacking} did not"
                 return DeliveryViolation(text, first[number].time_s, (first[number],), repairable=True)
-            if lacking is not None and sent.node in correct:
+            if lacking is not None and sent.node in correct and sent.has_arrived:
                 text = f"validity is violated: {sent.node} broadcast {value} and did not crash, but did not deliver it"
                 return DeliveryViolation(text, None, _operations(sent), repairable=True)
         return None

@@ -311,6 +311,11 @@ class Specification:
         return "" if self.check is None else str(getattr(self.check, "name", self.check))
 
     @property
+    def check_options(self) -> dict[str, Any]:
+        """The fields that adapt ``check``, as keyword arguments for ``gs.check``."""
+        return {"consistency": self.consistency, "initial": self.initial, "kinds": self.kinds}
+
+    @property
     def invariant_name(self) -> str:
         """The name of the invariant function (the field ``always``), or "" if there is none."""
         return "" if self.always is None else name_of(self.always)

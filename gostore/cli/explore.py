@@ -24,8 +24,12 @@ from gostore.core.errors import BadRequest
 )  # fmt: skip
 @click.option(
     "--check", metavar="NAME",
-    help="The property to check: lock, queue, set, log, counter, register, key_value; order, agreement, "
-    "consensus or once; or your own model, as FILE.py:CLASS.",
+    help="The property to check: lock, queue, set, log, counter, register, key_value, transactions; fifo, causal, "
+    "total-order, reliable-broadcast, consensus, agreement or once; or your own model, as FILE.py:CLASS.",
+)  # fmt: skip
+@click.option(
+    "--consistency", metavar="NAME",
+    help="The consistency model of the replies, as for `gostore check`. The default is linearizable or serializable.",
 )  # fmt: skip
 @click.option(
     "--initial", metavar="VALUE",
@@ -81,6 +85,7 @@ def explore(
     nodes: int,
     ask: tuple[str, ...],
     check: str | None,
+    consistency: str | None,
     initial: str | None,
     kinds: tuple[str, ...],
     always: str | None,
@@ -120,6 +125,7 @@ def explore(
     requests = _requests(ask, vars(module))
     spec = Specification(
         protocol, nodes, channels=channels, ask=requests, timers=_timers(timers), crashes=crashes, check=_check(check),
+        consistency=consistency,
         initial=FROM_HISTORY if initial is None else json_or_text(initial), kinds=_kinds(kinds),
         symmetric=_groups(symmetric), partition=_groups(partition), peek=peek, **functions,
     )  # fmt: skip

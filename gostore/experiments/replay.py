@@ -362,13 +362,13 @@ def replay(token: str | Token, protocol: None = None, *, anyway: bool = ...) -> 
 def replay(
     token: str, protocol: Any, *, check: Any = ..., always: Any = ..., others: Mapping[str, Any] | None = ...,
     initial: Any = ..., kinds: Mapping[str, str | None] | None = ..., peek: str | None = ...,
-    sometimes: Any = ..., eventually: Any = ...,
+    sometimes: Any = ..., eventually: Any = ..., consistency: str | None = ...,
 ) -> CounterexampleReplay: ...  # fmt: skip
 @overload
 def replay(
     token: Recording | os.PathLike[str], protocol: Any, *, check: Any = ..., always: Any = ...,
     others: Mapping[str, Any] | None = ..., initial: Any = ..., kinds: Mapping[str, str | None] | None = ...,
-    peek: str | None = ..., sometimes: Any = ..., eventually: Any = ...,
+    peek: str | None = ..., sometimes: Any = ..., eventually: Any = ..., consistency: str | None = ...,
 ) -> RecordingReplay: ...  # fmt: skip
 def replay(
     token: str | os.PathLike[str] | Token | Recording,
@@ -383,6 +383,7 @@ def replay(
     peek: str | None = None,
     sometimes: Any = None,
     eventually: Any = None,
+    consistency: str | None = None,
 ) -> Replay | CounterexampleReplay | RecordingReplay:
     """Replay a recorded run, or the simulated run or counterexample that a replay token describes.
 
@@ -390,9 +391,9 @@ def replay(
     reproduced and its properties hold.
 
     ``protocol`` is the class that the nodes ran, or a :class:`~gostore.check.specification.Specification`. The
-    arguments ``others``, ``check``, ``initial``, ``kinds``, ``always``, ``sometimes``, ``eventually`` and ``peek`` are
-    as for a specification, and replace its fields. The nodes, channels and requests are always those of the
-    recording or token.
+    arguments ``others``, ``check``, ``consistency``, ``initial``, ``kinds``, ``always``, ``sometimes``, ``eventually``
+    and ``peek`` are as for a specification, and replace its fields. The nodes, channels and requests are always those
+    of the recording or token.
 
     ``gs.replay("run.gsrec", Turn)`` replays a recording from ``cluster.recording()`` step by step, in a simulated
     cluster with the same history. A recording stores no property; if only a class is given and all requests are "enter"
@@ -408,7 +409,7 @@ def replay(
     """
     spec = replay_specification(
         protocol, others=others, check=check, initial=initial, kinds=kinds, always=always, peek=peek,
-        sometimes=sometimes, eventually=eventually,
+        sometimes=sometimes, eventually=eventually, consistency=consistency,
     )  # fmt: skip
     kind = replay_token.kind_of(token) if isinstance(token, str) else None
     if kind is not None:
@@ -422,7 +423,7 @@ def replay(
     if protocol is not None:
         raise BadRequest("this token is from `gostore sim`, which runs no class of yours: gs.replay(token)")
     if initial is not FROM_HISTORY or any(
-        value is not None for value in (check, always, others, kinds, sometimes, eventually)
+        value is not None for value in (check, always, others, kinds, sometimes, eventually, consistency)
     ):
         raise BadRequest("this token is from `gostore sim`, whose runs have their own checks: gs.replay(token)")
     parsed = token if isinstance(token, Token) else Token.parse(cast(str, token))

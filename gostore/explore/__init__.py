@@ -34,6 +34,7 @@ def explore(
     *,
     ask: Mapping[str, Sequence[Any]] | None = None,
     check: Any = None,
+    consistency: str | None = None,
     initial: Any = FROM_HISTORY,
     kinds: Mapping[str, str | None] | None = None,
     always: Callable[[Mapping[str, Any]], object] | None = None,
@@ -66,10 +67,10 @@ def explore(
     the name of a node goes to that node, so ``{"alice": [("n1", "write", 5), ("n2", "read")]}`` is one client of two.
 
     ``check`` is the property to verify, as for :func:`gostore.check`: a model of the requests (``"lock"``, ``"queue"``,
-    ..., or a class with ``step``) or a check of deliveries (``"order"``, ``"agreement"``, ``"once"``). ``always`` is an
+    ..., or a class with ``step``) or a check of deliveries (``"causal"``, ``"consensus"``, ...). ``always`` is an
     invariant: a function that receives the nodes' objects by name and returns a description of the violation, or None.
-    With ``peek="leader"``, it instead receives each node's current reply to the request ``leader``. ``initial``
-    and ``kinds`` adapt a model, as for :func:`gostore.check`.
+    With ``peek="leader"``, it instead receives each node's current reply to the request ``leader``. ``initial``,
+    ``kinds`` and ``consistency`` adapt a model, as for :func:`gostore.check`.
 
     ``sometimes`` and ``eventually`` are predicates: they receive the same argument as ``always``, but return True if
     their condition holds. ``sometimes`` must be true in some reachable state, and the result's ``witness`` leads there.
@@ -107,7 +108,7 @@ def explore(
         protocol, nodes, others=others, channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
         initial=initial, kinds=kinds, always=always, peek=peek, start=start, limit_s=limit_s, worlds_max=worlds_max,
         symmetric=symmetric, sometimes=sometimes, eventually=eventually, partition=partition, prune=prune, mode=mode,
-        seed=seed,
+        seed=seed, consistency=consistency,
     )  # fmt: skip
 
 

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from copy import copy
-from typing import TYPE_CHECKING
+from itertools import chain
+from typing import TYPE_CHECKING, Any
 
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.request_mapping import as_model, client_of
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
 from gostore.explore.counterexample_token import Walk
+from gostore.explore.model.broadcast_monitor import BroadcastMonitor
 from gostore.explore.model.clients import REQUESTS_MAX, InitialHistory
 from gostore.explore.model.global_state import Rules, Step
 from gostore.explore.model.monitors import AgreementMonitor, PlannedRequest, PropertyMonitor, Rejection
@@ -65,11 +68,14 @@ def summarize_initial_history(
             raise ConfigError("start: the answers of this simulation are wrong already; look at them with gs.check")
     # Whether a conflict of deliveries is a violation depends on what follows; the rules judge it in the first state.
     earlier = judge.tolerant() if isinstance(judge, AgreementMonitor) else judge
-    for delivery in cluster.deliveries:
+    between = _requests_and_restarts(cluster, judge, first)
+    for position, delivery in enumerate(cluster.deliveries):
+        known = _noted(judge, known, between.pop(position, ()), names)
         judge.observed.delivered = True
         known = earlier.delivered(known, _index_of(delivery.node, names), pack(delivery.value))
         if isinstance(known, Rejection):
             raise ConfigError(f"start: the deliveries of this simulation are wrong already: {known}")
+    known = _noted(judge, known, chain.from_iterable(between.values()), names)
     if isinstance(judge, AgreementMonitor):
         judge.late_nodes = frozenset(cluster.late_nodes)
         judge.observed.deliveries.add(known)
@@ -78,6 +84,34 @@ def summarize_initial_history(
     calm = not cluster.sim.net.drops and all(driver.life == 1 for driver in cluster.drivers().values())
     waits = {str(cluster.history.operations[number - first].process): number for number in still_open.values()}
     return InitialHistory(known, tuple(waiting), still_open, calm and len(cluster.drivers()) == len(names), waits)
+
+
+def _requests_and_restarts(
+    cluster: SimProtocolCluster, judge: PropertyMonitor, first: int
+) -> dict[int, list[tuple[int, bool] | str]]:
+    """Return what a monitor of broadcasts must learn before each delivery, by the position of that delivery.
+
+    An entry is (number of a request, whether it was answered), or the name of a node that has restarted.
+    """
+    between: dict[int, list[tuple[int, bool] | str]] = defaultdict(list)
+    submissions, restarts = cluster.submissions() if isinstance(judge, BroadcastMonitor) else ((), ())
+    for sent in submissions:
+        between[sent.position].append((first + sent.operation.id, sent.acknowledged))
+    for restart in restarts:
+        between[restart.position].append(restart.node)
+    return between
+
+
+def _noted(judge: PropertyMonitor, known: Any, entries: Iterable[tuple[int, bool] | str], names: Sequence[str]) -> Any:
+    """Return the monitor's state after entries of :func:`_requests_and_restarts`."""
+    for entry in entries:
+        if isinstance(entry, str):
+            known = judge.crashed(known, _index_of(entry, names))
+            continue
+        known = judge.asked(known, entry[0])
+        if entry[1] and isinstance(known := judge.replied(known, entry[0], True, pack(None), ()), Rejection):
+            raise ConfigError(f"start: the deliveries of this simulation are wrong already: {known}")
+    return known
 
 
 def history_before(cluster: SimProtocolCluster) -> tuple[History, dict[int, Operation]]:

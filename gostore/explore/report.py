@@ -18,7 +18,7 @@ from gostore.explore.diagnosis.trace_events import JournalContinuation
 from gostore.explore.inherited_history import history_after
 from gostore.explore.model.fixed_random import KINDS
 from gostore.explore.model.global_state import Budget, Rules
-from gostore.explore.model.monitors import DeliveryMonitor, LinearizabilityMonitor
+from gostore.explore.model.monitors import DeliveryMonitor, RequestMonitor
 from gostore.explore.result import Exploration
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.state_checker import SymmetryReduction
@@ -255,8 +255,8 @@ class SearchReport:
         else:
             result._later = token
             result.continued = JournalContinuation(config.start, rules, failure, spec.always, config.peek)
-            if failure.kind == "check" and isinstance(rules.clients.judge, LinearizabilityMonitor):
+            if failure.kind == "check" and isinstance(rules.clients.judge, RequestMonitor):
                 history = history_after(config.start, rules, failure.steps)
-                judged = judged_history(history, config.check, initial=spec.initial, kinds=spec.kinds)
+                judged = judged_history(history, config.check, **spec.check_options)
                 result.found = result.sentence = judged.sentence if judged.outcome == VIOLATED else violation
         return result

@@ -21,6 +21,7 @@ from gostore.explore.counterexample_token import (
     shrink_counterexample,
 )
 from gostore.explore.limits import TIME_IS_OVER, taken_bytes, too_large
+from gostore.explore.model.broadcast_monitor import BroadcastMonitor
 from gostore.explore.model.fixed_random import KINDS
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.transitions import CallbackLimitReached
@@ -29,6 +30,7 @@ from gostore.explore.properties import check_properties
 from gostore.explore.report import DOUBLES, INTERRUPTED, AnySearch, SearchReport
 from gostore.explore.result import Exploration
 from gostore.explore.sampling.session import sample
+from gostore.explore.search.crash_stop import find_lost_broadcast
 from gostore.explore.search.deadlock import always_retries, cyclic_deliveries, early_messages, find_livelock
 from gostore.explore.search.duplicating_search import DuplicatingSearch
 from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
@@ -166,6 +168,8 @@ class _SearchSession:
                     return self._failure(ended, ended.failure)
                 if ended.rules.judges_end and (deadlock := self._deadlock(ended)) is not None:
                     return self._failure(*deadlock)
+                if not self.stopped and (lost := self._lost_broadcast(ended)) is not None:
+                    return self._report().violation(*lost)
                 if self.stopped:
                     return self._unfinished()
                 if not ended.rules.nodes.answers.used:
@@ -228,6 +232,28 @@ class _SearchSession:
             if (undecided := ended.rules.rescue.undecided) and not self.stopped and not self.deadlocks_open:
                 self.stopped = self._why_stop()
                 self.deadlocks_open = f"the nodes keep reaching new states in a possible deadlock ({undecided})"
+        return None
+
+    def _lost_broadcast(self, ended: AnySearch) -> tuple[Rules, Failure] | None:
+        """For reliable broadcast with crashes, look for a value that a node lacks because others have stopped.
+
+        Return the counterexample with its rules, or None as :meth:`_deadlock` does.
+        """
+        rules, crashes = ended.rules, self.budget.crashes
+        if not (crashes and rules.judges_end and isinstance(rules.clients.judge, BroadcastMonitor)):
+            return None
+        calm = rules.again("fifo" if rules.network == "fifo" else "once", Budget(self.budget.timers))
+        search = FifoSearch(calm) if calm.network == "fifo" else ExactlyOnceSearch(calm)
+        with self._within_limits():
+            while self._visit(search, self.worlds_max) and search.complete:
+                if isinstance(search, ExactlyOnceSearch) and (early := early_messages(search)):
+                    search = ExactlyOnceSearch(calm, consumed=search.consumed | early)
+                    continue
+                failure, undecided = find_lost_broadcast(search, crashes, self.end_s)
+                if undecided:
+                    self.deadlocks_open = f"the nodes keep reaching new states after a crash ({undecided})"
+                return None if failure is None else (calm.again(calm.network, self.budget), failure)
+        self.deadlocks_open = f"the search for values that a crash loses needs more than {self.worlds_max:,} worlds"
         return None
 
     def _exhaustive(self, ended: AnySearch) -> ExactlyOnceSearch | ReferenceSearch | None:

@@ -6,12 +6,18 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+from gostore.check.consistency.hierarchy import LINEARIZABLE
+from gostore.check.deliveries import BROADCAST_CHECKS
 from gostore.check.specification import Specification
+from gostore.check.txn.transactions import MODEL as TRANSACTIONS
+from gostore.check.user_properties import Replied
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.explore.inherited_history import earlier_requests, summarize_initial_history
 from gostore.explore.model.agreement import AgreementRules
+from gostore.explore.model.broadcast_monitor import BroadcastMonitor
 from gostore.explore.model.clients import REQUESTS_MAX, Clients, InitialHistory, route_request
 from gostore.explore.model.global_state import PEEK, Budget, Rules
+from gostore.explore.model.history_monitor import HistoryMonitor
 from gostore.explore.model.monitors import AgreementMonitor, Check, PlannedRequest, PropertyMonitor, make_monitor
 from gostore.explore.model.object_states import NODES_MAX, HiddenStateFound
 from gostore.explore.model.observations import AssumptionRevised, Observations
@@ -87,7 +93,16 @@ class Setup:
 
     def _monitor(self, asks: Mapping[int, PlannedRequest]) -> PropertyMonitor:
         spec, names = self.spec, list(self.names)
-        monitor = make_monitor(self.check, asks, names, initial=spec.initial, kinds=spec.kinds, observed=self.observed)
+        check, observed = self.check, self.observed
+        monitor: PropertyMonitor
+        if spec.consistency is not None and check is None:
+            raise ConfigError(f"consistency = {spec.consistency!r} needs a model of the requests: check='register'")
+        if isinstance(check, str) and check in BROADCAST_CHECKS:
+            monitor = BroadcastMonitor(check, asks, names, kinds=spec.kinds, observed=observed)
+        elif isinstance(check, Replied) or check == TRANSACTIONS or spec.consistency not in (None, LINEARIZABLE):
+            monitor = HistoryMonitor(spec, asks, observed)
+        else:
+            monitor = make_monitor(check, asks, names, initial=spec.initial, kinds=spec.kinds, observed=observed)
         monitor.classes = self.classes
         return monitor
 

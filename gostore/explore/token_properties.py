@@ -14,6 +14,7 @@ from gostore.check.deliveries import Delivered
 from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
 from gostore.check.predicates import name_of
 from gostore.check.specification import Specification
+from gostore.check.user_properties import Replied
 from gostore.protocol.values import pack, short, unpack_foreign
 
 _MODELS_OWN: Final = b""
@@ -35,6 +36,7 @@ class TokenProperties:
     delivery_check: str | None = None
     invariant: str | None = None
     peek: str | None = None
+    consistency: str | None = None
     kinds: Mapping[str, str | None] | None = None
     initial: bytes | None = None
     initial_text: str | None = None
@@ -54,6 +56,7 @@ class TokenProperties:
             delivery_check=own_check if is_of_deliveries else None,
             invariant=spec.invariant_name or None,
             peek=spec.peek,
+            consistency=spec.consistency,
             kinds=dict(spec.kinds) if spec.kinds else None,
             initial=initial,
             initial_text=short(spec.initial) if initial is None and spec.initial is not FROM_HISTORY else None,
@@ -92,6 +95,8 @@ class TokenProperties:
         check = builtin_check if given.check is None else given.check
         changes: dict[str, Any] = {"check": check}
         if check is not None and (check == builtin_check or not isinstance(check, str)):
+            is_model = not isinstance(check, Delivered | Replied)
+            changes["consistency"] = given.consistency or (self.consistency if is_model else None)
             changes["kinds"] = self.kinds if given.kinds is None else given.kinds
             changes["initial"] = self._initial_value() if given.initial is FROM_HISTORY else given.initial
         changes["partition"] = self.partition

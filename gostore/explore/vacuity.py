@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from gostore.explore.model.broadcast_monitor import BroadcastMonitor
 from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.global_state import PEEK, Rules
-from gostore.explore.model.monitors import AgreementMonitor, DeliveryMonitor, LinearizabilityMonitor, PlannedRequest
+from gostore.explore.model.monitors import AgreementMonitor, DeliveryMonitor, PlannedRequest, RequestMonitor
 from gostore.explore.model.transitions import Event
 from gostore.explore.search.subsumption_search import is_externally_visible
 from gostore.explore.search_config import Setup
@@ -63,7 +64,9 @@ class SearchCoverage:
 
         ``crashes`` says whether the search allowed crashes.
         """
-        return self._failed_peek() or self._unused_operation() or self._open_agreement(crashes)
+        return (
+            self._observed.undecided or self._failed_peek() or self._unused_operation() or self._open_agreement(crashes)
+        )
 
     def pruned_start(self) -> str:
         """Return a clause that says so if ``prune`` is true in the initial state, so that no step was taken."""
@@ -84,8 +87,10 @@ class SearchCoverage:
     def agreement_scope(self) -> str:
         """Return a clause that says which nodes and executions were checked for a missing delivery.
 
-        The result is "" unless the property is agreement.
+        For the properties of broadcasts and consensus, it says what was not put to the test. Otherwise it is "".
         """
+        if isinstance(self._monitor, BroadcastMonitor):
+            return self._monitor.warning()
         if not isinstance(self._monitor, AgreementMonitor):
             return ""
         scope = "only executions without loss and power cuts were checked for a node that misses a value"
@@ -118,7 +123,7 @@ class SearchCoverage:
         name = self._config.spec.check_name
         if isinstance(self._monitor, DeliveryMonitor) and not self._observed.delivered:
             return f"no node delivers anything, so {name!r} was never evaluated"
-        if isinstance(self._monitor, LinearizabilityMonitor):
+        if isinstance(self._monitor, RequestMonitor):
             if self._observed.completed & self._monitor.operations.keys():
                 return ""
             cause = self._unused_operation() or "no request is an operation of the model"
@@ -127,7 +132,7 @@ class SearchCoverage:
 
     def _unused_operation(self) -> str:
         """Name a kind of operation that was requested but never completed: writes alone cannot violate a register."""
-        if not isinstance(self._monitor, LinearizabilityMonitor):
+        if not isinstance(self._monitor, RequestMonitor):
             return ""
         operations = self._monitor.operations
         used = {operations[number].kind for number in self._observed.completed & operations.keys()}

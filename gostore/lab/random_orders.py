@@ -13,7 +13,7 @@ from random import Random
 from typing import Any, Final
 
 from gostore.check.api import check as judge
-from gostore.check.deliveries import Delivered
+from gostore.check.deliveries import Delivered, is_delivery_check
 from gostore.check.specification import Specification
 from gostore.core.errors import GoStoreError
 from gostore.explore.model.clients import route_request
@@ -48,7 +48,7 @@ def random_orders(
                 cluster.run(_watch(cluster, peek, always, crashes, rng))
                 continue
             late = cluster.run(_visit(cluster, ask or {}, crashes, rng))
-            if isinstance(check, Delivered):
+            if is_delivery_check(check):
                 cluster.sleep_sync(UNDER_WAY_S)
         if check is None:
             continue
@@ -56,7 +56,7 @@ def random_orders(
             if wrong := check(cluster.deliveries):
                 raise Wrong(wrong, time_s=cluster.sim.now)
             continue
-        result = judge(cluster, check, initial=spec.initial, kinds=spec.kinds)
+        result = judge(cluster, check, **spec.check_options)
         if result.verdict == "not":
             raise Wrong(result.sentence, time_s=result.time_s)
         if answers and late and not crashes:

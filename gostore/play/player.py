@@ -485,6 +485,7 @@ def play(
     *,
     ask: Mapping[str, Sequence[Any]] | None = None,
     check: Any = None,
+    consistency: str | None = None,
     initial: Any = FROM_HISTORY,
     kinds: Mapping[str, str | None] | None = None,
     always: Callable[[Any], object] | None = None,
@@ -524,7 +525,8 @@ def play(
     spec = specification_of(
         nodes if is_recording else protocol, nodes=None if is_recording else nodes, ask=ask, check=check, kinds=kinds,
         always=always, peek=peek, others=others, channels=channels, sometimes=sometimes, eventually=eventually,
-        partition=partition, prune=prune, timers=timers if isinstance(timers, Mapping) else None,
+        consistency=consistency, partition=partition, prune=prune,
+        timers=timers if isinstance(timers, Mapping) else None,
     )  # fmt: skip
     if initial is not FROM_HISTORY:
         spec = spec.replace(initial=initial)

@@ -6,10 +6,11 @@ from dataclasses import dataclass
 from typing import Final
 
 from gostore.check.custom_model import CustomModel
-from gostore.check.deliveries import CHECKS, Delivered
+from gostore.check.deliveries import Delivered, is_delivery_check
 from gostore.check.history import Outcome
 from gostore.check.predicates import Predicate, name_of, subject_of
 from gostore.check.specification import Specification
+from gostore.check.user_properties import Replied
 from gostore.play.game import Game
 from gostore.play.steps_to_events import GameJournal
 
@@ -19,6 +20,11 @@ NO_PROPERTY: Final = "No property is checked: the game notices only an exception
 _DELIVERY_CHECKS: Final = {
     "order": "No two nodes deliver two values in opposite orders.",
     "agreement": "The nodes that deliver anything deliver the same values; a node may lag until no step is left.",
+    "total-order": "No two nodes deliver two values in opposite orders.",
+    "fifo": "Each node delivers the broadcasts of one sender in the order in which they were made.",
+    "causal": "No node delivers a value before one that its sender had broadcast or delivered earlier.",
+    "reliable-broadcast": "Every node delivers each broadcast once; a node may lag until no step is left.",
+    "consensus": "All nodes decide the same value, which was proposed, and no node decides twice.",
     "once": "No node delivers a value twice.",
 }
 
@@ -58,7 +64,7 @@ def lights_of(game: Game, journal: GameJournal) -> list[Light]:
 
 def _has_judged(spec: Specification, journal: GameJournal) -> bool:
     """Return whether the execution has a delivery or a completed request to which ``spec.check`` applies."""
-    if isinstance(spec.check, Delivered) or spec.check in CHECKS:
+    if is_delivery_check(spec.check):
         return any(event.kind == "deliver" for event in journal.events)
     ignored = {kind for kind, meaning in (spec.kinds or {}).items() if meaning is None}
     return any(operation.outcome is Outcome.OK and operation.kind not in ignored for operation in journal.history)
@@ -90,6 +96,10 @@ def _describe_check(spec: Specification) -> str:
     name = spec.check_name
     if isinstance(spec.check, Delivered):
         return _summary(spec.check.function) or f"The deliveries pass the check {name}."
+    if isinstance(spec.check, Replied):
+        return _summary(spec.check.function) or f"The replies pass the check {name}."
+    if spec.consistency not in (None, "linearizable") or name == "transactions":
+        return f"The replies satisfy the consistency model {spec.consistency or 'serializable'} ({_readable(name)})."
     own = spec.check.description if isinstance(spec.check, CustomModel) else _DELIVERY_CHECKS.get(name)
     return own or f"The replies are linearizable: they fit one {_readable(name)} that takes one request at a time."
 

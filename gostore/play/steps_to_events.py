@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from gostore.check.api import check as check_run
-from gostore.check.deliveries import CHECKS, Delivered
+from gostore.check.deliveries import BROADCAST_CHECKS, CHECKS, Delivered
 from gostore.check.history import History, Operation
 from gostore.check.request_mapping import MODEL
 from gostore.core.events import Event
@@ -172,11 +172,11 @@ class GameJournal:
         spec = game.found.spec
         check = spec.check
         match now.kind:
-            case "check" if isinstance(check, str):
+            case "check" if isinstance(check, str) and check not in BROADCAST_CHECKS:
                 if check in CHECKS:
                     result = check_run(self._delivered, check)
                 else:
-                    result = check_run(self.history, check, kinds=spec.kinds, initial=spec.initial)
+                    result = check_run(self.history, check, **spec.check_options)
                 if result.verdict == "not":
                     return result.sentence, [event for fact in result.about if (event := self._event_of(fact))]
             case "check" if isinstance(check, Delivered) and self._delivered:

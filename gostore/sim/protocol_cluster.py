@@ -95,7 +95,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     faults: ProtocolFaults
     _sim_runner: _Runner
-    heard = frozenset({"deliver", "node_failed", "node_started", "note"})
+    heard = frozenset({"deliver", "node_failed", "node_started", "note", "request"})
 
     def __init__(
         self, nodes: int, program: Runnable, options: SimOptions, *, others: Mapping[str, Runnable], channels: str,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import copy
 import logging
+import math
 import weakref
 from abc import abstractmethod
 from collections import deque
@@ -135,6 +136,8 @@ class ProtocolCluster(Cluster):
         # Kept outside the journal, where other events would evict them: checks need every delivery.
         self._delivered: deque[Delivery] = deque(maxlen=DELIVERIES_KEPT_MAX)
         self._delivered_total = 0
+        self._unconfirmed: dict[int, int] = {}
+        """For each request whose arrival no node has reported, by its id, the number of deliveries when it was sent."""
         self._handled: dict[int, int] = {}
         """For each request that has reached its node, by its id in the history, the number of deliveries before it."""
         self._restarts: list[Restart] = []
@@ -180,6 +183,8 @@ class ProtocolCluster(Cluster):
             if isinstance(client, str) and client.partition("/")[0] == node:
                 argument["named"] = True  # a check could take this name for an automatic one
             operation = self.history.invoke(process, kind, None, argument)
+            if self.world != "simulation":  # a process reports its events late, or not at all if it is killed
+                self._unconfirmed[operation.id] = self._delivered_total
             try:
                 result = await self._ask(node, operation.id, kind, args, timeout_s)
             except BaseException as error:
@@ -231,14 +236,21 @@ class ProtocolCluster(Cluster):
         ``kinds`` names the requests that do not count.
         """
         operations = self.history.operations
-        handled = (
-            (operations[number], position) for number, position in self._handled.items() if number < len(operations)
-        )
-        return [
-            Submission(o.argument["node"], tuple(o.argument["args"]), position, o.known, o)
-            for o, position in handled
-            if o.argument["args"] and o.outcome is not Outcome.FAIL and o.kind not in (kinds or {})
-        ], list(self._restarts)
+
+        def submitted(positions: Mapping[int, int], *, is_confirmed: bool) -> list[Submission]:
+            pairs = ((operations[number], at) for number, at in list(positions.items()) if number < len(operations))
+            return [
+                Submission(o.argument["node"], tuple(o.argument["args"]), at, o.known, o, is_confirmed or o.known)
+                for o, at in pairs
+                if o.argument["args"] and o.outcome is not Outcome.FAIL and o.kind not in (kinds or {})
+            ]
+
+        submissions = submitted(self._handled, is_confirmed=True)
+        for late in submitted(self._unconfirmed, is_confirmed=False):
+            returned = late.operation.returned if late.acknowledged else math.inf
+            later = (index for index, other in enumerate(submissions) if other.operation.invoked > returned)
+            submissions.insert(next(later, len(submissions)), late)
+        return submissions, list(self._restarts)
 
     async def totals(self) -> dict[str, Any]:
         """Return the nodes' statistics, such as message counts, summed over all nodes; see :meth:`statistics`."""
@@ -341,6 +353,7 @@ class ProtocolCluster(Cluster):
             self._restarts.append(Restart(event.node, self._delivered_total))
         if event.kind == "request":
             self._handled.setdefault(event.data["operation"], self._delivered_total)
+            self._unconfirmed.pop(event.data["operation"], None)
         if event.kind == "deliver":
             if len(self._delivered) == self._delivered_total == self._delivered.maxlen:
                 _log.warning("more than %s deliveries: the oldest are dropped", f"{self._delivered_total:,}")

@@ -113,6 +113,7 @@ class Clients:
     def asked(self, number: int, client: int) -> int:
         """Return the client state that follows when ``client`` sends its next request."""
         at, lost, known = self.fronts[number]
+        known = self.judge.asked(known, self.request(number, client))
         return self._number(ClientState((*at[:client], at[client] + 1, *at[client + 1 :]), lost, known))
 
     def waiting(self, number: int) -> tuple[int, ...]:
@@ -156,11 +157,12 @@ class Clients:
 
     def ended(self, number: int, node: int) -> int:
         """Return the client state after ``node`` crashes: its clients give up on their pending requests."""
-        at, lost, known = self.fronts[number]
+        at, lost, before = self.fronts[number]
+        known = self.judge.crashed(before, node)
         affected = [
             client for client, asks in enumerate(self.asks) if at[client] & 1 and asks[at[client] // 2].node == node
         ]
-        if not affected:
+        if not affected and known is before:
             return number
         lost = tuple(sorted((*lost, *(client * REQUESTS_MAX + at[client] // 2 for client in affected))))
         return self._number(

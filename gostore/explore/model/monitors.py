@@ -17,12 +17,14 @@ from typing import Any, Final, NamedTuple
 
 from gostore.check.builtin_models import Lock
 from gostore.check.custom_model import CustomModel
-from gostore.check.deliveries import CHECKS, Delivered, agreement
+from gostore.check.deliveries import CHECKS, DELIVERY_CHECKS, Delivered, agreement
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.initial_value import EMPTY, FROM_HISTORY, MODELS_OWN, ValueReportingModel, with_initial_value
 from gostore.check.models import REFUSED, BuiltinModel, Call, FrozenValue, Model, State, freeze, model_named
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.request_mapping import NAMES, WITHDRAW, as_model
+from gostore.check.txn.transactions import MODEL as TRANSACTIONS
+from gostore.check.user_properties import Replied
 from gostore.core.errors import BadRequest
 from gostore.explore.model.observations import AssumptionRevised, DeliveryState, Observations
 from gostore.protocol.value_classes import NO_CLASSES, ClassTable
@@ -64,6 +66,14 @@ class PropertyMonitor:
     def __init__(self, observed: Observations | None = None) -> None:
         self.observed = observed or Observations()
 
+    def asked(self, known: Any, request: int) -> Any:
+        """Return the monitor's state after ``request`` has reached its node. This step cannot be a violation."""
+        return known
+
+    def crashed(self, known: Any, node: int) -> Any:
+        """Return the monitor's state after a crash of ``node``. This step cannot be a violation."""
+        return known
+
     def replied(self, known: Any, request: int, ok: bool, data: bytes, waiting: tuple[int, ...]) -> Any:
         self._record_reply(request, completed=ok)
         return known
@@ -85,6 +95,18 @@ class PropertyMonitor:
         return ""
 
 
+class RequestMonitor(PropertyMonitor):
+    """The base class of the monitors that judge requests and their replies."""
+
+    operations: Mapping[int, Operation]
+    """The requests as operations of the model, by number, without those that ``kinds`` omits."""
+
+
+def describe_waiting(ask: PlannedRequest) -> str:
+    """Describe the violation that the request ``ask`` never gets a reply."""
+    return f"{ask.client} {WAITS} {ask.kind}, and nothing is under way that could bring it"
+
+
 class PartialLinearization(NamedTuple):
     """One possible linearization of a history: a model state, and the operations that took effect after that state.
 
@@ -99,7 +121,7 @@ Linearizations = tuple[tuple[str, frozenset[PartialLinearization]], ...]
 """The possible linearizations of each key, sorted by key."""
 
 
-class LinearizabilityMonitor(PropertyMonitor):
+class LinearizabilityMonitor(RequestMonitor):
     """Monitors whether the replies to clients are linearizable for a model such as a lock or a queue.
 
     ``asks`` maps request numbers to requests. ``initial`` and ``kinds`` are as for ``gs.check``.
@@ -124,7 +146,6 @@ class LinearizabilityMonitor(PropertyMonitor):
         self._model: Model = model_named(model) if isinstance(model, str) else model
         self._asks = asks
         self.operations = _operations(model, asks, kinds)
-        """The requests as operations of the model, by number, without those that ``kinds`` omits."""
         self._keys = {number: repr(freeze(operation.key)) for number, operation in self.operations.items()}
         self._open = {number: self._model.call(operation) for number, operation in self.operations.items()}
         self._answers: dict[tuple[int, bool, bytes], Call | None] = {}
@@ -235,8 +256,7 @@ class LinearizabilityMonitor(PropertyMonitor):
                 for state, after in by_key[key]
             ]
             if all(enabled):
-                ask = self._asks[min(map(min, enabled))]
-                return f"{ask.client} {WAITS} {ask.kind}, and nothing is under way that could bring it"
+                return describe_waiting(self._asks[min(map(min, enabled))])
         return ""
 
 
@@ -283,8 +303,10 @@ class DeliveryMonitor(PropertyMonitor):
         """Describe a violation that no later delivery can undo, or return ""."""
         return self._judge(known)
 
-    def _deliveries(self, known: DeliveryState) -> list[_Delivery]:
-        return [_Delivery(self._names[node], unpack(data, self.classes)) for node, values in known for data in values]
+    def _deliveries(self, known: DeliveryState) -> list[DeliveredValue]:
+        return [
+            DeliveredValue(self._names[node], unpack(data, self.classes)) for node, values in known for data in values
+        ]
 
     def _judge(self, known: DeliveryState) -> str:
         if known not in self._judged:
@@ -382,13 +404,15 @@ def _value_sets(known: DeliveryState) -> dict[int, frozenset[FrozenValue]]:
 
 
 @dataclass(frozen=True, slots=True)
-class _Delivery:
+class DeliveredValue:
+    """A delivery in the model, which has no time."""
+
     node: str
     value: Any
     time_s: float = 0.0
 
 
-Check = str | CustomModel | Delivered
+Check = str | CustomModel | Delivered | Replied
 
 
 def make_monitor(
@@ -409,8 +433,12 @@ def make_monitor(
     name = check if isinstance(check, str) else ""
     if name == "agreement":
         return AgreementMonitor(names, observed)
-    if not isinstance(check, CustomModel) and (isinstance(check, Delivered) or name in CHECKS):
-        return DeliveryMonitor(check, names, observed)
+    if isinstance(check, Delivered) or name in CHECKS:
+        return DeliveryMonitor(check if isinstance(check, Delivered) else name, names, observed)
     if isinstance(check, CustomModel) or name in NAMES:
-        return LinearizabilityMonitor(check, asks, initial=initial, kinds=kinds, observed=observed)
-    raise BadRequest(f"check = {check!r}: expected a function or one of {', '.join((*NAMES, *CHECKS))}")
+        return LinearizabilityMonitor(
+            check if isinstance(check, CustomModel) else name, asks, initial=initial, kinds=kinds, observed=observed
+        )
+    raise BadRequest(
+        f"check = {check!r}: expected a function or one of {', '.join((*NAMES, TRANSACTIONS, *DELIVERY_CHECKS))}"
+    )

@@ -76,15 +76,18 @@ class RescueSearch:
     """Decides whether a waiting client request can still get a reply from a global state, and caches the results.
 
     ``undecided`` describes the first waiting request for which no decision was reached, or is "". No further search is
-    made after that. ``end_s`` is a limit on ``time.monotonic()``.
+    made after that. ``end_s`` is a limit on ``time.monotonic()``. The nodes ``stopped`` take no steps.
     """
 
-    def __init__(self, nodes: NodeTransitions, clients: Clients, *, is_fifo: bool) -> None:
+    def __init__(
+        self, nodes: NodeTransitions, clients: Clients, *, is_fifo: bool, stopped: Collection[int] = ()
+    ) -> None:
         self.undecided = ""
         self.end_s = math.inf
         self._nodes = nodes
         self._clients = clients
         self._is_fifo = is_fifo
+        self._stopped = stopped
         self._rng = random.Random(1)
         self._rescued: set[_Situation] = set()
         self._doomed: dict[_Situation, frozenset[int]] = {}
@@ -212,6 +215,8 @@ class RescueSearch:
     def _timers(self, situation: _Situation, *, only_soonest: bool = False) -> list[_Move]:
         moves: list[_Move] = []
         for node, number in enumerate(situation.nodes):
+            if node in self._stopped:
+                continue
             state = self._nodes.states[number]
             due = sorted((state.timers[index] for index in state.due()), key=lambda timer: timer[1])
             moves += [(node, Event("timer", name)) for name, _ in (due[:1] if only_soonest else due)]
@@ -249,6 +254,8 @@ class RescueSearch:
 
     def _ordered(self, in_flight: Iterable[int]) -> tuple[int, ...]:
         """Sort messages so that equal networks compare equal. Each FIFO channel keeps its order."""
+        if self._stopped:
+            in_flight = [number for number in in_flight if self._nodes.messages[number].to not in self._stopped]
         if self._is_fifo:
             return tuple(sorted(in_flight, key=lambda number: self._nodes.messages[number][:2]))
         return tuple(sorted(in_flight))

@@ -14,6 +14,7 @@ def replay_specification(
     *,
     others: Mapping[str, Any] | None = None,
     check: Any = None,
+    consistency: str | None = None,
     initial: Any = FROM_HISTORY,
     kinds: Mapping[str, str | None] | None = None,
     always: Any = None,
@@ -28,7 +29,14 @@ def replay_specification(
     Raises :class:`ConfigError` for an invalid argument.
     """
     check, always = normalize_checks(check, always)
-    optional = {"others": others, "check": check, "kinds": kinds, "always": always, "peek": peek}
+    optional = {
+        "others": others,
+        "check": check,
+        "consistency": consistency,
+        "kinds": kinds,
+        "always": always,
+        "peek": peek,
+    }
     optional |= {"sometimes": sometimes, "eventually": eventually}
     given = {name: value for name, value in optional.items() if value is not None}
     if initial is not FROM_HISTORY:

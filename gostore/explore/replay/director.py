@@ -13,7 +13,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
 
-from gostore.check.deliveries import agreement
+from gostore.check.deliveries import RELIABLE_BROADCAST, agreement
 from gostore.check.inconclusive_reasons import correct_nodes
 from gostore.check.predicates import subject_of
 from gostore.core.errors import GoStoreError
@@ -367,7 +367,7 @@ class Director:
             self.violation, self.about = str(cluster.failures[-1]), (cluster.failures[-1].event,)
             return
         # Nodes may disagree for a while. Only the search knows whether the execution ends with its last step.
-        if self.found.check != "agreement" or (last and kind not in _OF_NODES):
+        if self.found.check not in ("agreement", RELIABLE_BROADCAST) or (last and kind not in _OF_NODES):
             answer = self.checks.find_violation(cluster, ended=kind in ("check", "waits"))
             if answer is not None:
                 self.violation, self.about = answer.sentence, answer.about

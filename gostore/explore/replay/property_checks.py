@@ -8,7 +8,8 @@ from typing import Any, Final
 
 from gostore.check.api import Answer
 from gostore.check.api import check as check_run
-from gostore.check.deliveries import Delivered
+from gostore.check.deliveries import RELIABLE_BROADCAST, Delivered
+from gostore.check.delivery_answers import check_deliveries
 from gostore.check.history import Outcome
 from gostore.check.predicates import name_of, open_predicate, satisfies
 from gostore.check.specification import Specification
@@ -38,8 +39,12 @@ class PropertyChecks:
         spec = self.spec
         if spec.check is None:
             return None
-        source = list(cluster.deliveries) if ended and spec.check == "agreement" else cluster
-        answer = self._latest = check_run(source, spec.check, kinds=spec.kinds, initial=spec.initial)
+        if ended and spec.check == RELIABLE_BROADCAST:
+            answer = check_deliveries(cluster.deliveries, cluster, spec, ended=True)
+        else:
+            source = list(cluster.deliveries) if ended and spec.check == "agreement" else cluster
+            answer = check_run(source, spec.check, **spec.check_options)
+        self._latest = answer
         if answer.outcome != VIOLATED:
             return None
         if isinstance(spec.check, Delivered):

@@ -161,7 +161,7 @@ def _builtin_check(lab: Lab) -> dict[str, Any]:
     declared = lab.specification
     if declared is None or not isinstance(declared.check, str):
         return {}
-    return {"check": declared.check, "initial": declared.initial, "kinds": declared.kinds}
+    return {"check": declared.check, **declared.check_options}
 
 
 def _not_checked(lab: Lab) -> str:

@@ -156,6 +156,9 @@ class Comparison:
             self.confirm_violation(result)
             self.replay(result)
             return "violated"
+        if "before any request" in result.reason:  # no reply or delivery follows at which the search could report it
+            require(properties.is_unsafe(check, self.states), "inconclusive", result)
+            return "inconclusive"
         self.adopt_duplicates(result)
         for states in (self.states, self.timed_states()):
             is_final = check != "agreement" or properties.decides_once(self.states)

@@ -31,6 +31,10 @@ def is_unsafe(check: str | None, states: Sequence[State]) -> bool:
         return not all(is_linearizable(state.history) for state in states)
     if check == "once":
         return any(len(set(state.delivered)) < len(state.delivered) for state in states)
+    if check == "consensus" and any(
+        state.history and value not in state.history for state in states for _, value in state.delivered
+    ):
+        return True
     if check == "consensus" or (check == "agreement" and decides_once(states)):
         return any(len({value for _, value in state.delivered}) > 1 for state in states)
     return False

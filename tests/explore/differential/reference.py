@@ -271,4 +271,6 @@ class ReferenceExplorer:
         return self.record(state._replace(clients=clients), kind, client, result)
 
     def record(self, state: State, *event: object) -> State:
+        if self.table.check == "consensus" and event[0] == "call" and event[2][1:]:  # only the proposals matter
+            return state._replace(history=tuple(sorted({*state.history, event[2][1]})))
         return state._replace(history=(*state.history, event)) if self.table.check == "register" else state

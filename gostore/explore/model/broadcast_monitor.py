@@ -1,0 +1,129 @@
+"""Monitors the delivery properties that also depend on requests; :mod:`gostore.check.broadcasts` defines them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any, Final
+
+from gostore.check.broadcasts import BroadcastRun, Restart, Submission
+from gostore.check.deliveries import CAUSAL_ORDER, FIFO, RELIABLE_BROADCAST
+from gostore.explore.model.monitors import DeliveredValue, DeliveryMonitor, PlannedRequest, Rejection
+from gostore.explore.model.observations import Observations
+from gostore.protocol.values import unpack
+
+Entry = tuple[str, Any]
+"""What a node has done: ("deliver", packed value), ("request", its number), ("replied", its number) or ("crash", 0)."""
+
+Logs = tuple[tuple[Entry, ...], ...]
+"""The state of the monitor: the entries of each node. Those whose order does not matter are sorted."""
+
+_CRASH: Final[Entry] = ("crash", 0)
+
+
+class BroadcastMonitor(DeliveryMonitor):
+    """Monitors FIFO order, causal order, reliable broadcast or consensus.
+
+    ``asks`` maps request numbers to requests, and ``kinds`` names those that are no broadcasts.
+    """
+
+    def __init__(
+        self,
+        check: str,
+        asks: Mapping[int, PlannedRequest],
+        names: list[str],
+        *,
+        kinds: Collection[str] | None = None,
+        observed: Observations | None = None,
+    ) -> None:
+        super().__init__(check, names, observed)
+        self.name = check
+        self.asks = {number: ask for number, ask in asks.items() if ask.args and ask.kind not in (kinds or ())}
+        """The requests that are broadcasts or proposals."""
+        self.first = ((),) * len(names)
+        self.judges_end = check == RELIABLE_BROADCAST
+        self._is_ordered = check in (FIFO, CAUSAL_ORDER)
+        self._violations: dict[Logs, str] = {}
+        self._missing: dict[tuple[Logs, tuple[int, ...]], str] = {}
+
+    def asked(self, known: Any, request: int) -> Any:
+        if request not in self.asks:
+            return known
+        known = self._added(known, self.asks[request].node, ("request", request))
+        # The first request can show that an earlier delivery was invented. The next reply or delivery reports that.
+        if isinstance(violation := self._judged_logs(known), Rejection):
+            self.observed.undecided = self.observed.undecided or f"{violation}, before any request had arrived"
+        return known
+
+    def replied(self, known: Any, request: int, ok: bool, data: bytes, waiting: tuple[int, ...]) -> Any:
+        self._record_reply(request, completed=ok)
+        if request not in self.asks:
+            return known
+        node, entry = self.asks[request].node, ("request", request)
+        replacement = [("replied", request) if self._is_ordered else entry] if ok else []
+        log = tuple(new for old in known[node] for new in (replacement if old == entry else [old]))
+        return self._judged_logs((*known[:node], log, *known[node + 1 :]))
+
+    def delivered(self, known: Any, node: int, data: bytes) -> Any:
+        self.observed.delivered = True
+        return self._judged_logs(self._added(known, node, ("deliver", data)))
+
+    def crashed(self, known: Any, node: int) -> Any:
+        return known if self._is_ordered or known[node][-1:] == (_CRASH,) else self._added(known, node, _CRASH)
+
+    def _added(self, known: Logs, node: int, entry: Entry) -> Logs:
+        """Append an entry to a node's log. Unless the order matters, the entries since its last crash are sorted."""
+        log = (*known[node], entry)
+        if not self._is_ordered:
+            start = max((index + 1 for index, one in enumerate(log) if one == _CRASH), default=0)
+            log = (*log[:start], *sorted(log[start:]))
+        return (*known[:node], log, *known[node + 1 :])
+
+    def _run(self, known: Logs) -> BroadcastRun:
+        deliveries: list[DeliveredValue] = []
+        submissions, restarts = [], []
+        for name, log in zip(self._names, known, strict=True):
+            for kind, what in log:
+                if kind == "deliver":
+                    deliveries.append(DeliveredValue(name, unpack(what, self.classes)))
+                elif kind == "crash":
+                    restarts.append(Restart(name, len(deliveries)))
+                else:
+                    submissions.append(Submission(name, self.asks[what].args, len(deliveries), kind == "replied"))
+        return BroadcastRun(deliveries, submissions, restarts)
+
+    def _judged_logs(self, known: Logs) -> Logs | Rejection:
+        if known not in self._violations:
+            run, observed = self._run(known), self.observed
+            violation = run.violation(self.name)
+            self._violations[known] = violation.text if violation else ""
+            if run.deliveries and not violation:
+                observed.undecided = observed.undecided or run.doubt(self.name)
+                observed.related |= bool(run.ordered_pairs(self.name) if self._is_ordered else run.submissions)
+        return Rejection(text) if (text := self._violations[known]) else known
+
+    def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
+        """Describe a broadcast value that a node has not delivered at the end of a crash-free execution, or ""."""
+        return self.missing(known, ()) if self.judges_end else ""
+
+    def missing(self, known: Logs, crashed: Sequence[int]) -> str:
+        """Describe a value that a correct node lacks if the nodes ``crashed`` stop for ever, or return ""."""
+        key = known, tuple(crashed)
+        if key not in self._missing:
+            correct = [
+                name for node, name in enumerate(self._names) if node not in crashed and _CRASH not in known[node]
+            ]
+            violation = self._run(known).missing(correct)
+            self._missing[key] = violation.text if violation else ""
+        return self._missing[key]
+
+    def warning(self) -> str:
+        """Return what the executions so far have not put to the test, or ""."""
+        if self.judges_end:
+            return "a missing delivery was looked for only where no message between running nodes is lost"
+        if self.observed.related:
+            return ""
+        return (
+            "no delivered value had to follow another"
+            if self._is_ordered
+            else "validity was not checked, as no request proposes a value"
+        )

@@ -1,0 +1,76 @@
+"""Looks for a violation of reliable broadcast in which nodes crash and stay down (the crash-stop model).
+
+A node that crashes takes no further step, and any of its messages that are still in flight may be lost. Both can be
+decided afterwards: every state of an execution without crashes is tried with each set of nodes that stop there. It is a
+violation if a surviving node lacks a value, and no continuation among the survivors delivers it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import combinations
+from typing import Final
+
+from gostore.explore.model.broadcast_monitor import BroadcastMonitor
+from gostore.explore.model.clients import Clients
+from gostore.explore.model.global_state import GlobalState, Rules, Step
+from gostore.explore.model.rescue import RescueSearch
+from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
+from gostore.explore.search.reference import ReferenceSearch
+from gostore.explore.search.subsumption_search import Failure
+
+DRAIN_STEPS_MAX: Final = 30
+"""The most messages between survivors that a counterexample delivers after the crash, to show that they do not help."""
+
+
+class _SurvivingClients(Clients):
+    """A view of the model's clients for which an execution may end once the nodes that have not ``crashed`` agree."""
+
+    def __init__(self, clients: Clients, crashed: tuple[int, ...]) -> None:
+        vars(self).update(vars(clients))
+        self._crashed = crashed
+
+    def at_end(self, number: int) -> str:
+        assert isinstance(self.judge, BroadcastMonitor), "only reliable broadcast is checked in this model"
+        return self.judge.missing(self.fronts[number].known, self._crashed) if self._before.calm else ""
+
+
+def find_lost_broadcast(
+    search: ExactlyOnceSearch | ReferenceSearch, crashes: int, end_s: float
+) -> tuple[Failure | None, str]:
+    """Return a counterexample with up to ``crashes`` stopped nodes, or None, and the first case that stayed undecided.
+
+    ``search`` must have visited every state without crashes. ``end_s`` is a limit on ``time.monotonic()``.
+    """
+    rules, undecided = search.rules, ""
+    messages = rules.nodes.messages
+    for crashed in (nodes for size in range(1, crashes + 1) for nodes in combinations(range(rules.count), size)):
+        clients = _SurvivingClients(rules.clients, crashed)
+        rescue = RescueSearch(rules.nodes, clients, is_fifo=rules.network == "fifo", stopped=crashed)
+        rescue.end_s = end_s
+        for world in search.visited():
+            if not clients.at_end(world.clients) or rules.is_pruned(world.nodes):
+                continue
+            surviving = [number for number in rules.in_flight(world) if messages[number].sender not in crashed]
+            if rescue.is_hopeless(world.nodes, world.clients, surviving):
+                steps, world = _crash_and_drain(rules, search.path_to(world), world, crashed)
+                return Failure(clients.at_end(world.clients), "waits", steps), ""
+            if rescue.undecided:
+                break
+        undecided = undecided or rescue.undecided
+    return None, undecided
+
+
+def _crash_and_drain(
+    rules: Rules, steps: list[Step], world: GlobalState, crashed: Iterable[int]
+) -> tuple[list[Step], GlobalState]:
+    """Extend the execution ``steps``, which ends in ``world``, by the crashes and by the survivors' messages."""
+    down = set(crashed)
+    steps = [*steps, *(Step("crash", node) for node in sorted(down))]
+    for _ in range(DRAIN_STEPS_MAX):
+        arrivals = (step for step in rules.steps(world) if step.kind == "message" and step.node not in down)
+        if (step := next((one for one in arrivals if rules.nodes.messages[one.what].sender not in down), None)) is None:
+            break
+        steps.append(step)
+        world = rules.after(world, step)
+    return steps, world
