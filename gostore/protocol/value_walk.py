@@ -88,6 +88,20 @@ def _parts_of(value: Any) -> Iterable[Any] | None:
     return None if fields is None else fields.values()
 
 
+def is_shallow(value: Any, parts_max: int) -> bool:
+    """Return whether a value of built-in types has at most :data:`DEPTH_MAX` levels and ``parts_max`` parts.
+
+    This takes a tenth of the time of :func:`types_by_level`, and may return False just below the limit.
+    """
+    level = [value]
+    for _ in range(DEPTH_MAX):
+        level = gc.get_referents(*level)
+        parts_max -= len(level)
+        if not level or parts_max < 0:
+            break
+    return not level
+
+
 def is_plain_value(value: Any) -> bool:
     """Return whether a value without cycles consists only of JSON values, bytes and tuples."""
     return all(kinds <= PLAIN_TYPES for kinds in types_by_level(value))

@@ -24,7 +24,7 @@ from gostore.protocol.peer_names import OtherNodes
 from gostore.protocol.value_classes import NO_CLASSES, ClassTable, Encoded, UnsupportedValue
 from gostore.protocol.value_headers import DATACLASS, EMBEDDED, ENUM, FROZENSET, MIXED_ENUM, NAMED_TUPLE, SET, TUPLE
 from gostore.protocol.value_text import stable_repr
-from gostore.protocol.value_walk import ATOMS, DEPTH_MAX, Opened, expand_collection, fold, types_by_level
+from gostore.protocol.value_walk import ATOMS, DEPTH_MAX, Opened, expand_collection, fold, is_shallow, types_by_level
 
 VALUE_SIZE_BYTES_MAX: Final = 1024 * 1024
 """The maximum serialized size of one message, saved value, delivery or reply."""
@@ -82,10 +82,13 @@ def _reset_packers() -> None:
 
 
 def _check_limits(value: Any, data: bytes) -> None:
+    """Raise ``ValueError`` if a value is too large or too deep. Most values pass one of two quick tests of depth."""
+    is_builtin, _has_converted[0] = not _has_converted[0], False
     if len(data) > VALUE_SIZE_BYTES_MAX:
         raise ValueError(f"this value takes {len(data):,} bytes; at most {VALUE_SIZE_BYTES_MAX:,} can be sent at once")
-    may_be_deep = len(data.translate(None, _NO_CONTAINER)) > DEPTH_MAX
-    if may_be_deep and next(islice(types_by_level(value), DEPTH_MAX + 1, None), None) is not None:
+    if len(data.translate(None, _NO_CONTAINER)) <= DEPTH_MAX or (is_builtin and is_shallow(value, len(data))):
+        return
+    if next(islice(types_by_level(value), DEPTH_MAX + 1, None), None) is not None:
         raise ValueError(f"this value cannot be sent: {_TOO_DEEP}")
 
 
@@ -173,6 +176,7 @@ def _other(depth: int, value: Any) -> Any:
 def _encoded(value: Any) -> Encoded | None:
     """Return the extension code and the parts of a tuple, set or typed value, or None for any other value."""
     classes = _sender[0]
+    _has_converted[0] = True
     if classes.has_types:
         if (encoded := classes.encode(value)) is not None:
             return encoded
@@ -286,6 +290,8 @@ _packers: Final = [_new_packer(depth) for depth in range(_RECURSION_MAX + 2)]
 _packer: Final = _packers[0]
 _sender: Final = [NO_CLASSES]
 """Holds the classes of the running call of :func:`pack`."""
+_has_converted: Final = [False]
+"""Holds whether :func:`pack` has met another type than the plain ones since it last checked a large value."""
 _new_tuple: Final = tuple.__new__
 """Constructs an ``ExtType`` without its slow validation."""
 
