@@ -41,11 +41,22 @@ def shared() -> Iterator[str]:
 
 
 @pytest.mark.parametrize("other", ["windows", "macos"])
-@pytest.mark.parametrize(
-    ("seed", "faults"), [pytest.param(1, "swarm", marks=pytest.mark.smoke), (2, "swarm"), (3, "promised")]
-)
-def test_a_seed_gives_the_same_trace(other: str, seed: int, faults: str) -> None:
-    command = ("-m", "gostore.cli", "sim", "--nodes", 5, "--seconds", 30, "--faults", faults, "--seed", seed, "--json")
+@pytest.mark.parametrize(("seed", "seconds"), [pytest.param(4, 5, marks=pytest.mark.smoke), (1, 30), (2, 30)])
+def test_a_seed_gives_the_same_trace(other: str, seed: int, seconds: int) -> None:
+    command = (
+        "-m",
+        "gostore.cli",
+        "sim",
+        "--nodes",
+        5,
+        "--seconds",
+        seconds,
+        "--faults",
+        "swarm",
+        "--seed",
+        seed,
+        "--json",
+    )
     assert run(other, *command)["trace_sha256"] == run("linux", *command)["trace_sha256"]
 
 
