@@ -100,6 +100,47 @@ class HastyTyped(Typed):
         return True
 
 
+class Calling:
+    def on_start(self):
+        self.value, self.is_written = 0, False
+
+    def on_call(self, sender, message):
+        self.value = message.value
+
+    async def on_request(self, request):
+        if not request.args:
+            return self.value
+        await self.me.quorum(Assign(request.args[0]), self.needed())
+        self.is_written = True
+        return request.reply()
+
+    def needed(self):
+        return len(self.me.nodes())
+
+
+@dataclass(frozen=True)
+class Assign:
+    value: int
+
+
+class HastyCalling(Calling):
+    def needed(self):
+        return 1
+
+
+class Suspended(Calling):
+    """None of its states can be copied."""
+
+    async def on_start(self):
+        super().on_start()
+        self.numbers = (number for number in range(9))
+        await self.me.sleep(1_000 + next(self.numbers))
+
+
+class HastySuspended(Suspended, HastyCalling):
+    pass
+
+
 class Cell:
     """A user's model of a register."""
 
@@ -166,6 +207,8 @@ SCENARIOS = {
     "invariant": Scenario({"check": None, "always": written_everywhere}),
     "typed": Scenario(classes=(Typed, HastyTyped), written=Store(frozenset({Answer.STORED, "x"}))),
     "roles": Scenario({"initial": 100}, classes=(Typed, HastyTyped), reader="client2", has_roles=True),
+    "calls": Scenario(classes=(Calling, HastyCalling)),
+    "suspended": Scenario(classes=(Suspended, HastySuspended)),
     "17 nodes": Scenario({"nodes": 17}, 17),
 }
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import asyncio
 import inspect
+import linecache
 import os
 import re
 import subprocess
@@ -30,6 +31,7 @@ PROGRAMS = {
     "README.md": "",
     "docs/quickstart.md": "",
     "docs/debugger.md": "",
+    "docs/calls.md": "",
     "docs/explore.md": "",
     "docs/files.md": STARTED,
     "docs/objects.md": STARTED,
@@ -39,7 +41,7 @@ PROGRAMS = {
 }
 """Pages whose Python and shell blocks are run, and what comes before the first block."""
 
-QUICK = ("README.md", "docs/simulation.md")
+QUICK = ("README.md", "docs/calls.md", "docs/simulation.md")
 
 SHELL = """
 set -euo pipefail
@@ -68,9 +70,10 @@ def test_python_in_the_pages_runs(page: str, monkeypatch: pytest.MonkeyPatch, tm
     async def run() -> None:
         try:
             for number, text in enumerate([PROGRAMS[page], *programs]):
-                # A file, so that the source of a class can be found.
+                # A file, so that the source of a class can be found, and in the line cache like a notebook's cell.
                 file = tmp_path / f"block{number}.py"
                 file.write_text(text, encoding="utf-8")
+                monkeypatch.setitem(linecache.cache, str(file), (len(text), None, text.splitlines(True), str(file)))
                 code = compile(text, str(file), "exec", flags=ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
                 if code.co_flags & inspect.CO_COROUTINE:
                     await eval(code, names)

@@ -142,6 +142,15 @@ def test_a_class_that_cannot_be_searched_earns_nothing_and_learns_why(tmp_path: 
     assert not result.has_run_to_show
 
 
+@pytest.mark.parametrize(("item", "points"), [("1", 3), ("memoryview(bytes(3))", 0)])
+def test_a_cut_off_search_earns_points_only_if_it_can_identify_a_generator(
+    tmp_path: Path, item: str, points: int
+) -> None:
+    result = result_of(tmp_path, CUT_OFF, UNCOPYABLE.replace("memoryview(bytes(3))", f"(item for item in [{item}])"))
+    assert (result.outcome, result.points) == ("inconclusive", points)
+    assert ("holds a memoryview, which cannot be compared" in result.reason) == (not points)
+
+
 def test_a_search_from_a_simulation_must_judge_the_class_too(tmp_path: Path) -> None:
     body = "with store.simulate(2, 1) as cluster: store.explore(SPECIFICATION, start=cluster, worlds_max=999)"
     result = result_of(tmp_path, body, UNCOPYABLE)

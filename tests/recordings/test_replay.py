@@ -355,3 +355,38 @@ def test_a_made_up_recording_does_no_harm(both_inside: Any) -> None:
     for recording in wrong:
         with pytest.raises(Corrupt):
             gs.replay(recording, Always)
+
+
+class Calls:
+    """Is suspended most of the time, but not always."""
+
+    total = 0
+
+    def on_call(self, sender, message):
+        self.total += 1
+        return "x" * 500
+
+    async def on_request(self, request):
+        for _ in range(3):
+            await self.me.quorum("y" * 500, 2, timeout_s=1)
+            await self.me.sleep(0.1)
+        return self.total
+
+
+class AlwaysSuspended(Calls):
+    async def on_start(self):
+        await self.me.sleep(1e6)
+
+
+def test_a_long_run_with_calls_goes_on_from_a_moment_without_suspended_callbacks(noting_on_disk: Path) -> None:
+    cluster, recording = long_run(Calls, noting_on_disk)
+    again = gs.replay(recording, Calls, always=lambda apps: None)
+    assert "n1 goes on from a copy of its state" in map(str, again.steps)
+    assert again.parted is None
+    assert again.cluster.attributes_sync() == recording.attributes
+    assert facts_of(again.cluster.history) == facts_of(cluster.history)
+
+
+def test_a_class_that_is_always_suspended_keeps_its_first_part(noting_on_disk: Path) -> None:
+    again = gs.replay(long_run(AlwaysSuspended, noting_on_disk)[1], AlwaysSuspended, always=lambda apps: None)
+    assert "always suspended at an await" in str(again.parted)

@@ -108,7 +108,46 @@ class TypedTableNode(TableNode):
         self.me.save(Saved(self.state, self.decided))
 
 
+class AsyncTableNode(TableNode):
+    """Runs a table in an async generator. Unless an invariant needs it, only that frame knows the state."""
+
+    RULES = ()
+    MEMORY = 0
+    SHARES = None
+    HIDES_STATE = False
+
+    async def on_start(self):
+        self.events, self.machine = [], self.run()
+        super().on_start()
+        await anext(self.machine)
+
+    async def on_message(self, sender, message):
+        super().on_message(sender, message)
+        await anext(self.machine)
+
+    async def on_timer(self, name):
+        super().on_timer(name)
+        await anext(self.machine)
+
+    async def on_request(self, request):
+        super().on_request(request)
+        await anext(self.machine)
+
+    def handle(self, event, payload):
+        self.events.append((event, payload))
+
+    async def run(self):
+        state = self.state
+        while True:
+            self.state = state
+            while self.events:
+                TableNode.handle(self, *self.events.pop())
+            state, self.state = self.state, 0 if self.HIDES_STATE else self.state
+            yield
+
+
 SOURCE = prepare(TableNode).source
+ASYNC_SOURCE = prepare(AsyncTableNode).source
 
 
 @functools.cache
@@ -125,11 +164,13 @@ def protocol_class(table: Table, shares: Mapping[tuple[str, int], int] | None = 
         expiries = None if shares is None else tuple(shares.items())
         given = {"rules": tuple(table.rules.items()), "memory": table.memory, "shares": expiries}
         return {"n": gs.role(_typed_program(), table.nodes, **given)}
-    text = SOURCE.source.replace("RULES = ()", f"RULES = {tuple(table.rules.items())}")
+    source = ASYNC_SOURCE if table.is_async else SOURCE
+    text = source.source.replace("RULES = ()", f"RULES = {tuple(table.rules.items())}")
+    text = text.replace("HIDES_STATE = False", f"HIDES_STATE = {table.check is not None}")
     text = text.replace("MEMORY = 0", f"MEMORY = {table.memory}")
     if shares is not None:
         text = text.replace("SHARES = None", f"SHARES = {tuple(shares.items())}")
-    return replace(SOURCE, source=text)
+    return replace(source, source=text)
 
 
 def view_of(apps: Mapping[str, TableNode]) -> tuple:

@@ -45,6 +45,8 @@ class Table:
     memory: int = 0
     routes: Mapping[tuple[str, int], str] = field(default_factory=dict)
     is_typed: bool = False
+    is_async: bool = False
+    """Whether GoStore runs the table with ``async`` callbacks, which keep its state in a suspended frame."""
 
     def node_of(self, client: str, position: int) -> str:
         """Return the node that receives a request."""

@@ -48,9 +48,3 @@ def test_a_mistake_is_caught_in_a_class_that_holds_a_generator() -> None:
     wrong = solution("06").replace("if sender in channels:", "if False:")
     with pytest.raises(AssertionError, match=r"after \d+ steps"):
         gs.lab(lab.name).no_order_breaks_it(wrong)
-
-
-def test_a_search_that_cannot_identify_a_generator_earns_nothing() -> None:
-    hidden = solution("06").replace("(number for number in range(9))", "(view for view in [memoryview(b'x')])")
-    with pytest.raises(AssertionError, match="^inconclusive: .*holds a memoryview, which cannot be compared"):
-        gs.lab("06").no_order_breaks_it(hidden)
