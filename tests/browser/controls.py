@@ -51,7 +51,7 @@ class Controls:
         return 60 * int(minutes) + float(seconds)
 
     def show(self) -> None:
-        self.driver.execute_script("document.querySelector('.gs-view').scrollIntoView({ block: 'start' })")
+        self.driver.execute_script("document.querySelector('.gs-view').scrollIntoView({ block: 'nearest' })")
 
     def photograph(self, scene: str) -> None:
         if not (folder := os.environ.get("SCREENSHOTS")):

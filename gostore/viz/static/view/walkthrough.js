@@ -3,7 +3,7 @@
 const HOP_MS = 3200; // time to watch a hop of a write and to read its caption
 const RUMOUR_MS = 12000; // total time for a rumour, if its steps then stay within ARRIVAL_MS
 const ARRIVAL_MS = [150, 1500];
-const CURVE = { width: 260, height: 84, left: 26, right: 8, top: 8, bottom: 18 };
+const CURVE = { width: 290, height: 80, left: 26, right: 8, top: 8, bottom: 18 };
 
 class WalkthroughPlayer {
   // `show(walkthrough, index)` draws a step on the stage, and `send` passes a message to the kernel.

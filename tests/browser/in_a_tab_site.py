@@ -1,0 +1,157 @@
+"""The site of the browser course: its first page, its links, and hosts that are not ideal. ``make try-tab`` runs this.
+
+``COURSE_URL`` names a published copy of ``build/tab`` to try instead of this module's own server.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import threading
+from collections.abc import Iterator
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from types import ModuleType
+from typing import Any, ClassVar
+
+import pytest
+
+from tests.browser.controls import Controls, jupyter_theme, set_window
+from tests.browser.in_a_tab import CELLS, SITE, Notebook, text
+
+pytestmark = pytest.mark.timeout(900)
+
+CORRECT = """
+const { context } = window.jupyterapp.shell.currentWidget;
+context.model.setMetadata("gostore_edition", "an earlier one");
+return context.save();
+"""
+
+
+class PlainHost(SimpleHTTPRequestHandler):
+    """Serves the site below ``/course``, and knows fewer types than nginx. Files in ``missing`` get a 404."""
+
+    missing: ClassVar[set[str]] = set()
+
+    def translate_path(self, path: str) -> str:
+        found = path.startswith("/course/") and path.rpartition("/")[2] not in self.missing
+        return super().translate_path(path.removeprefix("/course") if found else "/nothing")
+
+    def guess_type(self, path: Any) -> str:
+        known = Path(path).suffix in (".html", ".js", ".css", ".svg")
+        return super().guess_type(path) if known else "application/octet-stream"
+
+    def log_message(self, format: str, *args: Any) -> None:
+        pass
+
+
+@pytest.fixture(scope="module")
+def own_host() -> Iterator[str]:
+    with ThreadingHTTPServer(("127.0.0.1", 0), partial(PlainHost, directory=str(SITE))) as server:
+        thread = threading.Thread(target=server.serve_forever)
+        thread.start()
+        yield f"http://127.0.0.1:{server.server_port}/course"
+        server.shutdown()
+        thread.join()
+
+
+@pytest.fixture
+def course(own_host: str) -> str:
+    return os.environ.get("COURSE_URL", own_host).rstrip("/")
+
+
+def page_text(driver: Any) -> str:
+    return str(driver.execute_script("return document.body?.innerText ?? ''"))
+
+
+def test_every_link_leads_to_a_file_of_the_site_and_no_cell_launches_processes() -> None:
+    files, links = SITE / "files", 0
+    for file in (*files.rglob("*.ipynb"), *files.rglob("*.md")):
+        content = file.read_text(encoding="utf-8")
+        if file.suffix == ".ipynb":
+            cells = json.loads(content)["cells"]
+            assert not any("gs.launch(" in cell["source"] for cell in cells if cell["cell_type"] == "code"), file
+            content = "\n".join(cell["source"] for cell in cells if cell["cell_type"] == "markdown")
+        for target in re.findall(r"\]\(([^\s():#]+)[#)]", re.sub(r"```.*?```|`[^`\n]*`", "", content, flags=re.S)):
+            assert (file.parent / target).is_file(), f"{file} links to {target}"
+            links += 1
+    assert links > len(list(files.glob("*/*.ipynb"))), "each lab links to its task, and there are others"
+    for path in re.findall(r"\?path=([^\"]+)", (SITE / "index.html").read_text(encoding="utf-8")):
+        assert (files / path).is_file()
+    assert not list(SITE.rglob("*.mjs"))
+
+
+def test_the_first_page_is_a_running_store(tools: ModuleType, chromium: Any, course: str) -> None:
+    def set_theme(dark: bool) -> None:
+        scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
+        chromium.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": [scheme]})
+
+    set_window(chromium, 1280, 720)
+    chromium.get(f"{course}/")
+    view = Controls(tools, chromium, "first", set_theme)
+    before_s = view.time_s()
+    view.wait("time to pass", lambda: view.time_s() > before_s)
+    view.photograph("start")
+    view.pause()
+    view.use_all()
+    assert tools.errors_of(chromium) == []
+    assert tools.foreign(tools.requests_of(chromium)) == []
+
+
+def test_the_first_notebook_runs_in_simulation(tools: ModuleType, chromium: Any, course: str) -> None:
+    set_window(chromium, 1280, 720)
+    page = Notebook(tools, chromium, course, "01_first_cluster.ipynb")
+    page.run(page.code("gs.simulate(5)"))
+    page.run(page.code("cluster.view()"))
+    view = Controls(tools, chromium, "course", jupyter_theme(tools, chromium))
+    view.show()
+    view.expect(".gs-story", "all well")
+    view.pause()
+    view.use_all()
+    last = page.code("cluster.stop()")
+    for source in ("cluster.plot()", "view.save('run.png')", "view.save('run.pdf')", "cluster.events.table()"):
+        assert re.fullmatch(
+            r"[^\n]* which only a local installation has; use [^\n]* here\.\n", text(page.run(last, source))
+        )
+    assert text(page.run(last, "view.save('run.svg').stat().st_size > 0")) == "True"
+
+
+def test_links_file_names_and_corrections(tools: ModuleType, chromium: Any, course: str, tmp_path: Path) -> None:
+    chromium.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
+    spy = "navigator.storage.persist = async () => (window.askedToPersist = true)"
+    chromium.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": spy})
+    page = Notebook(tools, chromium, course, "07_turns/07_turns.ipynb")
+    assert page.script("return window.askedToPersist")
+    page.click("[data-jp-item-name=hand-in] jp-button")
+    assert page.wait("the saved file", lambda: next(tmp_path.glob("*.ipynb"), None)).name == "07_turns.ipynb"
+
+    def opens(query: str, words: str) -> None:
+        first = chromium.current_window_handle
+        page.click(query)
+        chromium.switch_to.window(page.wait("a new page", lambda: set(chromium.window_handles) - {first}).pop())
+        tools.wait_for(words, lambda: words in page_text(chromium), 90)
+        chromium.close()
+        chromium.switch_to.window(first)
+
+    task = (SITE / "files/07_turns/README.md").read_text(encoding="utf-8")
+    opens(".jp-MarkdownOutput a[href*='README.md']", "\n" + re.findall(r"^## (.+)", task, re.M)[0])
+    opens("#top-panel a, #jp-NotebookLogo", "04_your_first_node.ipynb")
+    assert "corrected" not in page_text(chromium)
+    page.script(f"{CELLS} cells[0].model.sharedModel.setSource('# my work')")
+    page.script(CORRECT)
+    chromium.refresh()
+    page.wait("the notice", lambda: "has been corrected" in page_text(chromium))
+    opens("#gs-busy span:last-child button", "07_turns_corrected_")
+    assert page.script(f"{CELLS} return cells[0].model.sharedModel.getSource()") == "# my work"
+
+
+@pytest.mark.parametrize("page", ["index.html", "notebooks/index.html?path=04_your_first_node.ipynb"])
+def test_a_failed_start_says_why(tools: ModuleType, chromium: Any, own_host: str, page: str) -> None:
+    PlainHost.missing.add("packages.bin")
+    try:
+        chromium.get(f"{own_host}/{page}")
+        tools.wait_for("the reason", lambda: "answers 404 for static/pyodide/packages.bin" in page_text(chromium), 120)
+    finally:
+        PlainHost.missing.clear()
