@@ -6,7 +6,6 @@ import contextlib
 import functools
 import importlib
 import importlib.util
-import os
 import sys
 import sysconfig
 import types
@@ -22,11 +21,14 @@ _PYTHON: Final = (sysconfig.get_paths()["stdlib"], sysconfig.get_paths()["platst
 
 _FOREIGN: Final = tuple(Path(folder).resolve() for folder in (*_PYTHON, PACKAGE_ROOT))
 
-GIVEN: Final = ("datetime", "itertools", "numpy", "os", os.name, "pickle", "random", "secrets", "time", "uuid")
-"""The modules for which a node imports a replacement instead of the original. ``os.name`` is posix or nt."""
+_OS: Final = "nt" if "nt" in sys.builtin_module_names else "posix"
+"""The built-in module that implements ``os``."""
+
+GIVEN: Final = ("datetime", "itertools", "numpy", "os", _OS, "pickle", "random", "secrets", "time", "uuid")
+"""The modules for which a node imports a replacement instead of the original."""
 
 _DIFFERENT: Final = {
-    "datetime": {"now", "today", "utcnow"}, "numpy": {"random"}, "os": {"getrandom", "urandom"}, os.name: {"urandom"}
+    "datetime": {"now", "today", "utcnow"}, "numpy": {"random"}, "os": {"getrandom", "urandom"}, _OS: {"urandom"}
 }  # fmt: skip
 """The names that behave differently on a node, for the replaced modules in which only a few names do."""
 
