@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import os
 import subprocess
-import time
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
@@ -23,7 +22,7 @@ from gostore.launch.supervisor_start import NODE_ENTRY, explain_start_error, sta
 from gostore.recovery.removed_marker import has_left
 from gostore.system.files import locks
 from gostore.system.files.local_paths import is_forbidden_name, long_path, remove_tree, temporary_folder
-from gostore.system.platforms import LINUX, SYSTEM_NAME
+from gostore.system.platforms import LINUX, SYSTEM_NAME, machine_time_s
 from gostore.system.private_dirs import check_owner, make_private
 
 RECORD = "cluster.json"
@@ -67,7 +66,7 @@ class ClusterDirectory:
     def __init__(self, path: str | os.PathLike[str] | None, *, entry: str = NODE_ENTRY) -> None:
         self.temporary = path is None
         self.root = _temporary() if path is None else Path(long_path(str(Path(path).absolute()), _PATH_LENGTH_BELOW))
-        self.begun_s = time.monotonic()
+        self.begun_s = machine_time_s()
         self._entry = entry
         self._lock = self._kept = -1
         self._process: subprocess.Popen[bytes] | None = None

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-import time
 import weakref
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -34,6 +33,7 @@ from gostore.launch.supervisor_client import SupervisorClient, tail
 from gostore.recovery.copy_detection import read_anchor_identity
 from gostore.recovery.removed_marker import has_left
 from gostore.system.files.local_paths import remove_tree
+from gostore.system.platforms import machine_time_s
 from gostore.system.process import signals
 from gostore.testbed import Cluster, Testbed
 from gostore.testbed.transport_faults import send_link_faults
@@ -518,7 +518,7 @@ class ProcessClusterBase(Cluster):
         return f"http://{Address(host, port, 0)}"
 
     def _time(self) -> tuple[float, int]:
-        return time.monotonic() - self._place.begun_s, self._begun_ms
+        return machine_time_s() - self._place.begun_s, self._begun_ms
 
 
 class ProcessCluster(ProcessClusterBase, Testbed):

@@ -12,7 +12,6 @@ import asyncio
 import copy
 import os
 import socket
-import time
 from collections import deque
 from collections.abc import Callable, Hashable, Sized
 from pathlib import Path
@@ -36,6 +35,7 @@ from gostore.protocol.values import embed_packed, unpack
 from gostore.recordings.input_log import FOLDER, FileInputLog
 from gostore.recordings.recorder import RecordingProtocol
 from gostore.services.admin.testbed_operations import ControlService
+from gostore.system.platforms import machine_time_s
 from gostore.usercode.runtime.resource_limits import limit_node_process
 from gostore.usercode.runtime.virtual_time import Clock
 
@@ -175,7 +175,7 @@ class ProtocolNode(StoppableNode):
         env.events = Events(
             env.name,
             stamp=env.hlc.now,
-            time_s=lambda: time.monotonic() - self._begun_s,
+            time_s=lambda: machine_time_s() - self._begun_s,
         )
         self.life = await begin_incarnation(env.disk)
         # The endpoint's own traffic is not part of the protocol, so it is published on a separate bus.
@@ -209,7 +209,7 @@ class ProtocolNode(StoppableNode):
         clock = self.env.clock
         data_dir = Path(self.config.data_dir)
         notes = FileInputLog(data_dir.parent / FOLDER / data_dir.name, self.life)
-        self._noted = RecordingProtocol(self._program, notes, lambda: time.monotonic() - begun_s)
+        self._noted = RecordingProtocol(self._program, notes, lambda: machine_time_s() - begun_s)
         self.driver = Driver(
             self.env, self._noted, self, peers=tuple(peers), life=self.life,
             clock=Clock(lambda: clock.wall_s() - wall_s),

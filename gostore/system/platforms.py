@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
+from time import monotonic, perf_counter
 from typing import Final
 
 from gostore.core.errors import ConfigError
@@ -22,6 +23,14 @@ START_METHOD_VARIABLE: Final = "GOSTORE_START"
 """The environment variable that selects the start method: ``fork`` or ``spawn``."""
 
 _reported: set[str] = set()
+
+
+def machine_time_s() -> float:
+    """Return the seconds on a monotonic clock that all processes of this machine share, and that orders their events.
+
+    Before Python 3.13, ``time.monotonic`` has steps of 16 ms on Windows, which is longer than a message takes.
+    """
+    return perf_counter() if WINDOWS else monotonic()
 
 
 def start_method() -> str:

@@ -36,6 +36,7 @@ from gostore.launch import process_cluster
 from gostore.launch.cluster_dir import FILES
 from gostore.launch.process_cluster import ProcessCluster
 from gostore.launch.supervisor_client import SupervisorClient
+from gostore.system.platforms import start_method
 
 from .conftest import HERE, alive, living_fork, wait_gone
 
@@ -209,10 +210,11 @@ def test_start_up_errors_are_one_clear_error(little: Little) -> None:
     assert caught.value.message == (
         "n2 did not start: it ended with status 9\nthe end of the log of n2:\n    n2 begins"
     )
+    timeout_s = 1 if start_method() == "fork" else 10  # The other nodes must have time to start.
     with pytest.raises(
-        Timeout, match=r"^n2 does not answer 1 s after its start\nthe end of the log of n2:\n    n2 begins"
+        Timeout, match=rf"^n2 does not answer {timeout_s} s after its start\nthe end of the log of n2:\n    n2 begins"
     ):
-        little(3, db={"shards": 15}, timeout_s=1.0).start_sync()
+        little(3, db={"shards": 15}, timeout_s=timeout_s).start_sync()
 
 
 @pytest.mark.parametrize(

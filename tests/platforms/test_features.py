@@ -233,6 +233,18 @@ def test_search_replay_and_game(tmp_path: Path) -> None:
     assert gs.replay(gs.play(recording, Door).token, Door).violation == found.found
 
 
+def test_a_recording_puts_each_message_after_its_cause() -> None:
+    """The steps of the nodes are merged by time, and many of them fit into one tick of Windows' usual clock."""
+    with gs.launch(2, protocol=Door) as cluster:
+        for _ in range(20):
+            cluster.ask_sync("n2", "enter")
+            cluster.ask_sync("n2", "leave")
+    replay = gs.replay(cluster.recording_sync(), Door)
+    assert replay.parted is None
+    times = [step.time_s for step in replay.steps][-80:]
+    assert len(set(times)) == 80
+
+
 def test_a_saved_value_survives_many_saves_and_a_kill() -> None:
     with gs.launch(1, protocol=Hoarder) as cluster:
         for number in range(40):
