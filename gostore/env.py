@@ -38,6 +38,7 @@ from gostore.system.net_interfaces import own_address
 from gostore.system.platforms import WINDOWS
 from gostore.system.private_dirs import make_private
 from gostore.system.process.usage import memory_bytes
+from gostore.system.procfs import has_aes
 
 LOG_FORMAT: Final = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 """The format of a line in the log of a real or simulated node."""
@@ -167,15 +168,6 @@ class Env:
 def real_rng(seed: int | None = None) -> Rng:
     """Return a random generator for a real node, seeded by the operating system unless ``seed`` is given."""
     return random.Random(seed)
-
-
-def has_aes() -> bool:
-    """Return whether this CPU has AES instructions. Without /proc/cpuinfo assume it has, as all macOS CPUs do."""
-    try:
-        with open("/proc/cpuinfo", "rb") as file:
-            return b" aes" in file.read(8192)  # Covers the first CPU's flags (x86) or features (ARM).
-    except OSError:
-        return True
 
 
 INLINE_SIZE_BYTES_MAX: Final = 4096

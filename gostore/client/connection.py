@@ -26,7 +26,8 @@ from gostore.core.env_interfaces import Disk
 from gostore.core.errors import BadRequest, Forgotten, GoStoreError, Timeout, Unavailable, UnknownService, Unreachable
 from gostore.core.keyvalue import RequestIds
 from gostore.core.limits import WIDEST, Limits
-from gostore.env import Env, RealClock, has_aes, real_rng
+from gostore.env import Env, RealClock, real_rng
+from gostore.system.procfs import has_aes
 
 TIMEOUT_S: Final = 30.0
 """The default timeout of a call, in seconds. It is long enough for the cluster to recover from a node failure."""

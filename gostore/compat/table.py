@@ -500,6 +500,7 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.core.tracebacks:fold": "gostore.core.tracebacks:hide_internal_frames",
     "gostore.core.values:Missing": "gostore.core.values:MissingType",
     "gostore.elsewhere:Absent": "gostore.system.browser_stubs:BrowserPlaceholder",
+    "gostore.env:has_aes": "gostore.system.procfs:has_aes",
     "gostore.env:memory_bytes": "gostore.system.process.usage:memory_bytes",
     "gostore.env:sync_directory": "gostore.system.files.durability:sync_directory",
     "gostore.experiments.files_workload:Log": "gostore.experiments.files_workload:ExpectedLog",

@@ -41,6 +41,15 @@ def free_processors(system: Path = Path("/")) -> int:
     return max(0, min(processors(system) - 1, (os.cpu_count() or 1) - running))
 
 
+def has_aes() -> bool:
+    """Return whether this CPU has AES instructions. Without /proc/cpuinfo assume it has, as those of laptops do."""
+    try:
+        with open("/proc/cpuinfo", "rb") as file:
+            return b" aes" in file.read(8192)  # Covers the first CPU's flags (x86) or features (ARM).
+    except OSError:
+        return True
+
+
 def _words(file: Path) -> list[str]:
     return file.read_text(encoding="ascii").split()
 
