@@ -93,7 +93,7 @@ class FastCopier:
             attributes["me"] = core.me
         for name, *request in requests:
             attributes[name] = _request(*request)
-        app = object.__new__(self._cls)
+        app: Any = object.__new__(self._cls)
         vars(app).update(attributes)
         return app
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 import dis
 import functools
 import gc
+import operator
 from collections.abc import Iterator, Mapping
 from types import AsyncGeneratorType, CodeType, CoroutineType, FrameType, FunctionType, GeneratorType
 from typing import Any, Final, NamedTuple
@@ -169,5 +170,5 @@ def is_readable() -> bool:
         state is not None
         and state.live == [("kept", variable)]
         and any(value is operand for value in state.rest)
-        and any(type(value) is type(iter(())) and value.__length_hint__() == 2 for value in state.rest)
+        and any(type(value) is type(iter(())) and operator.length_hint(value) == 2 for value in state.rest)
     )

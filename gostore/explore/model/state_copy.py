@@ -34,7 +34,7 @@ _SHARED: Final = (type, types.BuiltinFunctionType, types.ModuleType, types.CodeT
                   types.WrapperDescriptorType, functools._lru_cache_wrapper, Core, Me)  # fmt: skip
 
 
-_DICT_VIEWS: Final = ({}.keys(), {}.values(), {}.items())
+_DICT_VIEWS: Final[tuple[Any, ...]] = ({}.keys(), {}.values(), {}.items())
 _HASHED_ITERATORS: Final = frozenset(
     {type(iter(set[None]())), *(type(order(view)) for view in _DICT_VIEWS for order in (iter, reversed))}
 )

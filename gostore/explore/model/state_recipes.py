@@ -61,7 +61,7 @@ class SimulatedPast(NamedTuple):
         """Give the inputs to a core that has not started, whose generator ``answers`` repeats the node's numbers."""
         core.peers, core.saved, core.life = self.peers, self.saved, self.life
         answers.original = rng = _generator(self.rng_state)
-        answers.gauss_next = rng.gauss_next
+        answers.gauss_next = self.rng_state[2]
         try:
             for callback, *args in self.inputs:
                 if isinstance(rng, FixedRandom):  # the simulation has replayed a counterexample

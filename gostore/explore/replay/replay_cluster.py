@@ -30,8 +30,8 @@ from gostore.explore.replay.recorded_environment import RecordedLosses, Recorded
 from gostore.protocol import open_programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, Timer
-from gostore.protocol.message_labels import text_of
-from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write, label_of
+from gostore.protocol.message_labels import label_of, text_of
+from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write
 from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.values import unpack
 from gostore.recordings.checkpoints import ModuleVariables, restore_app
