@@ -101,7 +101,7 @@ tab: $(VENV)/.lite
 
 # In a browser: one student's way, crashes, three labs (all labs with ALL=1). Prints what the first page costs.
 try-tab: $(VENV)/.dev tab
-	$(PYTEST) -n0 -rP $(if $(ALL),,-m 'not slow') tests/browser/in_a_tab.py
+	$(PYTEST) -n0 -rP $(if $(ALL),,-m 'not slow') tests/browser/in_a_tab*.py
 
 pythons: pyproject.toml
 	.ci/pythons

@@ -137,7 +137,7 @@ def test_links_file_names_and_corrections(tools: ModuleType, chromium: Any, cour
 
     task = (SITE / "files/07_turns/README.md").read_text(encoding="utf-8")
     opens(".jp-MarkdownOutput a[href*='README.md']", "\n" + re.findall(r"^## (.+)", task, re.M)[0])
-    opens("#top-panel a, #jp-NotebookLogo", "04_your_first_node.ipynb")
+    opens("a[href*='/tree']", "04_your_first_node.ipynb")
     assert "corrected" not in page_text(chromium)
     page.script(f"{CELLS} cells[0].model.sharedModel.setSource('# my work')")
     page.script(CORRECT)
