@@ -323,7 +323,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         "A replica of a Raft group has synced consecutive log entries to its disk.",
         {
             "group": ("name", "the group"),
-            "entries": ("keys", "[index, term] of each entry"),
+            "entries": ("pairs", "[index, term] of each entry"),
         },
     ),
     "entry_committed": (

@@ -212,7 +212,10 @@ def test_a_student_solves_lab_07(tools: ModuleType, chromium: Any, address: str,
     page.run(page.code("class Turn"))
     page.run(page.code("import gostore as gs"))
     assert "hint: Whom has n2 asked?" in text(page.run(page.code("whoever_is_inside_is_alone")))
-    launched = text(page.run(page.code("gs.launch")))
+    simulation = page.code("gs.simulate(5, protocol=Turn)")
+    page.run(simulation)
+    page.wait("the live view", lambda: chromium.find_elements("css selector", ".gs-clock-step"))
+    launched = text(page.run(simulation, "gs.launch(5)"))
     assert launched == (
         "gs.launch needs a local installation, as a browser cannot start processes; use gs.simulate(...) here.\n"
     )
