@@ -121,18 +121,15 @@ class Debugger(DebuggerWidget):
         self._note = self._turning = ""
         self._run.history.advance(PORTION)
         self._build()
+        self.svg = diagram.svg()
+        """The static diagram as an SVG document."""
         # Derive the id from the content, so that the same run gives the same cell output.
-        place = hashlib.sha256((data := packed(self.document())).encode()).hexdigest()[:16]
-        super().__init__(place=place, title=diagram.title, data=data)
+        place = hashlib.sha256(f"{len(self._document)} {self.svg}".encode()).hexdigest()[:16]
+        super().__init__(place=place, title=diagram.title, data=packed(self.document()))
 
     def _build(self) -> None:
         self._document = Document(self._diagram.title)
         self._document.add(self._run)
-
-    @property
-    def svg(self) -> str:
-        """The static diagram as an SVG document."""
-        return self._diagram.svg()
 
     @property
     def pasts(self) -> list[list[int]]:

@@ -41,7 +41,7 @@ NODES_MAX: Final = 16
 NAMES_EVERY: Final = 30
 """The node names are repeated after this many rows, so that they stay visible when a long diagram is scrolled."""
 LATE: Final = "From here on it is too late."
-"""The label of a turning point whose step has no number."""
+"""The label of the line below the turning point."""
 WIDTH_PX: Final = 720
 WIDTH_PX_MIN: Final = 480
 WIDTH_PX_MAX: Final = 2_400
@@ -113,7 +113,7 @@ class SpaceTime:
         labels = dict(self.landmarks)
         if self.too_late is not None:
             step = None if self.run is None else self.run.turning_step()
-            labels[self.too_late] = f"Too late after step {step}" if step else LATE
+            labels[self.too_late] = f"Step {step}. {LATE}" if step else LATE
         return labels
 
     def svg(self) -> str:
