@@ -180,7 +180,8 @@ class LiveViewController(Following):
     def show_nothing(self) -> None:
         """Remove the marker of a key or file from the live view's token ring, and close a followed write or rumour."""
         self._close_walkthrough()
-        self._locate("")
+        self._locator = None
+        self._set_mark(None)
 
     def play(self, speed: float | None = None) -> None:
         """Let a simulated cluster's time pass while the view is on screen and no cell runs.
@@ -460,8 +461,7 @@ class LiveViewController(Following):
     def _locate(self, text: str) -> None:
         try:
             if not text:
-                self._locator = None
-                self._set_mark(None)
+                self.show_nothing()
             elif text.startswith("/"):
                 self.show_file(text)
             else:
