@@ -15,6 +15,7 @@ from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
 from gostore.check.predicates import name_of
 from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied
+from gostore.protocol.value_classes import PLAIN_ONLY
 from gostore.protocol.values import pack, short, unpack_foreign
 
 _MODELS_OWN: Final = b""
@@ -135,7 +136,7 @@ def _packed(initial: Any) -> bytes | None:
     if initial is FROM_HISTORY or initial is MODELS_OWN:
         return _MODELS_OWN if initial is MODELS_OWN else None
     try:
-        data = pack(initial)
+        data = pack(initial, PLAIN_ONLY)
     except (TypeError, ValueError):
         return None
     # The repr reveals a subclass at any depth, such as a named tuple, which would come back as a plain value.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import enum
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from itertools import islice
 from typing import Any, Final
@@ -69,11 +69,11 @@ def text_of(message: Any, *, large: bool = False) -> str:
         return short(message, CHARACTERS)
     if is_call_message(message):
         return short(call_text(message, partial(text_of, large=large)), CHARACTERS)
-    if large:
-        message = _beginning(message, CHARACTERS + 2)
     typed = isinstance(message, dict) and "type" in message
     if typed and next(iter(message)) != "type":
         message = {"type": message["type"], **message}
+    if large:
+        message = _Beginning().of(message)
     text = stable_repr(message, 4 * CHARACTERS)
     # repr() uses double quotes only for a string that contains an apostrophe.
     text = text.replace("'", "") if '"' not in text else _QUOTED.sub(lambda quoted: quoted[1] or quoted[2] or "", text)
@@ -86,19 +86,32 @@ def text_of(message: Any, *, large: bool = False) -> str:
     return text if len(text) <= CHARACTERS else text[: CHARACTERS - 1] + "…"
 
 
-def _beginning(value: Any, levels: int) -> Any:
-    """Shorten the strings, lists and dictionaries of a value. Each level takes a character, so few can be seen."""
-    kind = type(value)
-    if kind in (str, bytes):
-        return value[:CHARACTERS]
-    if not levels:
-        return None
-    if kind in (list, tuple):
-        return [_beginning(one, levels - 1) for one in value[:PARTS_MAX]]
-    if kind is dict:
-        items = islice(value.items(), PARTS_MAX)
-        return {name[:CHARACTERS] if type(name) is str else name: _beginning(one, levels - 1) for name, one in items}
-    return value
+class _Beginning:
+    """Cuts a large value down to the parts that fill a description, however long or deep it is."""
+
+    def __init__(self) -> None:
+        self._left = CHARACTERS + len("{type: , }")
+        """An upper bound on the number of characters that are still missing."""
+
+    def of(self, value: Any) -> Any:
+        kind = type(value)
+        if kind is str or kind is bytes:
+            self._left -= len(value)
+            return value[:CHARACTERS]
+        self._left -= 1
+        if kind is dict:
+            return {self._key(key): self.of(item) for key, item in self._items(value.items())}
+        return [self.of(item) for item in self._items(value)] if kind is list or kind is tuple else value
+
+    def _key(self, key: Any) -> Any:
+        return self.of(key) if type(key) is str else key
+
+    def _items(self, items: Iterable[Any]) -> Iterator[Any]:
+        for index, item in enumerate(islice(items, PARTS_MAX)):
+            if self._left < 0:
+                return
+            self._left -= len(", ") if index else 0
+            yield item
 
 
 def attributes_of(app: Any) -> list[list[str]]:
