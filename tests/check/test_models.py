@@ -41,11 +41,11 @@ def test_thaw_undoes_freeze(value: object) -> None:
 
 
 def test_freeze_keeps_apart_what_python_calls_equal() -> None:
-    kinds = [1, 1.0, True, "1", [1], ["array", 1], {"1": 1}, None, 0, False, [], {}]
+    kinds = [1, 1.0, True, "1", [1], ["array", 1], {"1": 1}, None, 0, False, [], {}, {1}, {True}, set()]
     assert len({freeze(value) for value in kinds}) == len(kinds)
     assert freeze([1, {"a": 2}]) == freeze((1, {"a": 2}))
-    with pytest.raises(BadRequest, match="set"):
-        freeze({1, 2})
+    with pytest.raises(BadRequest, match="is a complex"):
+        freeze({1, 2j})
 
 
 def run(model: str, *operations: Operation) -> list[str]:
