@@ -9,6 +9,7 @@ import errno
 import fcntl
 import importlib
 import os
+import platform
 import resource
 import select
 import signal
@@ -56,6 +57,7 @@ def install() -> None:
     sys.modules["appnope"] = types.SimpleNamespace(nope=lambda: None)
     sys.modules["trio"] = None  # It would need kqueue. anyio does without it.
     sys.platform = "darwin"
+    platform.mac_ver = lambda *_: ("14.0", ("", "", ""), platform.machine())
 
     socket.TCP_KEEPALIVE = vars(socket).pop("TCP_KEEPIDLE")
     for module, names in LINUX_ONLY.items():
