@@ -231,10 +231,12 @@ class Node:
     [
         {"init": "self.numbers = numbers()", "use": "self.numbers"},
         {"init": "self.all = {'x': [(n for n in range(1, 9))]}", "use": "self.all['x'][0]"},
+        {"init": "self.take = numbers().__next__", "use": "iter([self.take()])"},
+        {"before": "import itertools", "init": "self.all = itertools.chain(numbers())", "use": "self.all"},
         {"inside": "numbers = numbers()", "use": "self.numbers"},
         {"before": "NUMBERS = numbers()", "use": "NUMBERS"},
     ],
-    ids=["attribute", "nested", "class attribute", "global"],
+    ids=["attribute", "nested", "method", "chained", "class attribute", "global"],
 )
 def test_a_generator_advances_separately_in_each_execution(parts):
     source = PolicySource("Node", GENERATORS.format(**dict.fromkeys(("before", "inside", "init"), "") | parts))

@@ -214,6 +214,7 @@ class NodeInstance:
     def thaw(self, frozen: FrozenState | None) -> None:
         """Replace the live state. None stands for the class as it is when it has been loaded."""
         self._close_frames()
+        self.holds = None
         if frozen is None:
             self._inspect(self._load(), self._known_changing, self._answers)
             return

@@ -20,7 +20,7 @@ import io
 import pickle
 import types
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NoReturn
 
 from gostore.explore.model.frame_state import FRAME_OWNERS, UnreadableFrame, read_frame
 from gostore.protocol.node import Core, Me, Request
@@ -131,10 +131,25 @@ class _Freezer(pickle.Pickler):
         return NotImplemented
 
 
-class Placeholder(NamedTuple):
-    """Stands for a coroutine or generator in a copy of a node's object that an invariant reads."""
+class Placeholder:
+    """Stands for a coroutine or generator in a copy of a node's object that an invariant reads.
 
-    text: str
+    It is an iterator, because the copy may hold it inside ``enumerate`` or ``chain``, or hold one of its methods.
+    """
+
+    def __init__(self, text: str) -> None:
+        self.text = text
+
+    def __iter__(self) -> Placeholder:
+        return self
+
+    def __next__(self, *_: object) -> NoReturn:
+        raise TypeError(f"an invariant cannot advance {self.text}: keep what it needs in an attribute")
+
+    def __getattr__(self, name: str) -> Any:
+        if name not in ("send", "throw", "close", "asend", "athrow", "aclose", "__anext__"):
+            raise AttributeError(name)
+        return self.__next__
 
     def __repr__(self) -> str:
         return self.text
@@ -308,11 +323,13 @@ class _Keys:
         yield from self._reduced(value, depth)
 
     def _suspended(self, value: Any, kind: type, depth: int) -> Iterable[Any] | None:
-        """Return the key parts of a suspended frame or of a built-in object that loops and awaits use, else None."""
+        """Return the key parts of a suspended frame or of a built-in object that frames often hold, else None."""
         if kind in FRAME_OWNERS:
             return (self._frame(value, depth),)
         if kind is Wait:
             return self._wait(value, depth)
+        if isinstance(value, BaseException):  # its pickled form leaves out the chain
+            return self.of((value.__cause__, value.__context__), depth), *self._reduced(value, depth)
         if kind in _HASHED_ITERATORS:
             containers = [part for part in gc.get_referents(value) if type(part) is not tuple]  # not its reused item
             return self.of(tuple(containers), depth), *self._reduced(value, depth)

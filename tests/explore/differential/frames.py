@@ -109,6 +109,13 @@ PROGRAMS = {
         except KeyError as error:
             return error.args[0]
     """,
+    "cause": """
+        try:
+            raise KeyError from ValueError(await self.pick())
+        except KeyError as error:
+            await self.pause()
+            return error.__cause__.args[0]
+    """,
     "cleanup": """
         x = await self.pick()
         try:
