@@ -17,6 +17,8 @@ import enum
 import functools
 import gc
 import io
+import itertools
+import operator
 import pickle
 import types
 from collections.abc import Callable, Iterable, Iterator
@@ -25,6 +27,7 @@ from typing import Any, Final, NoReturn
 from gostore.explore.model.frame_state import FRAME_OWNERS, UnreadableFrame, read_frame
 from gostore.protocol.node import Core, Me, Request
 from gostore.protocol.tasks import Wait
+from gostore.usercode.runtime.bounded_iterators import LimitSlice
 
 DEPTH_MAX: Final = 200
 """The maximum nesting depth of the values in a node's state."""
@@ -45,6 +48,14 @@ _WRAPPERS: Final = frozenset({
     *(type(view).__name__ for view in _DICT_VIEWS),
 })  # fmt: skip
 """The names of built-in types that cannot be pickled, and whose state consists of the objects to which they refer."""
+
+_ITERTOOLS: Final = tuple(
+    kind for kind in vars(itertools).values() if isinstance(kind, type) and issubclass(kind, Iterator)
+)
+"""The iterators of ``itertools``, which cannot be pickled since Python 3.14."""
+
+_TRANSPARENT_ITERTOOLS: Final = (itertools.chain, itertools.starmap, itertools.count, itertools.repeat, LimitSlice)
+"""Those whose state consists of the objects to which they refer, and of a number that can be read."""
 
 
 class UncomparableValue(TypeError):
@@ -160,7 +171,7 @@ class _ReadingFreezer(_Freezer):
         kind = type(value)
         if kind in FRAME_OWNERS:
             return Placeholder, (f"<{kind.__name__} {value.__name__}>",)
-        if kind is Wait or kind.__name__ in _WRAPPERS:
+        if kind is Wait or kind.__name__ in _WRAPPERS or isinstance(value, _ITERTOOLS):
             return (
                 (list, (list(value),)) if kind.__name__.startswith("dict") else (Placeholder, (f"<{kind.__name__}>",))
             )
@@ -247,6 +258,9 @@ class Frames:
         self.owners: list[Any] = []
         self.unidentified = ""
 
+    def note_unidentified(self, what: str) -> None:
+        self.unidentified = self.unidentified or f"{what}, which cannot be compared"
+
     def key_of(self, value: Any) -> Any:
         """Return the key of ``value`` as :func:`key_of` does, and record the suspended frames in it."""
         return _Keys(self).of(value, 0)
@@ -330,12 +344,24 @@ class _Keys:
             return self._wait(value, depth)
         if isinstance(value, BaseException):  # its pickled form leaves out the chain
             return self.of((value.__cause__, value.__context__), depth), *self._reduced(value, depth)
+        if isinstance(value, _ITERTOOLS):
+            return self._itertool(value, depth)
         if kind in _HASHED_ITERATORS:
             containers = [part for part in gc.get_referents(value) if type(part) is not tuple]  # not its reused item
             return self.of(tuple(containers), depth), *self._reduced(value, depth)
         if kind.__name__ in _WRAPPERS and kind.__module__ == "builtins":
             return (self.of(tuple(gc.get_referents(value)), depth),)
         return None
+
+    def _itertool(self, value: Any, depth: int) -> Iterable[Any]:
+        if not isinstance(value, _TRANSPARENT_ITERTOOLS):
+            try:
+                return tuple(self._reduced(value, depth))
+            except UncomparableValue:
+                self._frames.note_unidentified(f"the node holds a {type(value).__name__} of itertools")
+        is_counting = isinstance(value, itertools.count)
+        number = repr(value) if is_counting else operator.length_hint(value, -1)
+        return number, self.of(tuple(gc.get_referents(value)), depth)
 
     def _frame(self, owner: Any, depth: int) -> Any:
         """Return the key of a coroutine or generator. If a part of it has no key, record that instead of raising."""
@@ -353,9 +379,7 @@ class _Keys:
             what = (
                 f"holds a {error.kind}" if isinstance(error, UncomparableValue) else "has hidden state in this Python"
             )
-            self._frames.unidentified = (
-                self._frames.unidentified or f"{owner.__qualname__} {what}, which cannot be compared"
-            )
+            self._frames.note_unidentified(f"{owner.__qualname__} {what}")
             return None
 
     def _wait(self, wait: Wait, depth: int) -> Iterator[Any]:

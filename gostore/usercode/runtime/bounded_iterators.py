@@ -36,9 +36,15 @@ class _LimitGuard:
         raise EndlessLoop(ENDLESS)
 
 
+class LimitSlice(itertools.islice):  # type: ignore[type-arg]
+    """The values of a bounded iterator up to its limit. The model checker need not know how many it has counted."""
+
+    __slots__ = ()
+
+
 def _bounded(values: Iterator[Any]) -> Iterator[Any]:
     # This runs entirely in C, as fast as the iterator itself.
-    return itertools.chain(itertools.islice(values, VALUES_MAX), _LimitGuard(values))
+    return itertools.chain(LimitSlice(values, VALUES_MAX), _LimitGuard(values))
 
 
 class _LongRange(Sequence[int]):

@@ -16,6 +16,7 @@ from gostore.protocol.node import CancelTimer, Failed, Send, SetTimer
 
 TEMPLATE = """\
 import contextlib
+import itertools
 
 class Node:
     result = None
@@ -70,6 +71,20 @@ PROGRAMS = {
                 return x
             await self.pause()
             self.table["b"] = 2
+    """,
+    "count": """
+        for x in itertools.count(await self.pick()):
+            if self.result:
+                return x
+            del x
+            self.result = await self.pause() + 9
+    """,
+    "cycle": """
+        turns = itertools.cycle([1, 2])
+        for _ in range(2 + await self.pick()):
+            next(turns)
+        await self.pause()
+        return next(turns)
     """,
     "comprehension": "return sum([await step() for step in (self.pick, self.pause)])",
     "closure": "x = await self.pick()\nget = lambda: x\nawait self.pause()\nreturn get()",
