@@ -33,6 +33,7 @@ PROGRAMS = {
     "docs/debugger.md": "",
     "docs/calls.md": "",
     "docs/explore.md": "",
+    "docs/symmetry.md": "",
     "docs/files.md": STARTED,
     "docs/objects.md": STARTED,
     "docs/policies.md": "",

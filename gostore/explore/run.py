@@ -108,6 +108,8 @@ def search(
             result = sample(config, 0 if seed is None else seed, started_s + limit_s, worlds_max)
         else:
             result = check_properties(config, search_safety, started_s + limit_s, worlds_max)
+    if spec.symmetric_groups and result.found is None and (mode == "random" or spec.eventually is not None):
+        result.sentence += f" Symmetry was not used for {'random executions' if mode == 'random' else 'eventually'}."
     result.wall_s = time.monotonic() - started_s
     return result
 

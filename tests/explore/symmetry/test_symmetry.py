@@ -170,6 +170,20 @@ def test_a_sample_of_the_renamings_is_reported(monkeypatch):
         gs.explore(COMMIT, always=spells_out_names)
 
 
+def test_a_witness_has_real_names_and_the_same_length():
+    spec = ELECTION.replace(sometimes=lambda nodes: any(node.is_leader for node in nodes.values()))
+    full, reduced = gs.explore(spec), gs.explore(spec, symmetric=ALL)
+    assert len(reduced.witness.steps) == len(full.witness.steps) == 3
+    assert reduced.witness.replay().violation is None
+    with pytest.raises(ConfigError, match="does not treat"):
+        gs.explore(spec, symmetric=ALL, sometimes=lambda nodes: nodes["n3"].is_leader)
+
+
+def test_a_search_that_ignores_the_symmetry_says_so():
+    result = gs.explore(ELECTION, symmetric=ALL, mode="random", worlds_max=100)
+    assert result.sentence.endswith("Symmetry was not used for random executions.")
+
+
 def test_a_role_names_its_nodes():
     spec = gs.Specification({"first": Election, "voter": gs.role(Election, 3)}, always=one_leader, timers=1)
     by_role, by_name = (gs.explore(spec, symmetric=given) for given in ("voter", ["voter1", "voter2", "voter3"]))
