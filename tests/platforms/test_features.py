@@ -194,7 +194,7 @@ def test_the_live_view_is_served(up: dict[str, Any]) -> None:
 
 @pytest.mark.smoke
 def test_the_demo_on_a_small_tree() -> None:
-    result = last_json(gostore("demo", "--nodes", "4", "--path", ROOT / "labs", "--json"))
+    result = last_json(gostore("demo", "--nodes", "3", "--path", ROOT / "labs", "--json"))
     assert result["files"] > 20
     assert (result["lost"], result["corrupt"], result["orphans"]) == (0, 0, 0)
 

@@ -30,7 +30,7 @@ def is_alive(process: psutil.Process) -> bool:
 
 @pytest.mark.parametrize(
     "killed",
-    [pytest.param("owner", marks=pytest.mark.smoke), "supervisor", pytest.param("both", marks=pytest.mark.smoke)],
+    ["owner", "supervisor", pytest.param("both", marks=pytest.mark.smoke)],
 )
 def test_no_node_is_left(killed: str) -> None:
     command = [sys.executable, str(Path(__file__).with_name("owner.py"))]
