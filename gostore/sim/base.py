@@ -95,7 +95,7 @@ class SimulatedCluster(Cluster):
     # process faults
 
     def _publish_fault(self, kind: str, arguments: Mapping[str, object]) -> None:
-        # The argument ``of`` of a heal is for viewers. Traces omit it, so that their hashes stay the same.
+        # The argument ``of`` of a heal only selects the cause of its event.
         traced = {name: value for name, value in arguments.items() if name != "of"}
         self.sim.trace.add(self.sim.now, f"fault {kind} {traced}")
         super()._publish_fault(kind, arguments)

@@ -93,7 +93,7 @@ class RecentEvents:
             if event.data["fault"] in CUTS:
                 cuts.append(event)
             elif event.data["fault"] == "heal":
-                cuts = [cut for cut in cuts if not is_healed(cut.data, event.data.get("arguments") or {})]
+                cuts = [cut for cut in cuts if not is_healed(cut, event)]
         return cuts
 
     def cut(self, node: str) -> Event | None:
@@ -125,14 +125,17 @@ class RecentEvents:
         return fault if over is None or over.stamp < fault.stamp else None
 
 
-def is_healed(fault: Mapping[str, Any], heal: Mapping[str, Any]) -> bool:
-    """Return whether a ``heal`` event with the arguments ``heal`` ends the fault whose event has the data ``fault``.
+def is_healed(fault: Event, heal: Event) -> bool:
+    """Return whether the event of a heal ends the fault of the event ``fault``.
 
     A heal without arguments ends all faults. Otherwise it names the kind of fault and, except in journals of earlier
-    releases, its arguments as ``of``. A heal that names a node is that node's part of another event.
+    releases, has the fault's event as its cause. A heal that names a node is that node's part of another event.
     """
-    arguments = fault.get("arguments") or {}
-    return "node" not in heal and heal.get("fault") in (None, fault["fault"]) and heal.get("of", arguments) == arguments
+    arguments = heal.data.get("arguments") or {}
+    if "fault" not in arguments:
+        return "node" not in arguments
+    names_one = heal.cause is not None and heal.cause[0] == heal.node
+    return bool(arguments["fault"] == fault.data["fault"]) and (not names_one or heal.cause == fault.id)
 
 
 def affected_nodes(arguments: Mapping[str, Any], nodes: Sequence[str] = ()) -> list[str]:

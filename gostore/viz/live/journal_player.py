@@ -8,7 +8,7 @@ record which node owns which token.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import Any, Final
 
 import traitlets
@@ -146,14 +146,13 @@ def _apply_event(snapshot: dict[str, Any], event: Event) -> dict[str, Any]:
     elif event.kind in ("node_stopping", "node_failed") and node is not None:
         node.update(alive=False, life="crashed")  # a graceful shutdown publishes neither of these events
     elif event.kind == "fault":
-        links = _apply_fault(event.data["fault"], event.data.get("arguments") or {}, nodes, links)
+        links = _apply_fault(event, nodes, links)
     return apply_states({**snapshot, "nodes": list(nodes.values()), "links": links}, [event])
 
 
-def _apply_fault(
-    word: str, arguments: Mapping[str, Any], nodes: dict[str, dict[str, Any]], links: list[dict[str, Any]]
-) -> list[dict[str, Any]]:
+def _apply_fault(event: Event, nodes: dict[str, dict[str, Any]], links: list[dict[str, Any]]) -> list[dict[str, Any]]:
     """Update the cluster snapshot's ``nodes`` for a recorded fault, and return the links blocked afterwards."""
+    word, arguments = event.data["fault"], event.data.get("arguments") or {}
     node = nodes.get(str(arguments.get("node", "")))
     if node is not None:
         match word:
@@ -164,15 +163,14 @@ def _apply_fault(
             case "pause" | "resume":
                 node["paused"] = word == "pause"
     if word == "heal":
-        return [link for link in links if not is_healed(link["cause"], arguments)]
+        return [link for link in links if not is_healed(link["cause"], event)]
     groups = [list(group) for group in arguments.get("groups", ())]
     if word == "isolate" and node is not None:
         groups = [[node["name"]], [name for name in nodes if name != node["name"]]]
         groups = groups[::-1] if arguments.get("direction") == "in" else groups
     one_way = arguments.get("one_way") or arguments.get("direction") in ("in", "out")
-    fault = {"fault": word, "arguments": dict(arguments)}
     return links + [
-        {"from": a, "to": b, "blocked": True, "cause": fault}
+        {"from": a, "to": b, "blocked": True, "cause": event}
         for i, group in enumerate(groups)
         for j, other in enumerate(groups)
         if i != j and not (one_way and i)

@@ -26,7 +26,12 @@ extend(
       }
       if (this.sent.size > SENT_MAX) this.sent.clear();
       if (sight) put(this.layers.client, { visibility: "visible" });
-      if (this.pulses.length && !this.frame) this.nextFrame(0);
+      // A frame at once would show next to nothing, as pulses fade in.
+      if (this.pulses.length && !this.frame) this.nextFrame(this.frameMs());
+    }
+
+    frameMs() {
+      return this.pulses.some((pulse) => pulse.kind !== "gossip") ? FRAME_MS : FRAME_QUIET_MS;
     }
 
     nextFrame(wait) {
@@ -48,7 +53,7 @@ extend(
       }
       pen.globalAlpha = 1;
       this.frame = 0;
-      if (this.pulses.length) this.nextFrame(this.pulses.some((pulse) => pulse.kind !== "gossip") ? FRAME_MS : FRAME_QUIET_MS);
+      if (this.pulses.length) this.nextFrame(this.frameMs());
     }
 
     shape(kind, x, y) {
