@@ -30,6 +30,7 @@ STARTED = "import gostore as gs\ncluster = await gs.launch(3)\n"
 PROGRAMS = {
     "README.md": "",
     "docs/quickstart.md": "",
+    "docs/view.md": "",
     "docs/debugger.md": "",
     "docs/calls.md": "",
     "docs/explore.md": "",
