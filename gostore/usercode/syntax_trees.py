@@ -14,7 +14,6 @@ import copy
 import io
 import symtable
 import sys
-import threading
 import tokenize
 import types
 from collections import Counter
@@ -31,8 +30,6 @@ _PARSE_FRAMES: Final = 300
 """Makes up for the caller's frames, because Python 3.11 counts them against the depth of the source that it parses."""
 
 TOO_DEEP: Final = "this statement is too long or too deeply nested for Python to compile; split it into several"
-
-_limit_lock: Final = threading.RLock()
 
 
 def parse(text: str, file: str = "<unknown>", flags: int = 0) -> ast.Module:
@@ -127,13 +124,12 @@ def _retried(function: Callable[[], _Result], frames: Callable[[], int]) -> _Res
     """Call ``function``. If it exceeds the recursion limit, call it again with room for ``frames()`` more frames."""
     with contextlib.suppress(RecursionError):
         return function()
-    with _limit_lock:  # the limit is shared by all threads
-        limit = sys.getrecursionlimit()
-        sys.setrecursionlimit(limit + frames())
-        try:
-            return function()
-        finally:
-            sys.setrecursionlimit(limit)
+    room = frames()
+    sys.setrecursionlimit(sys.getrecursionlimit() + room)
+    try:
+        return function()
+    finally:  # All threads share the limit, so another one may have added its own room meanwhile.
+        sys.setrecursionlimit(sys.getrecursionlimit() - room)
 
 
 def _deepest(tree: ast.AST) -> tuple[int, int]:

@@ -100,6 +100,7 @@ def raise_if_grader_failed(error: Exception, check: Check, subject: Subject, run
         return
     what = f"the check {check.name} failed with {type(error).__name__}: {error} ({place_in(file, error)})"
     if subject.reference is not None and (reference := subject.reference()) is not None:
+        reference.shown = subject.shown
         with closing(reference):
             try:
                 run(reference)

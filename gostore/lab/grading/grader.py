@@ -286,6 +286,7 @@ def _call(check: Check, seed: int, vary: bool, first: bool, subject: Subject) ->
 def _run_once(check: Check, subject: Subject, call: Callable[[Subject], Any]) -> tuple[Wrong | None, float | None]:
     value: Any = None
     wrong: Wrong | None = None
+    unexpected: Exception | None = None
     try:
         value = call(subject)
     except GraderError:
@@ -303,20 +304,21 @@ def _run_once(check: Check, subject: Subject, call: Callable[[Subject], Any]) ->
     except OnlyOnAComputer:
         wrong = Inconclusive(ON_A_COMPUTER)
     except GoStoreError as error:
-        if isinstance(error, ConfigError | InternalError | NotSupported):
-            attribution.raise_if_grader_failed(error, check, subject, call)
+        unexpected = error if isinstance(error, ConfigError | InternalError | NotSupported) else None
         wrong = Wrong(error.message, time_s=error.details.get("time_s"), about=_failed(subject, error))
     except LimitError as error:
         latest = [event for cluster in subject.clusters[-1:] for event in cluster.events.recent(1, kinds=["send"])]
         wrong = Wrong("the nodes never come to rest", time_s=error.time_s, about=latest,
                       hint="Follow one message in the diagram. Does it ever stop?")  # fmt: skip
     except Exception as error:
-        attribution.raise_if_grader_failed(error, check, subject, call)
+        unexpected = error
         # The check did not expect a value that the class returned, or the check itself has a bug.
         location = place_in(check.function.__code__.co_filename, error)
         wrong = Wrong(f"{type(error).__name__}: {error} ({location})", hint=ERROR)
     if subject.note_if_missed():
         return _run_once(check, subject, call)
+    if unexpected is not None:
+        attribution.raise_if_grader_failed(unexpected, check, subject, call)
     operations = sum(len(cluster.history) for cluster in subject.clusters)
     seen = {"seeds": 1, "simulations": len(subject.clusters), "operations": operations}
     subject.evidence = CheckEvidence(seen=seen) + subject.evidence
