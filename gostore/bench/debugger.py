@@ -35,7 +35,7 @@ _ACTIONS: Final = {
     "search": "app.query.value = ['entries: [(1, command 12', 'ack', 'no such text'][arguments[0] % 3]; app.search(1);",
     "step": "app.move(arguments[0] % 2 ? 1 : -1);",
     "jump to a distant step": "app.go(Math.floor(app.trace.length * ((0.97 + arguments[0] * 0.38) % 1)));",
-    "only the causes": "app.move(Infinity); app.controls.causes.click();",
+    "only the causes": "app.controls.causes.click();",
 }
 _PAINTED: Final = "await new Promise((next) => requestAnimationFrame(() => setTimeout(next)));"
 
@@ -104,7 +104,11 @@ def _measure_actions(browser: Any, page: Path, repeats: int) -> dict[str, float]
     browser.get(page.as_uri())
     browser.execute_cdp_cmd("Performance.enable", {"timeDomain": "threadTicks"})
     _cpu_s(browser, "await app.loaded; while (app.trace.preparing) await new Promise((next) => setTimeout(next, 20));")
-    return {name: max(_cpu_s(browser, script, n) for n in range(repeats)) for name, script in _ACTIONS.items()}
+    slowest_s = {}
+    for name, script in _ACTIONS.items():
+        _cpu_s(browser, "app.move(Infinity);")  # the last step has the largest state and the most causes
+        slowest_s[name] = max(_cpu_s(browser, script, number) for number in range(repeats))
+    return slowest_s
 
 
 def _cpu_s(browser: Any, script: str, *arguments: Any) -> float:

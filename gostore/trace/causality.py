@@ -23,6 +23,7 @@ from __future__ import annotations
 import heapq
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
+from functools import cached_property
 from operator import attrgetter
 from typing import Final
 
@@ -46,7 +47,7 @@ class Causality:
         lines = _lines(events)
         causes = _CauseResolver(lines)
         self.events: list[Event] = []
-        self._index: dict[Key, int] = {}
+        self._index_by_id: dict[int, int] = {}
         self._program: list[int] = []
         self._cause: list[int] = []
         self._merge(lines, causes)
@@ -58,7 +59,7 @@ class Causality:
         """
         remaining = {node: line[::-1] for node, line in lines.items()}
         before = dict.fromkeys(lines, NONE)
-        merged: dict[int, int] = {}  # the id of an event -> its index
+        merged = self._index_by_id
         ready: list[tuple[int, str, int]] = []  # the timestamp, node and cause of each node's next event
         blocked: dict[int, list[str]] = {}
 
@@ -89,7 +90,10 @@ class Causality:
             offer(node)
             for waiting in blocked.pop(id(event), ()):
                 heapq.heappush(ready, (remaining[waiting][-1].stamp, waiting, before[node]))
-        self._index = dict(zip(map(key_of, self.events), range(len(self.events)), strict=True))
+
+    @cached_property
+    def _index(self) -> dict[Key, int]:
+        return {key_of(event): index for index, event in enumerate(self.events)}
 
     def __len__(self) -> int:
         return len(self.events)
@@ -99,7 +103,9 @@ class Causality:
 
         Raises :class:`BadRequest` if the event is unknown.
         """
-        index = self._index.get(key_of(event))
+        index = self._index_by_id.get(id(event))
+        if index is None or self.events[index] is not event:  # an equal event, or a relation that has been copied
+            index = self._index.get(key_of(event))
         if index is None:
             raise BadRequest(
                 f"event {event.seq} of {event.node} ({event.kind}) is not in this journal; it may have been dropped"
@@ -169,8 +175,10 @@ class _CauseResolver:
     def __init__(self, lines: dict[str, list[Event]]) -> None:
         self._named: dict[tuple[str, int], list[Event]] = {}
         self._forgotten: dict[int, None] = {}
+        # In a protocol's run, only sends are causes. Their numbers are negative.
+        only_sends = not any(event.cause and event.cause[1] >= 0 for line in lines.values() for event in line)
         for line in lines.values():
-            for event in line:
+            for event in [event for event in line if event.kind == "send"] if only_sends else line:
                 self._named.setdefault(event.id, []).append(event)
 
     def of(self, event: Event) -> Event | None:

@@ -33,7 +33,7 @@ from gostore.recordings.recorder import MESSAGE
 from gostore.recordings.recording import RecordedStep
 from gostore.testbed.state_history import StateChange
 from gostore.trace.export import TESTBED
-from gostore.viz.spacetime.bands import DOWN, INSIDE, fault_bands, injected_faults
+from gostore.viz.spacetime.bands import DOWN, INSIDE, fault_bands
 from gostore.viz.spacetime.labels import (
     PROTOCOL,
     describe_diagram_event,
@@ -137,7 +137,7 @@ class Document:
         nodes, steps, times, kinds, firsts = self._rows.values()
         inputs, origin_s = run.history.inputs, run.origin_s
         is_counterexample = run.history.step_starts is not None
-        faults = {id(event) for event in injected_faults(run.causality)}
+        faults = {id(event) for event in run.faults}
         indexes = [len(nodes) - 1] * first
         for row in run.rows[first:]:
             if row.kind == "drop":
@@ -256,7 +256,7 @@ class Document:
         last = len(self) - 1
         events = [(index, event) for index, row in enumerate(run.rows[first:], first) for event in row.events
                   if event.kind in _STATUS_KINDS or event.kind == "fault"]  # fmt: skip
-        faults = {id(event) for event in injected_faults(run.causality)}
+        faults = {id(event) for event in run.faults}
         changes = [
             (indexes[row], event) for row, event in events if id(event) in faults or event.kind == "node_started"
         ]

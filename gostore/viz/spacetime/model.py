@@ -27,7 +27,7 @@ from gostore.trace.export import TESTBED
 from gostore.trace.journal import select_indexes
 from gostore.viz import static_image
 from gostore.viz.cluster.view_model import plural
-from gostore.viz.spacetime.bands import BOTH, Band, bands_of, injected_faults
+from gostore.viz.spacetime.bands import BOTH, Band, bands_of
 from gostore.viz.spacetime.event_selection import select_explanation
 from gostore.viz.spacetime.labels import PROTOCOL, describe_diagram_event
 from gostore.viz.spacetime.run import Run
@@ -214,7 +214,7 @@ def space_time(
     shown = _sort_by_time(causality, sorted([*shown, *visible], key=causality.position))
     rows, row_of = _rows(causality, shown), {id(e): index for index, e in enumerate(shown)}
     marked = tuple(sorted({row_of[id(e)] for e in run.facts if id(e) in row_of}))
-    faults = injected_faults(causality) if categories is None or "fault" in categories else []
+    faults = run.faults if categories is None or "fault" in categories else []
     bands = bands_of(causality, faults, shown, shown_nodes)
     if marked:  # if mutual exclusion was violated several times, highlight only the violation being explained
         bands = tuple(band for band in bands if band.look != BOTH or band.first <= marked[-1] <= band.last)
@@ -261,7 +261,7 @@ def _select(
             shown = [e for e in select_explanation(causality, node_targets, events_max) if id(e) in allowed]
     is_whole = event is None and len(shown) == len(chosen)
     shown = list(({id(e): e for e in shown} | {key: e for key, e in required.items() if e.kind != "fault"}).values())
-    faults = injected_faults(causality) if "fault" in wanted else []
+    faults = run.faults if "fault" in wanted else []
     visible: list[Event] = []
     if shown or targets:
         # For a causal past or a truncated window, show the faults in the time range of the events shown. Otherwise show

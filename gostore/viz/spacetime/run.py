@@ -10,6 +10,7 @@ from typing import Any
 from gostore.core.events import Event
 from gostore.testbed.state_history import StateHistory
 from gostore.trace import Causality, Journal
+from gostore.viz.spacetime.bands import injected_faults
 from gostore.viz.spacetime.timeline import NO_STEP, Row, build_timeline
 
 
@@ -79,6 +80,11 @@ class Run:
         """The callbacks and faults of the run, with their step numbers."""
         history = self.history  # reading it may limit ``until_s``
         return build_timeline(self.causality.events, history, self.until_s)
+
+    @cached_property
+    def faults(self) -> list[Event]:
+        """The faults that were injected and had an effect."""
+        return injected_faults(self.causality)
 
     @cached_property
     def _row_indexes(self) -> dict[int, int]:

@@ -170,7 +170,6 @@ class Debugger {
   // Search for the text in the search box, and go to the nearest match in the direction `way`.
   search(way) {
     this.found = this.trace.search(this.query.value, (row) => this.passes(row));
-    this.overview.drawTracks();
     if (!this.found.length || this.isFound(this.cursor)) this.draw();
     else this.goToMatch(way);
   }

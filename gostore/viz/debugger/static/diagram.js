@@ -242,9 +242,9 @@ class Overview {
     this.element.addEventListener("pointermove", (event) => this.element.hasPointerCapture(event.pointerId) && seek(event));
   }
 
-  // Draw what does not depend on the cursor. Rows that share a pixel are drawn once.
+  // Draw what does not depend on the cursor. Rows that share two pixels are drawn once.
   drawTracks() {
-    const { trace, colors, places, found } = this.app;
+    const { trace, colors, places } = this.app;
     const [width, height] = [this.element.clientWidth, this.element.clientHeight];
     const context = clearedContext(this.tracks, width, height);
     const [wide, tall] = [width / trace.length, (height - 10) / trace.lanes.length];
@@ -253,18 +253,17 @@ class Overview {
       Object.assign(context, { fillStyle: look === "down" ? colors.muted : look === "inside" ? colors.accent : colors.bad, globalAlpha: 0.8 * BAND_OPACITY[look] });
       context.fillRect(first * wide, top.get(node), (last - first) * wide, tall);
     }
-    const drawnAt = new Map();
+    const drawnAt = new Int32Array(2 * trace.nodes.length + 2).fill(-1);
     for (let row = 0; row < trace.length; row++) {
-      const [node, x] = [trace.rows.node[row], Math.floor(row * wide)];
-      const key = 2 * node + (places[row] < 0);
-      if (drawnAt.get(key) === x) continue;
-      drawnAt.set(key, x);
+      const [node, x] = [trace.rows.node[row], Math.floor((row * wide) / 2) * 2];
+      const key = 2 * node + 2 + (places[row] < 0);
+      if (drawnAt[key] === x) continue;
+      drawnAt[key] = x;
       Object.assign(context, { fillStyle: node < 0 ? colors.bad : this.app.rowColor(row), globalAlpha: places[row] < 0 ? 0.22 : 0.9 });
       if (node < 0) context.fillRect(x + wide / 2, 7, 1, height - 10);
-      else context.fillRect(x + Math.max(wide / 2 - 5, 0), top.get(node) + 0.5, Math.min(Math.max(wide - 1, 1), 10), Math.max(tall - 1, 1));
+      else context.fillRect(x + Math.max(wide / 2 - 5, 0), top.get(node) + 0.5, Math.min(Math.max(wide - 1, wide < 1 ? 2 : 1), 10), Math.max(tall - 1, 1));
     }
-    Object.assign(context, { fillStyle: colors.found, globalAlpha: 1 });
-    for (const x of new Set(found.map((row) => Math.floor((row + 0.5) * wide)))) context.fillRect(x - 1, height - 4, 3, 4);
+    context.globalAlpha = 1;
     for (const [kind, row] of trace.marks) {
       const x = Math.min(Math.max((row + 0.5) * wide, 5), width - 5);
       context.fillStyle = kind === "turning" || kind === "landmark" ? colors.turning : colors.bad;
@@ -273,7 +272,7 @@ class Overview {
   }
 
   draw() {
-    const { trace, colors, cursor, shown, diagram } = this.app;
+    const { trace, colors, cursor, shown, found, diagram } = this.app;
     const [width, height] = [this.element.clientWidth, this.element.clientHeight];
     const context = clearedContext(this.canvas, width, height);
     const wide = width / trace.length;
@@ -283,6 +282,12 @@ class Overview {
     context.globalAlpha = 1;
     context.drawImage(this.tracks, 0, 0, width, height);
     context.fillRect(Math.min((cursor + 0.5) * wide - 1, width - 2), 0, 2, height);
+    context.fillStyle = colors.found;
+    for (let index = 0; index < found.length; ) {
+      const x = (found[index] + 0.5) * wide;
+      context.fillRect(x - 1, height - 4, 3, 4);
+      index = bisect(found.length, (next) => (found[next] + 0.5) * wide < x + 3);
+    }
     this.element.setAttribute("aria-valuemax", trace.stepAt(trace.length - 1));
     this.element.setAttribute("aria-valuenow", trace.stepAt(cursor));
   }

@@ -197,7 +197,7 @@ class Trace {
   search(query, isWanted) {
     const needle = searchable(query.trim());
     const found = [];
-    for (let row = 0; needle && row < this.length; row++) if (isWanted(row) && (this.haystacks[row] ?? this.haystack(row)).includes(needle)) found.push(row);
+    for (let row = 0; needle && row < this.length; row++) if ((this.haystacks[row] ?? this.haystack(row)).includes(needle) && isWanted(row)) found.push(row);
     return found;
   }
 
