@@ -27,6 +27,9 @@ PULSES_MAX: Final = 120
 GAUGE_POINTS_MAX: Final = 60
 """Number of data points that a gauge keeps: the last minute, at one point per second."""
 
+RATE_S_MIN: Final = 0.2
+"""The shortest time over which a rate is computed. One write in a simulation's short step would look like a flood."""
+
 # The remote functions that replicate data between nodes, by service.
 _REPLICATION: Final = {"db": ("replicate",), "chunks": ("put", "put_all", "get")}
 # Services that carry the view's own requests, whose messages are not shown.
@@ -138,6 +141,10 @@ class Gauges:
         if self._time_s is not None and time_s <= self._time_s:
             return
         first, elapsed_s = self._time_s is None, time_s - (self._time_s or 0.0)
+        if not first and elapsed_s < RATE_S_MIN:
+            self.below = self._missing(snapshot)
+            self.points["missing"][-1] = float(self.below)
+            return
         points = 1 if first else min(max(round(elapsed_s), 1), GAUGE_POINTS_MAX)
         counts = _counts(snapshot)
         for name, (_, counters) in GAUGES.items():
