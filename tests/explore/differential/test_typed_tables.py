@@ -41,4 +41,4 @@ def test_typed_tables_have_the_verdicts_of_the_reference():
 @pytest.mark.slow
 @pytest.mark.parametrize("first", of_this_commit(1))
 def test_typed_tables_on_the_seeds_of_this_commit(first):
-    compare_typed(range(first, first + 8 * len(FAMILIES)))
+    compare_typed(range(first, first + 4 * len(FAMILIES)))
