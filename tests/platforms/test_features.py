@@ -192,7 +192,6 @@ def test_the_live_view_is_served(up: dict[str, Any]) -> None:
         assert any(b"n3" in events.readline() for _ in range(100))
 
 
-@pytest.mark.smoke
 def test_the_demo_on_a_small_tree() -> None:
     result = last_json(gostore("demo", "--nodes", "3", "--path", ROOT / "labs", "--json"))
     assert result["files"] > 20
