@@ -174,7 +174,7 @@ def test_a_witness_has_real_names_and_the_same_length():
     spec = ELECTION.replace(sometimes=lambda nodes: any(node.is_leader for node in nodes.values()))
     full, reduced = gs.explore(spec), gs.explore(spec, symmetric=ALL)
     assert len(reduced.witness.steps) == len(full.witness.steps) == 3
-    assert reduced.witness.replay().violation is None
+    assert not reduced.witness.replay().violation
     with pytest.raises(ConfigError, match="does not treat"):
         gs.explore(spec, symmetric=ALL, sometimes=lambda nodes: nodes["n3"].is_leader)
 
