@@ -27,8 +27,9 @@ PULSES_MAX: Final = 120
 GAUGE_POINTS_MAX: Final = 60
 """Number of data points that a gauge keeps: the last minute, at one point per second."""
 
-RATE_S_MIN: Final = 0.2
-"""The shortest time over which a rate is computed. One write in a simulation's short step would look like a flood."""
+RATE_S_MIN: Final = 0.1
+"""The shortest time over which a rate is averaged. One write in a paused simulation would otherwise look like a flood.
+"""
 
 # The remote functions that replicate data between nodes, by service.
 _REPLICATION: Final = {"db": ("replicate",), "chunks": ("put", "put_all", "get")}
@@ -141,10 +142,6 @@ class Gauges:
         if self._time_s is not None and time_s <= self._time_s:
             return
         first, elapsed_s = self._time_s is None, time_s - (self._time_s or 0.0)
-        if not first and elapsed_s < RATE_S_MIN:
-            self.below = self._missing(snapshot)
-            self.points["missing"][-1] = float(self.below)
-            return
         points = 1 if first else min(max(round(elapsed_s), 1), GAUGE_POINTS_MAX)
         counts = _counts(snapshot)
         for name, (_, counters) in GAUGES.items():
@@ -155,7 +152,7 @@ class Gauges:
                     for key, count in counts.items()
                     if key[2] in counters
                 )
-                self.points[name].extend([0.0 if first else round(grown / elapsed_s, 2)] * points)
+                self.points[name].extend([0.0 if first else round(grown / max(elapsed_s, RATE_S_MIN), 2)] * points)
         self.below = self._missing(snapshot)
         self.points["missing"].extend([float(self.below)] * points)
         self._time_s, self._counts = time_s, counts
