@@ -38,7 +38,7 @@ class Decision:
 
 
 @dataclass
-class Book:
+class Ledger:
     """Everything that a node saves."""
 
     balance: int = 1000
@@ -50,17 +50,17 @@ class Book:
 class Bank:
     def __init__(self, me):
         self.me = me
-        self.book = me.saved or Book()
+        self.ledger = me.saved or Ledger()
         self.undecided = set()
         self.count = 0
 
     def on_start(self):
-        for transfer in self.book.prepared:
+        for transfer in self.ledger.prepared:
             self.me.timer(transfer, INQUIRY_EVERY_S)
 
     async def on_request(self, request):
         if request.kind == "balance":
-            return self.book.balance
+            return self.ledger.balance
         self.count += 1
         transfer, changes = Transfer(self.me.name, self.me.life, self.count), request.args[0]
         self.undecided.add(transfer)
@@ -71,8 +71,8 @@ class Bank:
             commit = False
         self.undecided.remove(transfer)
         if commit:
-            self.book.committed.add(transfer)
-            self.me.save(self.book)
+            self.ledger.committed.add(transfer)
+            self.me.save(self.ledger)
         for node in changes:
             self.me.send(node, Decision(transfer, commit))
         return commit
@@ -80,18 +80,18 @@ class Bank:
     def on_call(self, sender, message):
         match message:
             case Prepare(transfer, changes):
-                return transfer in self.book.applied or self.prepare(transfer, changes[self.me.name])
+                return transfer in self.ledger.applied or self.prepare(transfer, changes[self.me.name])
             case Inquire(transfer):
-                return None if transfer in self.undecided else transfer in self.book.committed
+                return None if transfer in self.undecided else transfer in self.ledger.committed
 
     def prepare(self, transfer, change):
         """Vote yes only if the change is possible whatever becomes of the other prepared transfers."""
-        prepared = self.book.prepared
+        prepared = self.ledger.prepared
         if transfer not in prepared:
-            if self.book.balance + sum(min(other, 0) for other in [*prepared.values(), change]) < 0:
+            if self.ledger.balance + sum(min(other, 0) for other in [*prepared.values(), change]) < 0:
                 return False
             prepared[transfer] = change
-            self.me.save(self.book)
+            self.me.save(self.ledger)
             self.me.timer(transfer, INQUIRY_EVERY_S)
         return True
 
@@ -106,10 +106,10 @@ class Bank:
         self.finish(message.transfer, message.commit)
 
     def finish(self, transfer, commit):
-        if transfer in self.book.prepared:
-            change = self.book.prepared.pop(transfer)
+        if transfer in self.ledger.prepared:
+            change = self.ledger.prepared.pop(transfer)
             if commit:
-                self.book.balance += change
-                self.book.applied.add(transfer)
-            self.me.save(self.book)
+                self.ledger.balance += change
+                self.ledger.applied.add(transfer)
+            self.me.save(self.ledger)
             self.me.cancel(transfer)

@@ -25,18 +25,18 @@ _ALTERNATIVES: Final = {
 }
 
 
+class CancelledError(BaseException):
+    """Lets ``except asyncio.CancelledError`` run. Nothing raises it, because callbacks are never cancelled."""
+
+
 def asyncio_module(refusing: Callable[[str, str], Any]) -> ModuleType:
     """Return a node's replacement for ``asyncio``. ``refusing(name, why)`` makes a function that raises when called."""
 
     def attribute(name: str) -> Any:
         if name.startswith("__"):
             raise AttributeError(name)
-        if name.endswith("Error"):  # for `except` clauses
-            import asyncio
-
-            return getattr(asyncio, name)
         return refusing(f"asyncio.{name}", f"a node has no event loop: {_ALTERNATIVES.get(name, AWAITABLES)}")
 
     module = ModuleType("asyncio", __doc__)
-    vars(module)["__getattr__"] = attribute
+    vars(module).update(__getattr__=attribute, TimeoutError=TimeoutError, CancelledError=CancelledError)
     return module
