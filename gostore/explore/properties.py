@@ -23,6 +23,7 @@ from gostore.explore.model.global_state import Budget
 from gostore.explore.model.observations import Observations
 from gostore.explore.report import INTERRUPTED, SearchReport
 from gostore.explore.result import Exploration
+from gostore.explore.search.random_independence import is_random_independent
 from gostore.explore.search_config import Setup
 from gostore.explore.token_properties import TokenProperties
 from gostore.explore.vacuity import NO_EXCEPTION
@@ -189,13 +190,16 @@ def _check_liveness(config: Setup, end_s: float, worlds_max: int) -> Exploration
 
 
 def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchLimits) -> Exploration:
-    """Search with each sequence of random numbers: unlike safety, liveness depends on the timers' durations."""
+    """Search with each sequence of random numbers that makes the nodes behave differently."""
     budget, searches = Budget(config.spec.timer_budget, config.spec.crashes), list[LivenessSearch]()
-    found = None
+    found = previous = None
     with limits.applied():
         for answers in KINDS:
             rules = config.rules("fifo" if config.channels == "fifo" else "once", budget, answers)
+            if previous is not None and is_random_independent(previous, rules.nodes, looks_inside=config.peek is None):
+                continue
             searches.append(LivenessSearch(FairModel(rules, predicate), predicate.subject, limits))
+            previous = rules.nodes
             found = searches[-1].run()
             if found is not None or searches[-1].undecided or not rules.nodes.is_random():
                 break

@@ -5,7 +5,8 @@ node that gossips to a random peer always chooses the same one. And the model kn
 exact times, so a watchdog of a minute can expire after a single tick of a second.
 
 A cycle is confirmed if it draws no random number and fits the exact durations of its timers. Any other cycle is
-confirmed only if a run from it, with exact durations and new random numbers, does not reach the goal either.
+confirmed only if a run from it, with exact durations and new random numbers, does not reach the goal either. A
+protocol that reads its clock has no confirmed cycle: only timers advance the model's clocks, but messages take time.
 """
 
 from __future__ import annotations
@@ -33,11 +34,14 @@ TOLERANCE_S: Final = 1e-7
 
 RANDOM_NUMBERS: Final = "callbacks drew the same random numbers each time"
 LATE_TIMERS: Final = "some timers were much later than others"
+STOPPED_CLOCK: Final = "no time passed while messages are in flight"
 
 
 def doubt_about(model: FairModel, first: FairState, cycle: Sequence[Step]) -> str:
     """Return the abstraction on which the steps ``cycle`` from ``first`` rely, or "" if the cycle is confirmed."""
     transitions, rng = model.rules.nodes, Random(1)
+    if transitions.reads_clock:
+        return STOPPED_CLOCK
     states = [first]
     for step in cycle:
         states.append(model.after(states[-1], step))

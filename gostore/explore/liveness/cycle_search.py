@@ -148,7 +148,7 @@ class CycleSearch:
             for attribute, text in transitions.attributes(number)
         }
         changing = Counter(f"{name}.{attribute}" for name, attribute, _ in sorted(values)).most_common(1)
-        cause = changing[0][0] if changing and changing[0][1] > SAMPLED_STATES // 2 else "a clock, timer or message"
+        cause = changing[0][0] if changing and changing[0][1] > SAMPLED_STATES // 2 else "a clock, timer or call number"
         return (
             f"in one fair execution it is still false after {DEPTH_MAX:,} steps, but no state repeats, because {cause} "
             "keeps changing"
@@ -169,7 +169,7 @@ class CycleSearch:
                 raise _Restart
         elif doubt := doubt_about(self.model, entry, cycle):
             self._doubts += 1
-            self._give_up(f"it would stay false in a cycle if {doubt}, but a run without that leaves the cycle")
+            self._give_up(f"it would stay false in a cycle if {doubt}, which a real run need not repeat")
         else:
             raise _Found(stem + cycle)
 

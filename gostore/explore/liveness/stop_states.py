@@ -30,6 +30,9 @@ from gostore.explore.search.subsumption_search import Failure, Search
 SLICE_WORLDS: Final = 200
 """The number of states that the search of each network model visits per turn."""
 
+BEHIND_FACTOR: Final = 4
+"""The turns of a search that is behind are this many times shorter."""
+
 SLICE_CALLBACKS: Final = 20_000
 """The callbacks per turn after which the search with unlimited duplicates is given up: its responses never end."""
 
@@ -123,12 +126,17 @@ class LivenessSearch:
         if isinstance(search, DuplicatingSearch):
             transitions.callbacks_max = transitions.callbacks + SLICE_CALLBACKS
         try:
-            search.advance(SLICE_WORLDS)
+            search.advance(SLICE_WORLDS // BEHIND_FACTOR if self._is_behind(search) else SLICE_WORLDS)
         except CallbackLimitReached:
             del self._checked[search]
         finally:
             transitions.callbacks_max = math.inf
         self._limits.count(search.worlds - before)
+
+    def _is_behind(self, search: AnySearch) -> bool:
+        """Return whether ``search`` counts copies of messages, and needs more states for the same node states."""
+        exact, other = self.searches[0], self.searches[-1]
+        return search is exact is not other and exact.worlds * other.states > other.worlds * exact.states
 
     def _look_for_circulation(self) -> None:
         """If messages may circulate, check all states again with their messages, which needs them counted."""

@@ -244,6 +244,11 @@ class NodeTransitions:
             while self._redrawing:
                 self._redrawing.pop().reseed(None)
 
+    @property
+    def reads_clock(self) -> bool:
+        """Whether a callback has called ``me.now()``, so that the clock is part of each node's state."""
+        return self._parts.clock
+
     def is_random(self) -> bool:
         """Return whether any callback has drawn a random number, in this process or in another."""
         return self.answers.used or any(apps.reseed(None) for apps in self._remote)

@@ -98,4 +98,4 @@ class PropertyChecks:
             properties.append(spec.invariant_name)
             seen["states"] = self._invariant_states
         properties += [name_of(spec.predicates[argument]) for argument in self.satisfied]
-        return CheckCoverage(tuple(properties), {"nodes": len(spec.names), "steps": steps_total}, seen)
+        return CheckCoverage(tuple(dict.fromkeys(properties)), {"nodes": len(spec.names), "steps": steps_total}, seen)

@@ -7,18 +7,20 @@ faster. It decides no verdict: the steps of an execution that looks wrong are ex
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable
 from random import Random
 from typing import Final
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step
 from gostore.explore.model.monitors import Rejection
-from gostore.explore.model.transitions import Event, Outcome
+from gostore.explore.model.transitions import Event, Outcome, State
 from gostore.explore.sampling.scheduler import Phase, draw_cut
 
 KEPT_CUT_SHARE: Final = 0.15
 """The probability that a phase keeps the cut links of the previous one."""
+
+LOOKAHEAD: Final = 3
+"""The number of message hops within which the expiry of a timer must have an effect, in an orderly phase."""
 
 RECENT_STEPS: Final = 3
 """A node counts as active if it has taken one of this many latest steps, or of those that led to a reply."""
@@ -169,14 +171,39 @@ class Execution:
         if not timed:
             return None
         if phase.is_orderly:
-            deadlines, soonest_s = self._deadlines, math.inf
-            for state in timed:
-                for index in state.due() if len(state.timers) > 1 else (0,):
-                    if (deadline_s := deadlines[state.node, state.timers[index][0]]) < soonest_s:
-                        soonest_s, node, name = deadline_s, state.node, state.timers[index][0]
-            return Step("timer", node, name)
+            return self._next_deadline(timed)
         state = timed[int(rng.random() * len(timed))]
         return Step("timer", state.node, state.timers[rng.choice([*state.due()]) if state.timers[1:] else 0][0])
+
+    def _next_deadline(self, timed: list[State]) -> Step | None:
+        """Return the expiry with the earliest deadline among the timers of these node states that have an effect.
+
+        Most heartbeats change nothing. Skipping them, as if they were late, leaves the budget to the others.
+        """
+        deadlines = self._deadlines
+        due = [(state.node, state.timers[index][0]) for state in timed for index in state.due()]
+        due.sort(key=deadlines.__getitem__)
+        for place, (node, name) in enumerate(due):
+            if self._has_effect(node, Event("timer", name), LOOKAHEAD):
+                for skipped in due[:place]:
+                    deadlines[skipped] = deadlines[node, name]
+                return Step("timer", node, name)
+        return None
+
+    def _has_effect(self, node: int, event: Event, hops: int) -> bool:
+        """Return whether an event changes anything, by itself or through a chain of up to ``hops`` messages."""
+        transitions, state = self._transitions, self.nodes[node]
+        if transitions.states[state].app < 0:
+            return False
+        outcome = transitions.after(state, event)
+        if outcome.state != state or outcome.failed is not None or any(outcome.told) or (outcome.sent and not hops):
+            return True
+        for number in self._rules.travelling(outcome.sent):
+            to = transitions.messages[number].to
+            is_cut = self._cut >> node * len(self.nodes) + to & 1
+            if not is_cut and self._has_effect(to, Event("message", number), hops - 1):
+                return True
+        return False
 
     def _request(self, phase: Phase, rng: Random) -> Step | None:
         clients = self._rules.clients

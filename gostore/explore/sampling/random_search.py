@@ -39,6 +39,9 @@ STEPS_MAX: Final = 1_000
 CHECKPOINTS_MAX: Final = 50_000
 """The number of checkpoints of chaotic executions. Each takes a few kilobytes."""
 
+HARMLESS_MAX: Final = 500_000
+"""The number of combinations of node states that are remembered as not being a target."""
+
 SAMPLE_MAX: Final = 32
 """The number of checkpoints of orderly executions for each client state."""
 
@@ -75,8 +78,8 @@ class _Groups(Generic[T]):
 class RandomSearch:
     """Runs random executions of ``rules``, whose network model is ``once`` or ``fifo``.
 
-    ``is_target`` receives the state numbers of the nodes, and ends an execution if it is true. It is called once for
-    each combination, or again after it has returned true. ``worlds`` counts the states that the executions have
+    ``is_target`` receives the state numbers of the nodes, and ends an execution if it is true. It may be skipped
+    for a combination that it has rejected before. ``worlds`` counts the states that the executions have
     visited, with repetitions. Raises :class:`ViolationFound` if the nodes cause a violation when they start.
     """
 
@@ -140,6 +143,8 @@ class RandomSearch:
         execution.is_at_target = self._is_target is not None and self._is_target(nodes)
         if execution.is_at_target or self.rules.is_pruned(nodes):
             return True
+        if len(self._harmless) == HARMLESS_MAX:
+            self._harmless.clear()
         self._harmless.add(nodes)
         return False
 
