@@ -16,6 +16,7 @@ from gostore.core.errors import BadRequest, ConfigError
 from gostore.lab.checks import Inconclusive, Wrong
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.usercode.capture.from_object import policy_source
+from tests.support.seeds import a_third_of
 
 
 class Right:
@@ -209,6 +210,7 @@ SCENARIOS = {
     "roles": Scenario({"initial": 100}, classes=(Typed, HastyTyped), reader="client2", has_roles=True),
     "calls": Scenario(classes=(Calling, HastyCalling)),
     "suspended": Scenario(classes=(Suspended, HastySuspended)),
+    "steered": Scenario({"timers": {"n1": 1}, "partition": [["n2"], ["n3"]]}),
     "17 nodes": Scenario({"nodes": 17}, 17),
 }
 
@@ -302,6 +304,22 @@ def test_every_engine_gives_the_same_verdict_or_refuses(feature, engine):
         return
     outcomes = [ENGINES[engine](scenario, scenario.specification(is_wrong)) for is_wrong in (False, True)]
     assert outcomes == ["holds", "violated"]
+
+
+def is_written(nodes):
+    return nodes["n1"].is_written
+
+
+@pytest.mark.parametrize("feature", a_third_of(feature for feature in SCENARIOS if feature != "17 nodes"))
+def test_reachability_liveness_and_the_random_mode_work_in_every_scenario(feature):
+    right, wrong = (SCENARIOS[feature].specification(is_wrong) for is_wrong in (False, True))
+    assert gs.explore(right, mode="random", worlds_max=300).outcome == "inconclusive"
+    assert gs.replay(gs.explore(wrong, mode="random").token, wrong).outcome == "violated"
+    live = right.replace(sometimes=is_written, eventually=is_written, channels="fifo")
+    result = gs.explore(live)
+    assert (result.outcome, gs.replay(result.witness.token, live).same) == ("holds", True)
+    cut_off = live.replace(check=None, always=None, sometimes=None, partition=[["n1"]])
+    assert gs.replay(gs.explore(cut_off).token, cut_off).violation.startswith("is_written stays false for ever")
 
 
 def test_an_altered_message_breaks_the_right_class_in_a_replay_and_in_a_game():

@@ -35,6 +35,8 @@ PROGRAMS = {
     "docs/calls.md": "",
     "docs/explore.md": "",
     "docs/symmetry.md": "",
+    "docs/liveness.md": "",
+    "docs/counterexamples.md": "",
     "docs/files.md": STARTED,
     "docs/objects.md": STARTED,
     "docs/policies.md": "",

@@ -1,4 +1,4 @@
-"""Judges the states of the reference explorer by the properties in ``docs/explore.md``."""
+"""Judges the states of the reference explorer by the properties in ``docs/explore-model.md``."""
 
 from __future__ import annotations
 

@@ -81,7 +81,7 @@ def with_item(items: tuple, place: int, item: object) -> tuple:
 class ReferenceExplorer:
     """The transition system of one table.
 
-    By default it has the abstractions that ``docs/explore.md`` lists. With ``clock``, timers follow real time. With
+    By default it has the abstractions of ``docs/explore-model.md``. With ``clock``, timers follow real time. With
     ``overlapping_saves``, a node handles events while a write is in progress, as it does in the simulator.
     """
 

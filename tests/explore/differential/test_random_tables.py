@@ -50,7 +50,9 @@ def test_the_command_reports_a_search_that_leaves_out_crashes(monkeypatch, capsy
     assert "missed state" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize("module", ["tables", "reference", "timer_rules", "properties", "linearizability"])
+@pytest.mark.parametrize(
+    "module", ["tables", "reference", "timer_rules", "properties", "linearizability", "liveness_reference"]
+)
 def test_the_reference_imports_nothing_of_gostore(module):
     tree = ast.parse(Path(__file__).with_name(f"{module}.py").read_text())
     imports = [ast.unparse(node) for node in ast.walk(tree) if isinstance(node, ast.Import | ast.ImportFrom)]

@@ -202,6 +202,18 @@ class Postpones(PingPong):
             self.me.timer("work", 1.0)
 
 
+class Polls(PingPong):
+    """Right in real time: n1 reads its clock whenever the message returns."""
+
+    def on_start(self):
+        super().on_start()
+        self.me.cancel("work")
+
+    def on_message(self, sender, message):
+        super().on_message(sender, message)
+        self.is_done = self.is_done or self.me.now() > 1
+
+
 class Gossip:
     """Right with probability 1: n1 tells a random peer in every round."""
 

@@ -13,6 +13,7 @@ from tests.explore.liveness.protocols import (
     Gossip,
     OneShot,
     PingPong,
+    Polls,
     Postpones,
     Retransmits,
     ThanksOnce,
@@ -106,13 +107,14 @@ def test_a_player_can_cause_a_cycle_by_hand():
     [
         (Unelectable, 2, has_leader, "term keeps changing"),
         (Gossip, 3, all_done, "the same random numbers"),
+        (Polls, 2, all_done, "no time passed"),
         (Watchdog, 1, all_done, "later than others"),
         (Election, 2, lambda nodes: len(nodes) == 2, "true in every state"),
     ],
 )
 def test_what_the_bounds_cannot_decide_is_inconclusive(protocol, nodes, predicate, reason, monkeypatch):
     monkeypatch.setattr("gostore.explore.liveness.cycle_search.DEPTH_MAX", 300)
-    result = gs.explore(protocol, nodes, eventually=predicate, timers=0)
+    result = gs.explore(protocol, nodes, eventually=predicate, timers=0, channels="fifo")
     assert (result.outcome, result.complete) == ("inconclusive", False)
     assert reason in result.reason
 
