@@ -52,14 +52,13 @@ def test_the_diagram_shows_when_it_was_too_late_and_a_button_makes_a_situation_h
     try:
         page.run_to_end(0)
         assert "It was too late after step 7: n1 receives" in page.output(0)
-        alt = page.find(".jp-OutputArea img[alt*='both inside']")
-        assert len(alt) == 1
-        assert alt[0].size["height"] > 300
+        marks = tools.wait_for("the debugger", lambda: page.find(".gd-places [data-kind=turning]"))
+        assert [mark.get_property("textContent") for mark in marks] == ["Turning point 7"]
         page.run_to_end(1)
         buttons = tools.wait_for("the table", lambda: page.find(".gs-passed button"))
         page.click(buttons[1])
         game = tools.wait_for("the game", lambda: page.find(".gs-passed .gd:has(.gd-note:not(:empty))"))
-        assert "a client asked while another one was inside" in game[0].text
+        assert "a client asked while another one was inside" in game[0].get_property("textContent")
         assert page.errors() == []
     finally:
         lab.end_kernel(lab.kernel_of("late.ipynb"))
