@@ -5,7 +5,7 @@ import sys
 
 import gostore as gs
 
-cluster = gs.launch(2, db={"shards": 1}).start_sync()
+cluster = gs.launch(2, db={"shards": 1}, timeout_s=400).start_sync()
 pids = cluster.pids()
 cluster.nodes["n2"].pause_sync()
 print(json.dumps({"root": str(cluster._place.root), "supervisor": cluster._place.process.pid, "nodes": pids}))

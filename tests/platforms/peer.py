@@ -12,7 +12,7 @@ CONTENT = b"\r\n\n\x1a\0\xff" * 50_000
 
 def visit(path: str, signature: str) -> list[str]:
     """Open or create a stored cluster, check the files of earlier visits, add one, and return all their names."""
-    with gs.launch(3, path=path, db={"shards": 2}) as cluster:
+    with gs.launch(3, path=path, db={"shards": 2}, timeout_s=400) as cluster:
         cluster.fs.write_sync(f"/visits/{signature}", CONTENT)
         names = [entry["name"] for entry in cluster.fs.list_sync("/visits")]
         assert all(cluster.fs.read_sync(f"/visits/{name}") == CONTENT for name in names)

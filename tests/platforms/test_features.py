@@ -24,6 +24,9 @@ pytestmark = [pytest.mark.platforms, pytest.mark.processes]
 
 ROOT = Path(__file__).parents[2]
 GOSTORE = [sys.executable, "-m", "gostore.cli"]
+START_TIMEOUT_S = 400
+"""For the tests that CI runs. Under Wine on a busy machine, a node can take a minute to import its code."""
+
 BINARY = b"\r\n\n\x1a\0\xff" * 400_000
 """Text mode would translate or truncate this. It is long enough to be streamed."""
 
@@ -75,7 +78,7 @@ def last_json(output: bytes) -> Any:
 
 @pytest.mark.smoke
 def test_a_cluster_survives_kill_pause_restart_and_relaunch(tmp_path: Path) -> None:
-    with gs.launch(3, path=tmp_path / "Zoë 集群", db={"shards": 2}) as cluster:
+    with gs.launch(3, path=tmp_path / "Zoë 集群", db={"shards": 2}, timeout_s=START_TIMEOUT_S) as cluster:
         cluster.fs.write_sync("/file", BINARY)
         victim = psutil.Process(cluster.nodes["n1"].pid)
         cluster.nodes["n1"].kill_sync()
@@ -95,7 +98,7 @@ def test_a_cluster_survives_kill_pause_restart_and_relaunch(tmp_path: Path) -> N
             gs.launch(path=tmp_path / "Zoë 集群")
         processes = cluster._processes
     assert [process.status for process in processes.values()] == [0, 0, 0], "the nodes were asked to stop"
-    with gs.launch(path=tmp_path / "Zoë 集群") as cluster:
+    with gs.launch(path=tmp_path / "Zoë 集群", timeout_s=START_TIMEOUT_S) as cluster:
         assert cluster.fs.read_sync("/file") == BINARY
 
 
@@ -223,7 +226,7 @@ def test_search_replay_and_game(tmp_path: Path) -> None:
     found = gs.explore(Door, 3, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock")
     assert found.found == "n1 and n2 are both inside"
     assert gs.replay(found.token, Door).violation == found.found
-    with gs.launch(2, protocol=Door) as cluster:
+    with gs.launch(2, protocol=Door, timeout_s=START_TIMEOUT_S) as cluster:
         cluster.ask_sync("n1", "enter")
         cluster.ask_sync("n2", "enter")
     assert not cluster._place.root.exists()
