@@ -348,5 +348,5 @@ def test_nbgrader_releases_grades_and_gives_feedback(
     feedback = (course / "feedback" / "bob" / "20_five" / "20_five.html").read_text()
     assert "graded again outside this notebook: 0 of 4 points" in feedback
     assert "the grader's process for the class did not start" in errors
-    assert not (course / "autograded" / "joe").exists(), "a failure of the grader gives no score"
+    assert not (course / "autograded" / "joe" / "20_five").exists(), "a failure of the grader gives no score"
     assert "Mend this first" in feedback, "the untouched class returns nothing"

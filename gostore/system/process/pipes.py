@@ -182,7 +182,8 @@ else:
                 import termios
 
                 return int.from_bytes(fcntl.ioctl(self._descriptor, termios.FIONREAD, bytes(4)), sys.byteorder)
-            return 0
+            else:
+                return 0
 
     def pipe_from_child() -> tuple[PipeReader, int]:
         """Return our end of a new pipe, and the descriptor that a child gets as its output."""
