@@ -43,7 +43,7 @@ def test_the_command_compares_with_spin(monkeypatch):
     monkeypatch.setattr(bench, "INSTANCES", (Instance(TWO_PHASE, 3), Instance("ABD", 3)))
     result = CliRunner().invoke(main, ["bench", "explore", "--json", "--vs", "spin", "--rounds", "1"])
     assert result.exit_code == 0, result.output
-    cases = {case["name"]: case for case in json.loads(result.stdout)["cases"]}
+    cases = {case["name"]: case for case in json.loads(result.stdout.splitlines()[-1])["cases"]}
     states = cases["two-phase commit, 3 managers: distinct"]
     assert (states["ours"], states["peer"], states["ratio"]) == (288, 288, 1)
     assert cases["two-phase commit, 3 managers: CPU"]["peer_name"] == "Spin"

@@ -7,8 +7,8 @@ each node state, and one for each byte of the mask.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from operator import getitem
-from typing import NamedTuple
 
 from gostore.explore.model.global_state import bits
 from gostore.explore.search.packed_transitions import NODE_BITS, NODE_MASK
@@ -36,7 +36,8 @@ class _SumOverBits:
         return Table(lambda byte: sum(self._terms[offset + position] for position in bits(byte)))
 
 
-class _Renamer(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class _Renamer:
     """Applies one renaming. Its tables hold the images of node states and client states as fields of a key."""
 
     shifts: range
@@ -45,8 +46,9 @@ class _Renamer(NamedTuple):
     masks: _SumOverBits
 
     def __call__(self, packed: Packed) -> Packed:
-        (shifts, states, fronts, masks), (key, mask) = self, packed
-        return sum([states[key >> shift & NODE_MASK] for shift in shifts], fronts[key >> shifts.stop]), masks.of(mask)
+        (key, mask), shifts, states = packed, self.shifts, self.states
+        key = sum([states[key >> shift & NODE_MASK] for shift in shifts], self.fronts[key >> shifts.stop])
+        return key, self.masks.of(mask)
 
 
 _KeyFacts = tuple[int, tuple[Renaming, int, _SumOverBits] | None]
