@@ -501,7 +501,8 @@ def test_the_command(tmp_path):
     found = json.loads(result.stdout)
     assert result.exit_code == 1
     assert list(found) == [
-        "found", "steps", "worlds", "complete", "token", "wall_s", "distinct_states", "outcome", "reason", "checked",
+        "found", "steps", "worlds", "complete", "token", "wall_s", "distinct_states", "witness",
+        "outcome", "reason", "checked",
     ]  # fmt: skip
     assert found["found"] == "n1 and n2 are both inside"
     assert found["token"].startswith("gx1.")

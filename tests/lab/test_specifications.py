@@ -43,7 +43,7 @@ def violation(lab: Lab, source: Any, runs: int) -> Token | None:
     spec = lab.specification
     assert spec is not None
     found = setup_for(spec.replace(protocol=extract_class_source(source, lab.class_name)))
-    return random_search(found, Budget(spec.timer_budget, spec.crashes), 30 * runs).counterexample
+    return random_search(found, Budget(spec.timer_budget, spec.crashes), 30 * len(spec.names) * runs).counterexample
 
 
 @pytest.mark.parametrize("number", LABS)

@@ -70,10 +70,14 @@ class ForgetsItsTerm(Election):
 
 STALE_READ = gs.Specification(ReadsLocally, 5, ask={"n3": [("write", 1)], "n2": ["read"]}, check="register", initial=0)
 TWO_LEADERS = gs.Specification(ForgetsItsTerm, 5, always=one_leader_per_term, timers=4, crashes=1)
+TWO_LEADERS_STEPS = 17
+"""Two elections of five steps, a crash, and two further timeouts whose terms may each be passed on twice."""
 
 
 @pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 6))])
-@pytest.mark.parametrize(("spec", "steps"), [(STALE_READ, MISSES + 3), (TWO_LEADERS, 14)], ids=["stale", "leaders"])
+@pytest.mark.parametrize(
+    ("spec", "steps"), [(STALE_READ, MISSES + 3), (TWO_LEADERS, TWO_LEADERS_STEPS)], ids=["stale", "leaders"]
+)
 def test_a_deep_bug_is_found_shortened_and_replayed(spec, steps, seed):
     result = gs.explore(spec, mode="random", seed=seed, worlds_max=400_000, limit_s=600)
     assert result.outcome == "violated", result
