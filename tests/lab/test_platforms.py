@@ -18,7 +18,7 @@ from click.testing import CliRunner
 
 from gostore.cli import main
 from gostore.core.errors import BadRequest, NotFound, NotSupported
-from gostore.lab import Lab, grade
+from gostore.lab import GraderError, Lab, grade
 from gostore.lab import lab as open_lab
 from gostore.lab.handout import handout
 from gostore.lab.labs import load_lab
@@ -235,8 +235,8 @@ def test_a_check_that_can_never_fail_is_refused(five: Lab, before: str, after: s
 def test_a_mistake_in_a_check_has_its_line(five: Lab) -> None:
     file = five.folder / "checks.py"
     file.write_text(file.read_text().replace("assert said", "assert sad"))
-    found = grade(load_lab(five.folder.parent, "20"), GOOD).checks[0]
-    assert found.message == "NameError: name 'sad' is not defined (checks.py, line 11)"
+    with pytest.raises(GraderError, match=r"NameError: name 'sad' is not defined \(checks.py, line 11\)"):
+        grade(load_lab(five.folder.parent, "20"), GOOD)
 
 
 @pytest.mark.slow

@@ -75,7 +75,7 @@ class _Inert(_Unavailable):
     def __exit__(self, *_: object) -> None:
         """Let exceptions pass."""
 
-    def __deepcopy__(self, memo: object) -> Any:
+    def __deepcopy__(self, _: object) -> Any:
         return self
 
 

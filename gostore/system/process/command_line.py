@@ -10,11 +10,7 @@ from gostore.system.platforms import WINDOWS
 
 def split_command(line: str) -> list[str]:
     """Split a command such as ``python "my node.py"``. On Windows, a backslash is part of a path, not an escape."""
-    lexer = shlex.shlex(line, posix=True)
-    lexer.whitespace_split, lexer.commenters = True, ""
-    if WINDOWS:
-        lexer.escape = ""
-    return list(lexer)
+    return shlex.split(line.replace("\\", "\\\\") if WINDOWS else line)
 
 
 def find_program(name: str) -> str | None:
