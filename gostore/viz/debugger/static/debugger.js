@@ -292,7 +292,7 @@ class Debugger {
     if (!this.shown || !this.root.isConnected) return;
     const { jpThemeLight, vscodeThemeKind } = document.body.dataset;
     const isDark = jpThemeLight ? jpThemeLight === "false" : vscodeThemeKind ? !vscodeThemeKind.includes("light") : matchMedia("(prefers-color-scheme: dark)").matches;
-    Object.assign(this.root.dataset, { theme: isDark ? "dark" : "light", mode: this.trace.key });
+    Object.assign(this.root.dataset, { theme: isDark ? "dark" : "light", mode: this.trace.key, narrow: this.root.clientWidth <= 600 });
     const style = getComputedStyle(this.root);
     const names = ["paper", "ink", "muted", "line", "lane", "accent", "bad", "turning", "found"];
     this.colors = Object.fromEntries(names.map((name) => [name, style.getPropertyValue(`--gd-${name}`)]));
