@@ -33,6 +33,8 @@ PROGRAMS = {
     "docs/view.md": "",
     "docs/debugger.md": "",
     "docs/calls.md": "",
+    "docs/consistency.md": "",
+    "docs/deliveries.md": "",
     "docs/explore.md": "",
     "docs/symmetry.md": "",
     "docs/liveness.md": "",

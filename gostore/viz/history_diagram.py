@@ -77,7 +77,8 @@ class HistoryDiagram:
         title = f"{self.title} ({omitted:,} earlier operations are not shown)" if omitted else self.title
         heading = textwrap.wrap(title, int((width - 2 * _MARGIN_PX) / _CHARACTER_PX), max_lines=6, placeholder=" …")
         parts = [_text(_MARGIN_PX, 26 + _LINE_PX * row, line, "ink") for row, line in enumerate(heading)]
-        top, boxes, above = 26.0 + _LINE_PX * len(heading) + _MARGIN_PX, {}, []
+        top, boxes = 26.0 + _LINE_PX * len(heading) + _MARGIN_PX, {}
+        above: list[str] = []
         for client in clients:
             own = [operation for operation in self._shown if operation.process == client]
             height = 10 + _LINE_PX * max(len(_lines(operation)) for operation in own)
@@ -101,7 +102,7 @@ class HistoryDiagram:
 
     def _spans(self, first_px: float) -> dict[int, tuple[float, float]]:
         """Return the left and right edge of each operation. They keep the order of invocations and returns."""
-        moments = [(operation.invoked, operation, True) for operation in self._shown]
+        moments = [(float(operation.invoked), operation, True) for operation in self._shown]
         moments += [(o.returned if o.returned is not None else o.invoked + 0.5, o, False) for o in self._shown]
         spans: dict[int, tuple[float, float]] = {}
         x = first_px - _GAP_PX

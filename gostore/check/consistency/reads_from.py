@@ -121,6 +121,7 @@ class ReadsFrom:
     def _add_update(self, index: int) -> None:
         call, key = self._calls[index], self._keys[index]
         name: Hashable = (key,)
+        value: Any
         match self._model.name, call.kind:
             case "set", kind if call.argument in self._elements[key]:
                 name, value, overwrites = (key, call.argument), kind == "add", True
