@@ -55,6 +55,21 @@ class Hasty(Right):
         return True
 
 
+class Deciding(Right):
+    def on_message(self, sender, message):
+        if len(message) == 2 and self.value != message[1]:
+            self.me.deliver(self.decision(message[1]))
+        super().on_message(sender, message)
+
+    def decision(self, proposal):
+        return proposal
+
+
+class Inventing(Deciding):
+    def decision(self, proposal):
+        return proposal + 1
+
+
 class RightFrom100(Right):
     FIRST = 100
 
@@ -153,6 +168,11 @@ class Cell:
         return gs.check.REFUSED if operation.known and operation.result != state else state
 
 
+def reads_the_write(history):
+    written = [o.returned for o in history if o.kind == "write" and o.known]
+    return all(o.result == 5 for o in history if o.known and written and o.invoked > written[0])
+
+
 def written_everywhere(nodes):
     if nodes["n1"].is_written and {nodes[name].value for name in ("n1", "n2", "n3")} != {5}:
         return "a node lacks the written value"
@@ -171,14 +191,16 @@ class Scenario:
     names: tuple = ("write", "read")
     is_mixed: bool = False
     has_roles: bool = False
+    has_one_client: bool = False
     written: object = 5
 
     def specification(self, is_wrong):
         cls = self.classes[is_wrong]
         classes = {"protocol": Right, "others": {"n1": cls}} if self.is_mixed else {"protocol": cls}
         ask = {"n1": [(self.names[0], self.written)], self.reader: [self.names[1]] * 2}
-        if self.has_roles:  # one client writes at n1 and reads at another node
+        if self.has_roles:
             classes = {"protocol": {"n": gs.role(cls, 1, first=100), "client": gs.role(Typed, 2, first=100)}}
+        if self.has_roles or self.has_one_client:  # it writes at n1 and reads at another node
             ask = {"alice": [(self.reader, "read"), ("n1", "write", self.written), (self.reader, "read")]}
         return gs.Specification(**{"ask": ask, "check": "register", "timers": 0, **classes, **self.spec})
 
@@ -193,7 +215,9 @@ class Scenario:
             cluster.faults.delay_sync(0.5)
         read = (self.reader, self.names[1])
         for node, *request in (read, ("n1", self.names[0], self.written), read):
-            cluster.ask_sync(node, *request, client="alice" if self.has_roles else None)
+            cluster.ask_sync(node, *request, client="alice" if self.has_roles or self.has_one_client else None)
+        if self.spec.get("check") == "consensus":  # real processes report their deliveries a little later
+            cluster.eventually_sync(lambda _: len(cluster.deliveries) == 2)
 
 
 SCENARIOS = {
@@ -205,6 +229,9 @@ SCENARIOS = {
     "initial": Scenario({"initial": 100}, classes=(RightFrom100, HastyFrom100)),
     "kinds": Scenario({"kinds": {"store": "write", "load": "read"}}, names=("store", "load")),
     "model": Scenario({"check": Cell}),
+    "consistency": Scenario({"consistency": "causal"}, has_one_client=True),
+    "function": Scenario({"check": gs.check.replied(reads_the_write)}),
+    "consensus": Scenario({"check": "consensus"}, classes=(Deciding, Inventing)),
     "invariant": Scenario({"check": None, "always": written_everywhere}),
     "typed": Scenario(classes=(Typed, HastyTyped), written=Store(frozenset({Answer.STORED, "x"}))),
     "roles": Scenario({"initial": 100}, classes=(Typed, HastyTyped), reader="client2", has_roles=True),
@@ -318,7 +345,7 @@ def test_reachability_liveness_and_the_random_mode_work_in_every_scenario(featur
     live = right.replace(sometimes=is_written, eventually=is_written, channels="fifo")
     result = gs.explore(live)
     assert (result.outcome, gs.replay(result.witness.token, live).same) == ("holds", True)
-    cut_off = live.replace(check=None, always=None, sometimes=None, partition=[["n1"]])
+    cut_off = live.replace(check=None, consistency=None, always=None, sometimes=None, partition=[["n1"]])
     assert gs.replay(gs.explore(cut_off).token, cut_off).violation.startswith("is_written stays false for ever")
 
 
