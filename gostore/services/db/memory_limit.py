@@ -3,20 +3,30 @@
 Objects are kept in memory. The operating system kills a node that runs out, and kills it again at each restart, because
 replaying the log needs the same memory. Similar nodes hold similar data, so they would all die at about the same time.
 A write that adds data is therefore rejected while any replica of its shard is *short* of memory. Deleting is always
-possible.
+possible, also where it takes the form of a write (:func:`adds_no_data`). The leader decides before it proposes a write,
+so the replicas' state machines know nothing of memory.
 
 Each node polls its free memory, and notifies all others when it becomes short and when it recovers.
+
+A deletion does not lower the resident memory by itself, for two reasons. The deleted value moves to the shard's
+history, so a node that has reached its reserve trims its histories. And the allocator keeps freed memory that shares
+pages with live objects, so the node counts that memory as available for new objects.
 """
 
 from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Callable, Iterable
+from collections import deque
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
 from gostore.core.errors import TooLarge
 from gostore.env import Env
+from gostore.services.db.catalogue import SYSTEM
+from gostore.services.db.mvcc import Store
+from gostore.services.db.shard import display_name
+from gostore.services.db.state_machine import ADMITTED
 
 LOOK_S: Final = 0.5
 """The interval in seconds between checks of free memory when little is left. A longer one lets more writes slip in."""
@@ -36,25 +46,47 @@ SPARE_SHARE: Final = 3
 Replaying the log at a start and writing a snapshot need more memory than holding the objects. A larger divisor lets
 more objects fit; a smaller one leaves more headroom.
 """
+REUSABLE_SHARE: Final = 2
+"""The divisor of the reserve that limits how much resident memory counts as reusable.
+
+That amount is an estimate, and large values do not fit into the gaps of small ones. The rest of the reserve stays free.
+"""
+HISTORY_POLLS: Final = 4
+"""The number of polls for which a change stays in the history under memory pressure, so that watches can fetch it.
+
+Polls are then :data:`LOOK_S` apart. More polls allow longer transactions, but a deletion frees its memory later.
+"""
+HISTORY_KEPT_BYTES: Final = 64 * 1024
+"""The history that each shard keeps under memory pressure regardless of its age, as trimming it would gain little."""
 
 
 class MemoryMonitor:
     """Tracks which nodes are short of memory, and polls this node's own free memory.
 
-    The callback ``tell`` announces to the other nodes whether this node is short.
+    The callback ``tell`` announces to the other nodes whether this node is short. ``stores`` returns the
+    stores of this node's shards, in shard order.
     """
 
-    def __init__(self, env: Env, tell: Callable[[bool], None]) -> None:
+    def __init__(self, env: Env, tell: Callable[[bool], None], stores: Callable[[], Sequence[Store]] = tuple) -> None:
         self._env = env
         self._tell = tell
+        self._stores = stores
         self._short: dict[str, float] = {}
+        self._newest: deque[list[int]] = deque(maxlen=HISTORY_POLLS)
+        """The index of each store's latest change at the last polls, oldest poll first."""
+        self._peak = (0, 0)
+        """The most memory that the stores have taken, and the resident memory at that time, in bytes."""
 
     async def run(self) -> None:
         """Poll free memory until cancelled. Return immediately if no limit is known, as in a simulation."""
         announced_s = -math.inf
-        while (spare := self._spare_bytes()) is not None:
+        while (free := self._env.free_bytes()) is not None:
+            used = self._env.memory_bytes()
+            reserve = 0 if used is None else max(SPARE_BYTES_MIN, used // SPARE_SHARE)
+            spare, reusable = free - reserve, self._reusable_bytes(used or 0)
+            self._age_histories(trim=spare < 0)
             now_s, was_short = asyncio.get_running_loop().time(), self._env.name in self._short
-            is_short = spare < 0
+            is_short = spare + min(reusable, reserve // REUSABLE_SHARE) < 0
             if is_short and not was_short:
                 self._env.log.warning("%s has too little memory for more objects, and refuses them", self._env.name)
             if is_short != was_short or (is_short and now_s >= announced_s + TELL_S):
@@ -63,12 +95,25 @@ class MemoryMonitor:
                 announced_s = now_s
             await asyncio.sleep(min(max(LOOK_S, spare / GROWTH_BYTES_S), LOOK_S_MAX))
 
-    def _spare_bytes(self) -> int | None:
-        """Return the bytes still available for database objects: negative if this node is short of memory, None if no
-        limit is known.
+    def _reusable_bytes(self, used: int) -> int:
+        """Estimate how many of the ``used`` resident bytes are available for new objects.
+
+        These are the histories, and what the stores have freed since their peak without the process shrinking.
         """
-        free, used = self._env.free_bytes(), self._env.memory_bytes()
-        return free if free is None or used is None else free - max(SPARE_BYTES_MIN, used // SPARE_SHARE)
+        stores = self._stores()
+        held = sum(store.memory_bytes for store in stores)
+        if held >= self._peak[0]:
+            self._peak = (held, used)
+        freed, returned = self._peak[0] - held, max(0, self._peak[1] - used)
+        return max(0, freed - returned) + sum(store.history_bytes for store in stores)
+
+    def _age_histories(self, *, trim: bool) -> None:
+        """Note how far each history reaches now. With ``trim``, discard changes older than :data:`HISTORY_POLLS`."""
+        stores = self._stores()
+        if trim and len(self._newest) == HISTORY_POLLS:
+            for store, through in zip(stores, self._newest[0], strict=True):
+                store.trim_history(through, HISTORY_KEPT_BYTES)
+        self._newest.append([store.newest for store in stores])
 
     def heard(self, node: str, *, short: bool) -> None:
         """Record a node's announcement of whether it is short of memory."""
@@ -105,3 +150,22 @@ def is_new_additive_write(request: Any, writes: Iterable[Any]) -> bool:
     repeated = isinstance(request, list) and len(request) > 2 and bool(request[2])
     operations = [write[0] for write in writes if isinstance(write, list) and write]
     return not repeated and bool(operations) and "delete" not in operations
+
+
+def adds_no_data(store: Store, write: Any, files: Sequence[str]) -> bool:
+    """Return whether a write to ``store`` needs no free memory: it shrinks an object or is part of a deletion.
+
+    ``files`` names the containers of the file service. Other writes of an unchanged size are not accepted, because
+    they would fill the history.
+    """
+    match write:
+        case ["set", str(container), str(key), [], bytes(packed)]:
+            if container == ADMITTED:
+                return True  # A shard may need this record before it accepts a deletion. Each container has one.
+            if (stored := store.current(container, key)) is None:
+                return False
+            if container == SYSTEM:
+                return len(packed) <= len(stored.packed)  # A drop first marks the container's record.
+            # Pruning a file rewrites its metadata: shorter, or unchanged if there is no version to delete.
+            return len(packed) < len(stored.packed) or (packed == stored.packed and display_name(container) in files)
+    return False

@@ -6,7 +6,8 @@ Overwritten values are kept in one list per shard, oldest first, so that a trans
 index at which it began (its snapshot) while others commit. :data:`HISTORY_CHANGES_MAX` and
 :data:`HISTORY_SIZE_BYTES_MAX` bound the list, but it always holds all changes of the newest entry. So the state before
 that entry can always be read, and its changes can be reported. Reading a snapshot that is older than the history raises
-``Conflict``, and the transaction restarts.
+``Conflict``, and the transaction restarts. The history is not replicated state: no log entry's outcome depends on it,
+so a node that is low on memory may shorten its own (:meth:`Store.trim_history`).
 
 The value at a snapshot is the value that the *first* later change overwrote, or the current value if there is no such
 change. One exception keeps cross-shard transactions in real-time order. A change that was prepared at or before the
@@ -33,6 +34,9 @@ HISTORY_CHANGES_MAX = 4096
 
 HISTORY_SIZE_BYTES_MAX = 8 * 1024 * 1024
 """The maximum total size of the overwritten values kept per shard."""
+
+RECORD_OVERHEAD_BYTES = 200
+"""A low estimate of the memory that an object or an undo record takes in CPython, beyond its key and value."""
 
 
 class StoredValue(NamedTuple):
@@ -88,6 +92,16 @@ class Store:
         self.objects = 0
         self.newest = 0
         """The index of the latest change since this store was created. It is not part of the replicated state."""
+
+    @property
+    def history_bytes(self) -> int:
+        """The estimated memory that the history takes."""
+        return self._changes_size + RECORD_OVERHEAD_BYTES * len(self._changes)
+
+    @property
+    def memory_bytes(self) -> int:
+        """The estimated memory that the objects and the history take."""
+        return self.size_bytes + RECORD_OVERHEAD_BYTES * self.objects + self.history_bytes
 
     def current(self, container: str, key: str) -> StoredValue | None:
         entries = self._containers.get(container)
@@ -171,6 +185,15 @@ class Store:
         self._changes.clear()
         self._changes_size = 0
         self.floor = self.history_floor = floor
+
+    def trim_history(self, through: int, keep_bytes: int) -> None:
+        """Discard the oldest changes, up to the index ``through``, until the history takes at most ``keep_bytes``."""
+        changes = self._changes
+        while changes and changes[0].index <= through and self.history_bytes > keep_bytes:
+            oldest = changes.popleft()
+            self._changes_size -= _change_size(oldest)
+            self.history_floor = oldest.index
+            self.floor = max(self.floor, oldest.index)
 
     def _remember(self, change: Change, size: int) -> None:
         changes, size = self._changes, self._changes_size + size

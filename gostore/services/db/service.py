@@ -24,7 +24,7 @@ from gostore.services.db.consistent_cut import Pins, take_cut
 from gostore.services.db.database import LINEARIZABLE, Database, Wanted, describe_shard_mismatch
 from gostore.services.db.lessons.primary_backup import PrimaryBackup
 from gostore.services.db.lessons.quorum import QUORUM_FROM, Quorum
-from gostore.services.db.memory_limit import MemoryMonitor, is_new_additive_write, refusal
+from gostore.services.db.memory_limit import MemoryMonitor, adds_no_data, is_new_additive_write, refusal
 from gostore.services.db.raft import GROUPS_FROM, RaftReplication, witnessed
 from gostore.services.db.replication import Replication, gather_tasks
 from gostore.services.db.router import RETRIED, Router, reply_deadline
@@ -99,7 +99,7 @@ class DbService:
         self._started = False
         self._fits = True
         """Whether this node is configured with the same number of shards as its cluster."""
-        self._memory = MemoryMonitor(env, self._tell_memory)
+        self._memory = MemoryMonitor(env, self._tell_memory, lambda: [shard.machine.store for shard in self._shards])
         self._pins = Pins()
         self._cuts = 0
         policy = policy_of(config, env)
@@ -249,11 +249,21 @@ class DbService:
     async def _serve_short(self, shard: Shard, function: str, args: list[Any], deadline_s: float) -> Any:
         """Serve a write while some node is short of memory. Raises ``TooLarge`` if it would add data to such a node."""
         view = self._cls.view
+        if shard.replication.role != "primary" and not self._all_serve:
+            # Only a current replica can tell whether a write shrinks an object. A follower redirects the request here.
+            await shard.replication.read_barrier(deadline_s)
+
+        def grows(writes: Iterable[Any]) -> bool:
+            return not all(adds_no_data(shard.machine.store, write, FILES) for write in writes)
+
         match function, args:
             case "commits", [[*items]]:
                 short = self._memory.short(self._owners(view, shard.number))
                 refused = [
-                    bool(short) and isinstance(item, list) and is_new_additive_write(item[0], item[-1])
+                    bool(short)
+                    and isinstance(item, list)
+                    and is_new_additive_write(item[0], item[-1])
+                    and grows(item[-1])
                     for item in items
                 ]
                 rest = [item for item, out in zip(items, refused, strict=True) if not out]
@@ -266,7 +276,8 @@ class DbService:
                 owners = [*self._owners(view, shard.number)]
             case _:
                 return await shard.serve(function, args, deadline_s)
-        if (short := self._memory.short(dict.fromkeys(owners))) and is_new_additive_write(request, writes):
+        short = self._memory.short(dict.fromkeys(owners))
+        if short and is_new_additive_write(request, writes) and grows(writes):
             raise refusal(short)
         return await shard.serve(function, args, deadline_s)
 

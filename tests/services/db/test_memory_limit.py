@@ -7,8 +7,18 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from gostore.core.errors import TooLarge
-from gostore.services.db.memory_limit import GROWTH_BYTES_S, LOOK_S, LOOK_S_MAX, SPARE_BYTES_MIN, is_new_additive_write
+from gostore.core.errors import Compacted, Conflict, TooLarge
+from gostore.services.db import state_machine
+from gostore.services.db.memory_limit import (
+    GROWTH_BYTES_S,
+    HISTORY_KEPT_BYTES,
+    HISTORY_POLLS,
+    LOOK_S,
+    LOOK_S_MAX,
+    SPARE_BYTES_MIN,
+    is_new_additive_write,
+)
+from gostore.services.db.mvcc import Store
 from gostore.sim import SimCluster
 
 MIB = 1024 * 1024
@@ -49,6 +59,105 @@ def test_a_node_without_memory_stops_writes_everywhere_and_deleting_goes_on() ->
         cluster.sleep_sync(2 * LOOK_S)
         cluster.db.set_sync("c", "k0", 0)
         assert _problems(cluster) == []
+
+
+def shards_of(cluster: SimCluster, name: str) -> list[Any]:
+    app: Any = cluster._machines[name].app
+    return list(app.db.replicas)
+
+
+@pytest.mark.parametrize(("nodes", "replication"), [(4, "raft"), (3, "primary_backup"), (3, "quorum")])
+def test_a_full_cluster_accepts_every_kind_of_deletion(nodes: int, replication: str) -> None:
+    with gs.simulate(nodes, seed=3, db={"shards": 4, "replication": replication}) as cluster:
+        db, fs = cluster.db, cluster.fs
+        for container in ("c", "dropped"):
+            db.create_container_sync(container)
+            for key in "abcd":
+                db.set_sync(container, key, {"x": "long" * 10, "y": 1})
+        for version in range(3):
+            fs.write_sync("/d/f", bytes([version]) * 100, keep=5)
+        for name in cluster.nodes:
+            free(cluster, name, 0)
+        cluster.sleep_sync(2 * LOOK_S)
+
+        db.drop_container_sync("dropped")
+        assert "dropped" not in db.containers_sync()
+        assert [fs.prune_sync("/d/f", keep=keep) for keep in (1, 0, 0)] == [1, 1, 0]
+        fs.delete_sync("/d", recursive=True)
+        assert not fs.exists_sync("/d")
+        db.set_sync("c", "a", "short")
+        db.delete_sync("c", "b")
+        assert db.get_sync("c", "a") == "short"
+        for key, value in (("a", "longer"), ("a", "equal"), ("b", 0)):
+            with pytest.raises(TooLarge, match="too little memory"):
+                db.set_sync("c", key, value)
+        with pytest.raises(TooLarge, match="too little memory"):
+            db.create_container_sync("new")
+
+
+def test_a_full_shard_that_has_forgotten_drops_admits_a_container_for_a_deletion(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(state_machine, "DROPPED_MAX", 1)
+    with gs.simulate(1, seed=1, db={"shards": 1}) as cluster:
+        for container in ("c", "dropped"):
+            cluster.db.create_container_sync(container)
+        cluster.db.set_sync("c", "k", 1)
+        free(cluster, "n1", 0)
+        cluster.sleep_sync(2 * LOOK_S)
+        cluster.db.drop_container_sync("dropped")
+        cluster.db.delete_sync("c", "k")
+        assert not list(cluster.db.scan_sync("c"))
+
+
+@pytest.mark.parametrize("shrinks", [True, False], ids=["memory is returned", "the allocator keeps it"])
+def test_deleting_makes_room_for_as_much_again_and_replicas_agree(shrinks: bool) -> None:
+    value, count = bytes(100_000), 10
+    with gs.simulate(3, seed=4, db={"shards": 1}) as cluster:
+        (shard,), resident = shards_of(cluster, "n2"), 0
+
+        def used() -> int:
+            nonlocal resident
+            resident = max(shard.machine.store.memory_bytes, 0 if shrinks else resident)
+            return resident
+
+        def fill() -> int:
+            for number in range(2 * count):
+                try:
+                    cluster.db.set_sync("c", f"k{number}", value)
+                except TooLarge:
+                    return number
+                cluster.sleep_sync(2 * LOOK_S)
+            raise AssertionError("the node never became full")
+
+        cluster.db.create_container_sync("c")
+        free(cluster, "n2", SPARE_BYTES_MIN)
+        app: Any = cluster._machines["n2"].app
+        app.env.memory_bytes, app.env.free_bytes = used, lambda: SPARE_BYTES_MIN + count * len(value) - used()
+        assert fill() == count
+        for number in range(count):
+            cluster.db.delete_sync("c", f"k{number}")
+        cluster.sleep_sync(2 * LOOK_S)
+        assert fill() == count
+        cluster.sleep_sync((HISTORY_POLLS + 1) * LOOK_S)
+        machines = [shards_of(cluster, name)[0].machine for name in cluster.nodes]
+        assert [machine.store.history_bytes <= HISTORY_KEPT_BYTES for machine in machines] == [False, True, False]
+        assert len({machine.digest() for machine in machines}) == 1
+
+
+def test_a_trimmed_history_refuses_what_it_has_lost_and_serves_the_rest() -> None:
+    store = Store()
+    for index in range(1, 5):
+        store.write("c", "k", bytes([index]), index)
+    store.trim_history(through=4, keep_bytes=store.history_bytes)
+    assert store.floor == 0
+    store.trim_history(through=2, keep_bytes=0)
+    assert store.read("c", "k", at=2) == (2, b"\2")
+    assert [change.index for change in store.written("c", "", None, after=2)] == [3, 4]
+    with pytest.raises(Conflict):
+        store.read("c", "k", at=1)
+    with pytest.raises(Compacted):
+        store.written("c", "", None, after=1)
 
 
 def _problems(cluster: SimCluster) -> list[str]:
