@@ -58,16 +58,15 @@ class Hasty(Right):
 class Deciding(Right):
     def on_message(self, sender, message):
         if len(message) == 2 and self.value != message[1]:
-            self.me.deliver(self.decision(message[1]))
+            self.me.deliver(message[1])
         super().on_message(sender, message)
 
-    def decision(self, proposal):
-        return proposal
 
-
-class Inventing(Deciding):
-    def decision(self, proposal):
-        return proposal + 1
+class Inventing(Hasty):
+    def on_request(self, request):
+        if request.args:
+            self.me.deliver(request.args[0] + 1)
+        return super().on_request(request)
 
 
 class RightFrom100(Right):
@@ -217,7 +216,7 @@ class Scenario:
         for node, *request in (read, ("n1", self.names[0], self.written), read):
             cluster.ask_sync(node, *request, client="alice" if self.has_roles or self.has_one_client else None)
         if self.spec.get("check") == "consensus":  # real processes report their deliveries a little later
-            cluster.eventually_sync(lambda _: len(cluster.deliveries) == 2)
+            cluster.eventually_sync(lambda _: bool(cluster.deliveries))
 
 
 SCENARIOS = {

@@ -49,10 +49,10 @@ def peak_memory_bytes() -> int:
     """Return the largest resident memory that this process has had since it began to run its program, in bytes."""
     if sys.platform == "win32":
         return _ask(os.getpid(), lambda process: int(process.memory_info().peak_wset)) or 0
+    elif sys.platform == "linux":  # Its getrusage would include the memory of the process that has started this one.
+        with open("/proc/self/status", encoding="utf-8", errors="replace") as file:
+            return next(int(line.split()[1]) for line in file if line.startswith("VmHWM:")) * 1024
     else:
-        if sys.platform == "linux":  # Its getrusage would include the memory of the process that has started this one.
-            with open("/proc/self/status", encoding="utf-8", errors="replace") as file:
-                return next(int(line.split()[1]) for line in file if line.startswith("VmHWM:")) * 1024
         import resource
 
         return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
