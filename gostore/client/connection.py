@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import secrets
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final, cast
@@ -179,10 +179,11 @@ class Connection:
 
     # members
 
-    async def refresh(self, timeout_s: float = TIMEOUT_S) -> None:
-        """Fetch the list of members from the first node that replies. Raises the last error if none does.
+    async def refresh(self, timeout_s: float = TIMEOUT_S) -> Mapping[str, Any]:
+        """Fetch the list of members from the first node that has joined and replies, and return its status report.
 
-        The requests are staggered by :data:`STAGGER_S`, so that an unresponsive node does not block the others.
+        The requests are staggered by :data:`STAGGER_S`, so that an unresponsive node does not block the others. Raises
+        the last error if no such node replies.
         """
         candidates: list[str | Address] = [*self._order(), *self.seeds]
         last: GoStoreError = Unreachable("no member of the cluster is known; give its HOST:PORT")
@@ -201,7 +202,7 @@ class Connection:
                 for task in [task for task in running if task.done()]:
                     to = running.pop(task)
                     try:
-                        status = task.result().value
+                        status: Mapping[str, Any] = task.result().value
                         if not status["members"]:
                             raise NodeNotJoined(to)
                     except NodeNotJoined as error:
@@ -213,12 +214,34 @@ class Connection:
                         last = error
                     else:
                         self.learn(status)
-                        return
+                        return status
             raise last
         finally:
             for task in running:
                 task.cancel()
             await asyncio.gather(*running, return_exceptions=True)
+
+    async def find_running(self, names: Sequence[str], timeout_s: float) -> dict[str, int | None]:
+        """Return those of the members ``names`` whose process replies, each with its incarnation.
+
+        The incarnation is None while a node is starting. The seeds are asked too, as a replaced node may have a new
+        address.
+        """
+        running: dict[str, int | None] = {}
+
+        async def ask(to: str | Address) -> None:
+            try:
+                status = (await self._send(to, "admin", "status", timeout_s=timeout_s)).value
+                running[status["name"]] = status["incarnation"]
+            except NodeNotJoined:
+                if isinstance(to, str):
+                    running.setdefault(to, None)
+            except GoStoreError:
+                pass  # It does not run, or cannot be reached.
+
+        candidates: list[str | Address] = [*names, *self.seeds]
+        await asyncio.gather(*map(ask, candidates))
+        return {name: running[name] for name in names if name in running}
 
     def learn(self, status: Mapping[str, Any]) -> None:
         """Update the known members and the cluster's size limits for data from a node's status report.

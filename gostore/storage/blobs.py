@@ -49,6 +49,14 @@ LOG_ROOM_SHARE: Final = 4
 LOG_ROOM_BYTES_MIN: Final = 1024 * 1024
 """Smallest reserve of disk space that is useful to the log. If the reserve would be smaller, blobs may use it all."""
 
+FULL_REPORTED_S: Final = 60.0
+"""Seconds for which a disk is reported as full after it rejected a blob, unless space is freed.
+
+The free space alone does not show this: the blobs of a rejected file are deleted again, and a quota does not lower it.
+"""
+FREED_BYTES_MAX: Final = 32 * 1024 * 1024
+"""Freed space that always ends the report of a full disk. On a small disk, the size of the log's reserve is enough."""
+
 _KEY: Final = re.compile(r"[0-9a-f]{64}")
 _FAN_OUT: Final = 2
 _FAN: Final = re.compile(r"[0-9a-f]{2}")
@@ -114,6 +122,8 @@ class BlobStore:
         self._slots = asyncio.Semaphore(PUTS_IN_FLIGHT_MAX)
         self._syncs = DirectorySyncs(env)
         self._failed: str | None = None
+        self._largest = 1  # size of the largest blob that was found on disk or offered since
+        self._rejected: tuple[float, int] | None = None  # the latest rejection: (end of its report, free bytes then)
         self._statistics = dict.fromkeys(("puts", "put_bytes", "known", "removed", "unfinished", "corrupt"), 0)
 
     @classmethod
@@ -148,6 +158,7 @@ class BlobStore:
                     with contextlib.closing(disk.open(f"{path}/{name}")) as file:
                         self._sizes[name] = file.size()
                         self._bytes += file.size()
+                        self._largest = max(self._largest, self._sizes[name])
             await disk.sync_dir(path)
             self._made[fan] = self._fans[fan] = None
 
@@ -169,8 +180,14 @@ class BlobStore:
                 raise Corrupt(
                     f"{len(data)} bytes with the SHA-256 {digest} were sent as blob {key}: send them again", key=key
                 )
+            self._largest = max(self._largest, len(data))
             async with self._slots:
-                await self._store(key, data)
+                try:
+                    await self._store(key, data)
+                except Unavailable as error:
+                    if error.details.get("full") and (spare := self.spare_bytes()) is not None:
+                        self._rejected = (asyncio.get_running_loop().time() + FULL_REPORTED_S, spare)
+                    raise
             self._bytes += len(data) - self._sizes.get(key, 0)
             self._sizes[key] = len(data)
             self._note(key, data)
@@ -269,15 +286,26 @@ class BlobStore:
         }
 
     def refuses(self) -> str:
-        """Return the reason why the next put would be rejected, or an empty string if it would be accepted."""
+        """Return the reason why puts are rejected, or an empty string if they are accepted.
+
+        The disk counts as full if another blob of the largest size so far would not fit, or if it just rejected one.
+        """
         spare = self._env.disk.spare_bytes()
         try:
-            self._leave_room(1)
-            if spare is not None and spare <= self._unwritten:
+            self._leave_room(self._largest)
+            if spare is not None and (spare < self._unwritten + self._largest or self._is_still_full(spare)):
                 raise self._full()
         except Unavailable as error:
             return error.message.partition(":")[0]
         return self._failed or ""
+
+    def _is_still_full(self, spare: int) -> bool:
+        """Return whether a blob was rejected recently, and little space has been freed since."""
+        if self._rejected is None:
+            return False
+        until_s, spare_then = self._rejected
+        enough = max(self._largest, min(FREED_BYTES_MAX, (spare + self._bytes) // LOG_ROOM_SHARE))
+        return asyncio.get_running_loop().time() < until_s and spare < spare_then + enough
 
     def spare_bytes(self) -> int | None:
         """Return the free space of the disk in bytes, or None if it is unlimited."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from gostore.client.connection import Connection
@@ -21,7 +21,7 @@ from gostore.core.events import Event
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.faults import Link, LinkFault
 from gostore.faults.injector import cover_new_nodes
-from gostore.testbed.base import STATUS_TIMEOUT_S
+from gostore.testbed.base import STATUS_TIMEOUT_S, WAIT_STATUS_TIMEOUT_S
 from gostore.testbed.store_cluster import Testbed
 from gostore.testbed.transport_faults import TransportFaults, send_link_faults
 
@@ -82,8 +82,7 @@ class AttachedCluster(Testbed):
 
     async def _boot(self) -> None:
         assert self._connection is not None
-        status = (await self._connection.call("admin", "status", repeatable=True)).value
-        self._take_members(status)
+        self._take_members(await self._connection.refresh())
 
     async def _shut_down(self) -> None:
         """Disconnect from the cluster, whose nodes keep running.
@@ -185,6 +184,15 @@ class AttachedCluster(Testbed):
     def statuses(self) -> dict[str, dict[str, Any]]:
         """Return the latest status that each node has reported, by node name."""
         return dict(self._statuses)
+
+    async def find_running(self, names: Sequence[str]) -> dict[str, int | None]:
+        """Return those of the members ``names`` whose process replies, even if the cluster counts them as offline.
+
+        Each maps to its incarnation, or to None while it is starting.
+        """
+        return await self._connected().find_running(names, WAIT_STATUS_TIMEOUT_S)
+
+    find_running_sync = sync_twin(find_running)
 
     # methods that the base class requires
 

@@ -222,6 +222,34 @@ def test_a_full_disk_refuses_and_goes_on(kit: Any) -> None:
     kit.run(main())
 
 
+def test_a_disk_is_reported_as_full_while_it_rejects_files(kit: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def main() -> None:
+        disk, data = kit.disk(), [bytes([number]) * 1000 for number in range(31)]
+        async with opened(kit, disk) as store:
+            disk.free_bytes = 30_500
+            for blob in data[:30]:
+                assert store.refuses() == ""
+                await store.put(key_of(blob), blob)
+            assert "is full" in store.refuses(), "some bytes are free, but no further blob fits"
+            with pytest.raises(Unavailable, match="is full"):
+                await store.put(key_of(data[30]), data[30])
+            for blob in data[28:30]:  # the blobs of the rejected file are collected
+                await store.remove(key_of(blob))
+            assert "is full" in store.refuses()
+            for blob in data[:10]:
+                await store.remove(key_of(blob))
+            assert store.refuses() == ""
+
+            monkeypatch.setattr(blobs, "FULL_REPORTED_S", 0.0)
+            disk.free_bytes = 500
+            with pytest.raises(Unavailable, match="is full"):
+                await store.put(key_of(data[30]), data[30])
+            disk.free_bytes = 1000
+            assert store.refuses() == "", "an old rejection does not count"
+
+    kit.run(main())
+
+
 @pytest.mark.parametrize("stage", ["file", "directory"])
 def test_a_failed_sync_stops_the_node_and_is_not_tried_again(kit: Any, stage: str) -> None:
     async def main() -> None:

@@ -45,34 +45,58 @@ class Problem:
         return f"{self.reason}: {self.action}"
 
 
-def problems(answers: Mapping[str, Status], silent: Iterable[str]) -> list[Problem]:
+def problems(
+    answers: Mapping[str, Status], silent: Iterable[str], running: Mapping[str, int | None] | None = None
+) -> list[Problem]:
     """Return the cluster's current health problems.
 
-    ``answers`` maps node names to their statuses. ``silent`` lists the nodes that did not reply.
+    ``answers`` maps node names to their statuses. ``silent`` lists the nodes that did not reply, or were not asked
+    because they are offline. ``running`` maps those of them whose process replies nevertheless to its incarnation, or
+    to None while it is starting.
     """
-    newest_node = newest_reporter(dict(answers))
+    newest_node, running = newest_reporter(dict(answers)), running or {}
+    if newest_node is None and running:
+        return [_not_joined(name) for name in running]
     if newest_node is None:  # No member has replied, so the cluster's state is unknown.
         action = "check that the nodes are running and that no firewall blocks their ports"
         return [Problem("silent", "no node answers", action, passing=True)]
     about, silent = answers[newest_node], list(silent)
+    offline = [name for name, member in about["members"].items() if member["state"] == "offline"]
+    down = [
+        name
+        for name in dict.fromkeys([*about["members"], *silent])
+        if (name in offline or name in silent) and name not in running and name not in answers
+    ]
     return [
-        *_members(answers, about, silent),
+        *_members(answers, about, silent, running),
         *_newcomers(answers, about),
-        *_leaders(answers, about, silent),
-        *_masters(answers, about, silent),
+        *_leaders(answers, about, down, joining=bool(running) or not about["members"]),
+        *_masters(answers, down),
         *_copies(answers),
         *_capacity(answers),
     ]
 
 
-def _members(answers: Mapping[str, Status], about: Status, silent: list[str]) -> list[Problem]:
+def _not_joined(name: str) -> Problem:
+    return Problem(f"joining {name}", f"{name} {NOT_JOINED}", UNTIL_COMPLETE, passing=True)
+
+
+def _members(
+    answers: Mapping[str, Status], about: Status, silent: list[str], running: Mapping[str, int | None]
+) -> list[Problem]:
     detected = []
     suspected = {name for status in answers.values() for name in status["suspect"]}
     for name, member in about["members"].items():
         state = member["state"]
         if _is_new(answers.get(name), member):
             continue  # _newcomers reports this node.
-        if state == "offline":
+        if name in running and running[name] != member["incarnation"]:
+            detected.append(_not_joined(name))
+        elif state == "offline" and (name in running or name in answers):
+            reason = f"{name} runs, but the other nodes count it as offline"
+            action = f"if this lasts, check the network between them; {UNTIL_COMPLETE}"
+            detected.append(Problem(f"joining {name}", reason, action, passing=True))
+        elif state == "offline":
             action = (
                 f"start it again; if it exits again, see its log for the remedy; if it will not come back, "
                 f"run: gostore remove {name}"
@@ -101,7 +125,7 @@ def _newcomers(answers: Mapping[str, Status], about: Status) -> list[Problem]:
     for name, status in answers.items():
         member = about["members"].get(name)
         if member is None or _is_new(status, member):
-            detected.append(Problem(f"joining {name}", f"{name} {NOT_JOINED}", UNTIL_COMPLETE, passing=True))
+            detected.append(_not_joined(name))
         elif member["state"] == "online" and (NOT_JOINED in status["unsettled"] or status["epoch"] < about["epoch"]):
             reason = f"{name} does not know the latest list of members yet"
             detected.append(Problem(f"joining {name}", reason, UNTIL_COMPLETE, passing=True))
@@ -113,23 +137,26 @@ def _is_new(status: Status | None, member: Mapping[str, Any]) -> bool:
     return status is not None and member["incarnation"] < status["incarnation"]
 
 
-def _leaders(answers: Mapping[str, Status], about: Status, silent: list[str]) -> list[Problem]:
+def _leaders(answers: Mapping[str, Status], about: Status, down: list[str], *, joining: bool) -> list[Problem]:
+    """Return the health problem, if any, of shards without a leader.
+
+    ``joining``: some running node's replicas are not known yet, so none can be called lost.
+    """
     led = {shard for status in answers.values() for shard in status["shards"]}
     without = [shard for shard in range(about["shard_count"]) if shard not in led]
     if not without:
         return []
     reason = f"{_shards(without)} of {about['shard_count']} {'has' if len(without) == 1 else 'have'} no leader"
     held = [sum(shard in status["shards_held"] for status in answers.values()) for shard in without]
-    lost = min(held) <= about["replicas"] // 2
-    return [Problem("leaders", reason, _leaderless_remedy(about, silent, lost=lost), passing=True)]
+    lost = not joining and min(held) <= about["replicas"] // 2
+    return [Problem("leaders", reason, _leaderless_remedy(down, lost=lost), passing=True)]
 
 
-def _leaderless_remedy(about: Status, silent: list[str], *, lost: bool = False) -> str:
+def _leaderless_remedy(down: list[str], *, lost: bool = False) -> str:
     """Return advice for the operator on a Raft group without a leader, such as which nodes to restart.
 
-    ``lost``: the responding nodes hold no majority of the group's replicas.
+    ``down``: the members that do not run. ``lost``: the responding nodes hold no majority of the group's replicas.
     """
-    down = [name for name, member in about["members"].items() if member["state"] == "offline" or name in silent]
     if down:
         return f"start {' and '.join(down)} again, or if their disks are lost for good, see gostore recover --help"
     if lost:
@@ -137,7 +164,7 @@ def _leaderless_remedy(about: Status, silent: list[str], *, lost: bool = False) 
     return "the logs of the nodes say what they wait for"
 
 
-def _masters(answers: Mapping[str, Status], about: Status, silent: list[str]) -> list[Problem]:
+def _masters(answers: Mapping[str, Status], down: list[str]) -> list[Problem]:
     """Return the health problem, if any, of the masters' group (the Raft group that replicates the membership).
 
     The list has one problem if the group lacks a leader or its full set of voters, and is empty otherwise.
@@ -145,7 +172,7 @@ def _masters(answers: Mapping[str, Status], about: Status, silent: list[str]) ->
     voting_reports = [status["voting"] for status in answers.values() if "voting" in status]
     leading = [voting for voting in voting_reports if voting["leads"]]
     if voting_reports and not leading:
-        return [Problem("master", "the cluster has no master", _leaderless_remedy(about, silent), passing=True)]
+        return [Problem("master", "the cluster has no master", _leaderless_remedy(down), passing=True)]
     # A deposed leader may still believe that it leads.
     if not leading or any(voting["complete"] for voting in leading):
         return []

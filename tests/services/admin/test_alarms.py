@@ -78,6 +78,31 @@ def test_a_cluster_that_could_not_lose_another_node_is_not_healthy() -> None:
     assert with_status() == []
 
 
+def test_a_node_that_runs_is_never_to_be_started_or_removed() -> None:
+    with gs.simulate(3, seed=3, db={"shards": 2}) as cluster:
+        cluster.faults.kill_sync("n2")
+        cluster.wait_state_sync("n2", "offline")
+        cluster.wait_settled_sync()
+        cluster.snapshot_sync()
+        answers = {name: cluster._statuses[name] for name in ("n1", "n3")}
+    known = answers["n1"]["members"]["n2"]["incarnation"]
+
+    def told(answers: dict[str, Any], running: dict[str, int | None]) -> str:
+        return "\n".join(map(str, health.problems(answers, ["n2"], running)))
+
+    assert "start it again" in told(answers, {})
+    for incarnation in (None, known + 1):
+        for reports in (answers, {}):
+            assert told(reports, {"n2": incarnation}) == f"n2 has not joined yet: {health.UNTIL_COMPLETE}"
+    assert told(answers, {"n2": known}).startswith("n2 runs, but the other nodes count it as offline")
+    assert not health.complete(health.problems(answers, ["n2"], {"n2": None}))
+    leaderless = {name: {**status, "shards": [], "shards_held": []} for name, status in answers.items()}
+    assert "start n2 again" in told(leaderless, {})
+    assert "no leader" in (advice := told(leaderless, {"n2": None}))
+    assert "start" not in advice
+    assert "recover" not in advice
+
+
 def complete(cluster: SimCluster) -> bool:
     """Whether each node has, on its disk, the shards and chunks that it should hold."""
     nodes = {name: machine.app for name, machine in cluster._machines.items()}
