@@ -127,6 +127,18 @@ def test_a_node_that_is_no_member_yet_does_not_tell_who_is(
     cluster.run(scenario())
 
 
+def test_running_members_are_found_by_name_or_at_a_seed(cluster: SimCluster) -> None:
+    connection = cluster._connection
+    assert connection is not None
+    cluster.faults.kill_sync("n2")
+    incarnations = {node["name"]: node["incarnation"] for node in cluster.snapshot_sync()["nodes"]}
+    connection.seeds = tuple(connection.members.values())
+    del connection.members["n3"]  # as if it had come back at another address
+    assert cluster.run(connection.find_running(["n2", "n3"], 1.0)) == {"n3": incarnations["n3"]}
+    connection.seeds = ()
+    assert cluster.run(connection.find_running(["n1", "n2"], 1.0)) == {"n1": incarnations["n1"]}
+
+
 def test_a_node_that_starts_is_not_the_last_word_on_a_write(
     cluster: SimCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
