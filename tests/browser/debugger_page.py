@@ -83,6 +83,17 @@ class DebuggerPage:
     def act(self, name: str, text: str = "") -> None:
         self.click(f"[data-act={name}]", text)
 
+    def shift_click(self, query: str, text: str = "") -> None:
+        actions = ActionChains(self.driver, duration=0)
+        actions.key_down(Keys.SHIFT).click(self.element(query, text)).key_up(Keys.SHIFT).perform()
+
+    def turn_wheel(self, pixels: int, *, control: bool) -> None:
+        """Turn the mouse wheel over the diagram; a positive number of pixels scrolls down."""
+        script = "const box = arguments[0].getBoundingClientRect(); return [box.x + 50, box.y + 50]"
+        x, y = self.driver.execute_script(script, self.element(".gd-diagram"))
+        wheel = {"type": "mouseWheel", "x": x, "y": y, "deltaX": 0, "deltaY": pixels, "modifiers": 2 * control}
+        self.driver.execute_cdp_cmd("Input.dispatchMouseEvent", wheel)
+
     def press(self, *keys: str, shift: bool = False) -> None:
         actions = ActionChains(self.driver, duration=0)
         (

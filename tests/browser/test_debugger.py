@@ -62,6 +62,115 @@ def test_a_saved_page_works_alone_and_keeps_text_as_text(tools: ModuleType, chro
     assert [url for url in tools.requests_of(chromium) if url.startswith(("http", "ws"))] == []
 
 
+class Window:
+    """Keeps the same log on every node. A client fills it, and drops entries from its front."""
+
+    me: Any
+
+    def on_start(self) -> None:
+        self.peers = list(self.me.peers)
+        self.log: list[int] = []
+        self.alias = self.log
+
+    def on_request(self, request: Any) -> None:
+        for peer in ("n1", *self.peers):
+            self.me.send(peer, {"type": request.kind, "count": request.args[0]})
+        request.reply()
+
+    def on_message(self, sender: str, message: Any) -> None:
+        if message["type"] == "fill":
+            self.log.extend(range(100, 100 + message["count"]))
+        else:
+            self.log[: message["count"]] = []
+        assert all(entry >= 100 for entry in self.log)
+
+
+@pytest.mark.slow
+def test_long_lists_filters_and_folded_code_work_in_a_saved_page(
+    tools: ModuleType, chromium: Any, tmp_path: Path
+) -> None:
+    with gs.simulate(3, protocol=Window, seed=1) as cluster:
+        for kind, count in (("fill", 60), ("drop", 2), *[("drop", 0)] * 10):
+            cluster.ask_sync("n1", kind, count)
+            cluster.sleep_sync(0.1)
+    chromium.get(cluster.space_time().save(tmp_path / "run.html").as_uri())
+    page = DebuggerPage(tools, chromium)
+    _page_through_a_list(page)
+    _follow_a_value_to_its_line(page)
+    _show_only_one_node_or_type(page)
+    _zoom_with_the_wheel(page)
+    assert tools.errors_of(chromium) == []
+
+
+def _page_through_a_list(page: DebuggerPage) -> None:
+    def shown() -> tuple[str, str]:
+        entries = page.texts("[data-list=log] code")
+        return entries[0], entries[-1]
+
+    assert not page.texts("[data-list=peers]"), "a constant list takes one row"
+    assert page.text("[data-of='n1 peers']") == "[n2, n3]"
+    assert (shown(), page.element("[data-key='log later']")) == (("136", "159"), None)
+    page.click("[data-key='log earlier']")
+    assert shown() == ("112", "135")
+    page.click("[data-key='log earlier']")
+    assert (shown(), page.element("[data-key='log earlier']")) == (("102", "125"), None)
+    page.click("[data-key='log later']")
+    assert shown() == ("126", "149")
+    page.act("back")
+    assert shown() == ("136", "159"), "another step returns to the place of interest"
+
+
+def _follow_a_value_to_its_line(page: DebuggerPage) -> None:
+    page.click("[data-of='n2 log']")
+    assert page.text(".gd-says").startswith("n2 receives drop")
+    assert page.texts(".gd-change") == ["log[:2] removed [100, 101]", "alias[:2] removed [100, 101]"]
+    dropped = page.step
+    page.click("[data-of='n2 log']")
+    assert page.text(".gd-says").startswith("n2 receives fill")
+    assert len(page.texts(".gd-change")) == 6
+    page.click(".gd-step .gd-link", "more changes")
+    assert "log[59] added 159" in page.texts(".gd-change")
+    page.shift_click("[data-of='n2 log']")
+    assert page.step == dropped
+    page.shift_click("[data-of='n2 log']")
+    assert (page.step, page.text(".gd-note")) == (dropped, "log of n2 does not change after this step.")
+
+    page.click(".gd-change button", "log")
+    assert [line.split()[1] for line in page.texts("[data-uses=true]")] == ["self.log[:", "assert"]
+    assert "def on_message" in page.text(".gd-code")
+    assert "def on_request" not in page.text(".gd-code")
+    page.click(".gd-code button", "lines that did not run")
+    assert "def on_request" in page.text(".gd-code")
+    page.click(".gd-change button", "alias")
+    assert page.text(".gd-notice").startswith("No line of this step names alias.")
+    page.act("state")
+
+
+def _show_only_one_node_or_type(page: DebuggerPage) -> None:
+    page.shift_click("[data-act=node]", "n3")
+    assert {words[:2] for words in page.texts(".gd-words")} == {"n3"}
+    page.shift_click("[data-act=node]", "n3")
+    assert {words[:2] for words in page.texts(".gd-words")} == {"n1", "n2", "n3"}
+    page.shift_click("[data-act=type]", "fill")
+    assert "receives fill" in page.text(".gd-words")
+    assert "receives drop" not in page.text(".gd-words")
+    page.shift_click("[data-act=type]", "fill")
+    assert "receives drop" in page.text(".gd-words")
+
+
+def _zoom_with_the_wheel(page: DebuggerPage) -> None:
+    def row_height() -> int:
+        return int(page.driver.execute_script("return document.querySelector('.gd-row').offsetHeight"))
+
+    page.act("first")
+    for pixels, height in ((100, 16), (-100, 22)):
+        page.turn_wheel(pixels, control=True)
+        page.wait(f"rows of {height} pixels", lambda height=height: row_height() == height)
+    page.turn_wheel(100, control=False)
+    page.wait("the diagram to scroll", lambda: page.element(".gd-diagram").get_property("scrollTop"))
+    assert row_height() == 22
+
+
 GAME = """
 class Turn:
     def on_request(self, request):
@@ -91,6 +200,9 @@ with gs.simulate(1, protocol=Count, seed=1) as cluster:
 cluster.events.play()
 """
 
+LONG_STALE_READ = STALE_READ.replace('"a", "b", "c", "d", "e"', "*range(60)") + "answer.space_time()"
+"""A violation after 314 steps, which are too many for the turning point to be found without a request."""
+
 WAIT = """
 cluster = await gs.launch(2, protocol=Count)
 await cluster.sleep(1000)
@@ -99,7 +211,8 @@ await cluster.sleep(1000)
 
 @pytest.mark.slow
 def test_every_control_works_in_jupyterlab(tools: ModuleType, lab: Any, chromium: Any, tmp_path: Path) -> None:
-    lab.write("debugger.ipynb", [f"{STALE_READ}\nanswer.space_time()", GAME, LONG, WAIT, "await cluster.stop()"])
+    cells = [f"{STALE_READ}\nanswer.space_time()", GAME, LONG, WAIT, "await cluster.stop()", LONG_STALE_READ]
+    lab.write("debugger.ipynb", cells)
     notebook = tools.Page(chromium, lab, "debugger.ipynb")
 
     def show_only(cell: int) -> DebuggerPage:
@@ -111,7 +224,7 @@ def test_every_control_works_in_jupyterlab(tools: ModuleType, lab: Any, chromium
         page = show_only(0)
         page.operate_run()
         page.operate_kernel(tmp_path)
-        assert len(notebook.cells()) == 5, "no key has reached the notebook"
+        assert len(notebook.cells()) == len(cells), "no key has reached the notebook"
 
         _play_by_keyboard(show_only(1))
 
@@ -121,6 +234,13 @@ def test_every_control_works_in_jupyterlab(tools: ModuleType, lab: Any, chromium
             return "n1 and n2 are both inside" in output and "data:image/svg+xml" in output
 
         tools.wait_for("the picture in the file", is_kept)
+
+        page = show_only(5)
+        assert not page.texts("[data-kind=turning]")
+        page.act("analyse")
+        page.act("mark", "Turning point")
+        assert "the request in step 314 reveals the violation" in page.text(".gd-banner[data-kind=turning]")
+        assert not page.texts("[data-act=analyse]")
 
         page = show_only(2)
         page.act("last")

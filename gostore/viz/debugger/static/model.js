@@ -57,6 +57,7 @@ class Trace {
     this.changes = this.nodes.map(() => []);
     this.checkpoints = this.nodes.map(() => [new Map()]);
     this.changeIn = new Map();
+    this.varying = new Set(); // all attributes but those that only a node's start sets
     this.haystacks = new Array(this.length);
     this.changeCount = this.removals = 0;
     this.addStates(data.states);
@@ -95,12 +96,17 @@ class Trace {
         this.messages.text[message] = this.texts.push(text) - 1;
         this.haystacks[this.arrivedIn[message]] = undefined;
       }
+      if (isInitial || !this.isStart(row)) for (const [name] of splices) this.varying.add(name);
       if (isInitial) continue;
       this.changeIn.set(row, change);
       this.haystacks[row] = undefined;
       if (Object.keys(removed).length) this.removals++;
     }
     this.states = { complete, known, gaps };
+  }
+
+  isStart(row) {
+    return this.texts[this.rows.kind[row]] === "node_started";
   }
 
   // Return a node's attributes, as a map from name to text, after the row `row`.

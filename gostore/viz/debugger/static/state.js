@@ -3,6 +3,7 @@
 const COLUMNS_MAX = 12; // nodes whose states are shown side by side
 const ENTRIES_SHOWN = 24; // of a list, around the place of interest
 const CHANGES_SHOWN = 6;
+const FOLDED_MIN = 4; // fewer consecutive lines that did not run stay in sight
 
 class Inspector {
   constructor(app) {
@@ -10,6 +11,8 @@ class Inspector {
     this.opened = new Map(); // path -> whether the reader has opened it
     this.limits = new Map(); // path -> number of children shown
     this.windows = new Map(); // path -> first entry shown of a list, until the next step
+    this.unfolded = new Set(); // the keys of the folds that the reader has opened, until the next step
+    this.traced = null; // the row and the attribute whose lines of code are marked, until the next step
     this.tab = "state";
     this.step = make("div", { class: "gd-step", "aria-live": "polite" });
     this.body = make("div", { class: "gd-panel" });
@@ -26,7 +29,11 @@ class Inspector {
 
   draw() {
     const { trace, cursor } = this.app;
-    if (this.drawn !== cursor) this.windows.clear();
+    if (this.drawn !== cursor) {
+      this.windows.clear();
+      this.unfolded.clear();
+      this.traced = null;
+    }
     this.drawn = cursor;
     this.rows = trace.stepAround(cursor);
     this.keepingFocus(() => {
@@ -107,16 +114,21 @@ class Inspector {
   changed(row) {
     const { trace } = this.app;
     const node = trace.rows.node[row];
-    if (!trace.changeIn.has(row) || (trace.previous[row] < 0 && trace.texts[trace.rows.kind[row]] === "node_started")) return [];
+    if (!trace.changeIn.has(row) || (trace.previous[row] < 0 && trace.isStart(row))) return [];
     const [before, after] = [trace.stateAfter(node, row - 1), trace.stateAfter(node, row)];
     const names = [...new Set([...before.keys(), ...after.keys()])].filter((name) => !name.startsWith("me."));
-    const found = names.flatMap((name) => differences(name, before.get(name), after.get(name)));
-    const lines = found.slice(0, CHANGES_SHOWN).map(([path, old, now]) => {
+    const fold = `changes ${row}`;
+    const most = this.unfolded.has(fold) ? CHILDREN_AT_ONCE : CHANGES_SHOWN;
+    const found = names.flatMap((name) => differences(name, before.get(name), after.get(name), most + 1).map((change) => [name, ...change]));
+    const lines = found.slice(0, most).map(([name, path, old, now], index) => {
+      const toCode = this.link(`change ${row} ${index}`, make("code", {}, path), `Show the lines of this step that use ${name}`, () => ((this.traced = { row, name }), this.show("code")));
       const value = (tag, text) => (text === undefined ? "" : make(tag, { title: text.slice(0, 2000) }, brief(text, 70)));
       const verb = old === undefined ? " added " : now === undefined ? " removed " : " ";
-      return make("div", { class: "gd-change" }, make("code", {}, path), verb, value("del", old), old !== undefined && now !== undefined ? " → " : "", value("ins", now));
+      return make("div", { class: "gd-change" }, toCode, verb, value("del", old), old !== undefined && now !== undefined ? " → " : "", value("ins", now));
     });
-    return found.length > CHANGES_SHOWN ? [...lines, make("div", { class: "gd-change gd-key" }, "and more, highlighted below")] : lines;
+    if (found.length <= most) return lines;
+    const more = this.unfolded.has(fold) ? "and more, highlighted in the state" : this.link(fold, "more changes", "Show more", () => (this.unfolded.add(fold), this.draw()));
+    return [...lines, make("div", { class: "gd-leaf gd-key" }, more)];
   }
 
   // -- the state
@@ -138,7 +150,7 @@ class Inspector {
     const names = [...new Set([...after, ...before].flatMap((attributes) => [...attributes.keys()]))];
     names.sort((one, other) => one.startsWith("me.") - other.startsWith("me."));
     if (!trace.changeCount && !notices.length) notices.push(notice("This run has no node states. They are recorded for a protocol class on up to 100 nodes, but not in a saved journal."));
-    this.columns = nodes.map((node) => ({ name: trace.nodes[node], status: trace.statusOf(node, last), isActive: node === active }));
+    this.columns = nodes.map((node) => ({ node, name: trace.nodes[node], status: trace.statusOf(node, last), isActive: node === active }));
     this.grid = make("div", { class: "gd-state", style: `grid-template-columns: minmax(64px, max-content) repeat(${nodes.length}, minmax(54px, 1fr))` });
     this.grid.append(make("div", { class: "gd-head" }), ...this.columns.map(({ name, status, isActive }) => make("div", { class: "gd-head", "data-active": isActive, "data-status": status, title: name }, name, " ", make("small", {}, status))));
     this.scrolls = [];
@@ -152,7 +164,8 @@ class Inspector {
     const parts = texts.map(partsOf);
     const all = [...parts, ...olds.map(partsOf)].filter(Boolean);
     const hasItems = all.some(({ items }) => items.length);
-    const isList = hasItems && all.every(({ kind }) => kind === "list");
+    // A constant list, such as the names of the peers, is not worth a row for each node.
+    const isList = hasItems && all.every(({ kind }) => kind === "list") && this.app.trace.varying.has(path.split("\n", 1)[0]);
     const canOpen = hasItems || texts.some((text) => text?.length > 7);
     const isOpen = canOpen && (this.opened.get(path) ?? (hasItems && depth < 2 && !path.startsWith("me.") && all.every(({ kind }) => kind === "object")));
     const name = make("div", { class: "gd-name", style: `padding-left: ${depth * 10}px`, "data-path": path });
@@ -167,6 +180,13 @@ class Inspector {
       const shown = text === undefined ? "" : isList && count !== undefined ? `len ${count}` : brief(text, 40);
       const cell = make("div", { class: "gd-cell", title: text?.slice(0, 2000) ?? "", "data-changed": text !== olds[column], "data-status": this.columns[column].status }, shown);
       if (text === undefined && olds[column] !== undefined) cell.append(make("del", {}, brief(olds[column], 40)));
+      if (!depth) {
+        const { node, name: owner } = this.columns[column];
+        cell.dataset.of = `${owner} ${path}`;
+        cell.title += `\nClick for the previous change on ${owner}, Shift-click for the next`;
+        cell.onmousedown = (event) => event.shiftKey && event.preventDefault(); // Shift would select text
+        cell.onclick = (event) => isSelecting(cell) || this.goToChange(path, event.shiftKey ? 1 : -1, node);
+      }
       this.grid.append(cell);
     });
     if (isList) this.addEntries(path, parts, olds.map(partsOf));
@@ -211,11 +231,13 @@ class Inspector {
     if (!this.windows.has(path)) this.scrolls.push(() => (boxes.scrollLeft = target.offsetLeft + 2.2 * target.offsetWidth - boxes.clientWidth));
   }
 
-  goToChange(name, way) {
+  // Go to the nearest change of an attribute in the direction `way`: on the node `only`, or else on any that is shown.
+  goToChange(name, way, only) {
     const { trace, hiddenNodes } = this.app;
+    const isWanted = (node) => (only === undefined ? !hiddenNodes.has(node) : node === only);
     for (let row = way < 0 ? this.rows[0] - 1 : this.rows[1] + 1; row >= 0 && row < trace.length; row += way)
-      if (!hiddenNodes.has(trace.rows.node[row]) && trace.changeIn.get(row)?.splices.some(([changed]) => changed === name)) return this.app.go(row);
-    this.app.say(`${name} does not change ${way < 0 ? "before" : "after"} this step.`);
+      if (isWanted(trace.rows.node[row]) && trace.changeIn.get(row)?.splices.some(([changed]) => changed === name)) return this.app.go(row);
+    this.app.say(`${name}${only === undefined ? "" : ` of ${trace.nodes[only]}`} does not change ${way < 0 ? "before" : "after"} this step.`);
   }
 
   // -- the code
@@ -223,8 +245,8 @@ class Inspector {
   drawCode() {
     const { trace } = this.app;
     const [first, last] = this.rows;
-    let row = last;
-    while (row > first && !trace.changeIn.get(row)?.lines.length) row--;
+    let row = this.traced?.row ?? last;
+    while (!this.traced && row > first && !trace.changeIn.get(row)?.lines.length) row--;
     const node = trace.rows.node[row];
     const source = trace.sources[trace.sourceOf[node]];
     const ran = new Set(trace.changeIn.get(row)?.lines);
@@ -233,10 +255,58 @@ class Inspector {
       const isSave = trace.texts[trace.rows.kind[row]] === "saved";
       return this.body.replaceChildren(notice(isSave ? "A finished save runs no code. It releases what the node's earlier steps have sent since me.save." : "No lines are known for this step."));
     }
-    const lines = source.lines.map((text, index) => make("div", { "data-ran": ran.has(index + 1) }, make("span", {}, String(source.numbers[index] || "")), text));
-    this.body.replaceChildren(make("div", { class: "gd-code" }, ...lines));
-    this.body.scrollTop = lines[Math.max(...ran) - 1]?.offsetTop - 0.8 * this.body.clientHeight;
+    const name = this.traced?.name;
+    const lines = source.lines.map((text, index) => {
+      const marks = { "data-ran": ran.has(index + 1), "data-uses": ran.has(index + 1) && usesAttribute(text, name) };
+      return make("div", marks, make("span", {}, String(source.numbers[index] || "")), text);
+    });
+    const uses = lines.filter((line) => line.dataset.uses === "true");
+    const code = make("div", { class: "gd-code" }, ...lines);
+    for (const [from, until] of foldsOf(source.lines, ran)) {
+      const folded = lines.slice(from, until);
+      const key = `lines ${from}`;
+      if (this.unfolded.has(key)) continue;
+      const unfold = () => this.keepingFocus(() => (this.unfolded.add(key), fold.replaceWith(...folded)));
+      const fold = make("div", {}, make("span", {}, "⋯"), this.link(key, `${folded.length} lines that did not run`, "Show these lines", unfold));
+      folded[0].before(fold);
+      for (const line of folded) line.remove();
+    }
+    const isUnused = name !== undefined && !uses.length;
+    this.body.replaceChildren(...(isUnused ? [notice(`No line of this step names ${name}. It has changed through another reference to it.`)] : []), code);
+    const target = uses.findLast((line) => assignsAttribute(line.textContent, name)) ?? uses.at(-1) ?? lines[Math.max(...ran) - 1];
+    this.body.scrollTop = isUnused ? 0 : target?.offsetTop - (uses.length ? 0.5 : 0.8) * this.body.clientHeight;
   }
+}
+
+const isSelecting = (element) => !getSelection().isCollapsed && element.contains(getSelection().anchorNode);
+
+// Return whether a line of Python names an attribute, as in `self.name`.
+function usesAttribute(line, name) {
+  return [...line.matchAll(/\.([\p{L}\p{N}_]+)/gu)].some(([, word]) => word === name);
+}
+
+// Return whether a line of Python names an attribute on the left side of an assignment.
+function assignsAttribute(line, name) {
+  const at = line.search(/(?<![=!<>])=(?!=)/);
+  return at >= 0 && usesAttribute(line.slice(0, at), name);
+}
+
+// Return the index ranges [from, until) of the lines to fold. `ran` holds the numbers of the executed lines, counted
+// from 1. These stay in sight with their neighbours and the first line of their function.
+function foldsOf(lines, ran) {
+  const kept = new Set([lines.length]);
+  let header = -1;
+  lines.forEach((text, index) => {
+    if (/^\s*(async )?def /.test(text)) header = index;
+    if (ran.has(index + 1)) for (const near of [header, index - 1, index, index + 1]) kept.add(near);
+  });
+  const folds = [];
+  for (let index = 0, from = 0; index <= lines.length; index++) {
+    if (!kept.has(index)) continue;
+    if (index - from >= FOLDED_MIN) folds.push([from, index]);
+    from = index + 1;
+  }
+  return folds;
 }
 
 // Return the box of a list entry. Entries that begin with the same number, such as a term, have the same tint.

@@ -71,11 +71,20 @@ function valueTree(heading, text, preview = brief(text)) {
   return tree;
 }
 
+// Return the number of entries that a list has lost at its front, or 0 if it has changed in another way.
+function droppedFromFront(olds, news) {
+  const count = olds.length - news.length;
+  const isKeptFrom = (start) => news.every(([, text], index) => text === olds[start + index][1]);
+  return count > 0 && !isKeptFrom(0) && isKeptFrom(count) ? count : 0;
+}
+
 // Return the differences between two values as [path, old text, new text]. A text is undefined if the part is absent.
 function differences(path, old, now, most = 12) {
   if (old === now) return [];
   const [before, after] = [partsOf(old), partsOf(now)];
   if (!before || !after || before.kind !== after.kind || after.kind === "tuple") return [[path, old, now]];
+  const dropped = after.kind === "list" ? droppedFromFront(before.items, after.items) : 0;
+  if (dropped) return [[`${path}[:${dropped}]`, `[${before.items.slice(0, dropped).map(([, text]) => text).join(", ")}]`, undefined]];
   const [olds, news] = [new Map(before.items), new Map(after.items)];
   const found = [];
   for (const key of new Set([...olds.keys(), ...news.keys()])) {
