@@ -234,6 +234,15 @@ class RaftLog:
             count += 1
         self._drop_cached(count)
 
+    @property
+    def cached_bytes(self) -> int:
+        """The payload bytes of the entries in the cache."""
+        return self._cached_size
+
+    def evict(self) -> None:
+        """Evict all cached entries that are applied and synced, to free memory. They can be read from storage again."""
+        self._drop_cached(max(0, min(self.applied, self.durable) + 1 - self._cached_from))
+
     def _drop_cached(self, count: int) -> None:
         self._cached_size -= size_of(self._cached[:count])
         del self._cached[:count]

@@ -9,8 +9,9 @@ so the replicas' state machines know nothing of memory.
 Each node polls its free memory, and notifies all others when it becomes short and when it recovers.
 
 A deletion does not lower the resident memory by itself, for two reasons. The deleted value moves to the shard's
-history, so a node that has reached its reserve trims its histories. And the allocator keeps freed memory that shares
-pages with live objects, so the node counts that memory as available for new objects.
+history, and a copy may remain in the cache of its Raft log, so a node that has reached its reserve trims both. And the
+allocator keeps freed memory that shares pages with live objects, so the node counts that memory as available for new
+objects.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
+from gostore.consensus.log import RaftLog
 from gostore.core.errors import TooLarge
 from gostore.env import Env
 from gostore.services.db.catalogue import SYSTEM
@@ -64,18 +66,25 @@ class MemoryMonitor:
     """Tracks which nodes are short of memory, and polls this node's own free memory.
 
     The callback ``tell`` announces to the other nodes whether this node is short. ``stores`` returns the
-    stores of this node's shards, in shard order.
+    stores of this node's shards, in shard order, and ``logs`` its Raft logs.
     """
 
-    def __init__(self, env: Env, tell: Callable[[bool], None], stores: Callable[[], Sequence[Store]] = tuple) -> None:
+    def __init__(
+        self,
+        env: Env,
+        tell: Callable[[bool], None],
+        stores: Callable[[], Sequence[Store]] = tuple,
+        logs: Callable[[], Sequence[RaftLog]] = tuple,
+    ) -> None:
         self._env = env
         self._tell = tell
         self._stores = stores
+        self._logs = logs
         self._short: dict[str, float] = {}
         self._newest: deque[list[int]] = deque(maxlen=HISTORY_POLLS)
         """The index of each store's latest change at the last polls, oldest poll first."""
         self._peak = (0, 0)
-        """The most memory that the stores have taken, and the resident memory at that time, in bytes."""
+        """The most memory that the stores and log caches have taken, and the resident memory at that time, in bytes."""
 
     async def run(self) -> None:
         """Poll free memory until cancelled. Return immediately if no limit is known, as in a simulation."""
@@ -85,6 +94,9 @@ class MemoryMonitor:
             reserve = 0 if used is None else max(SPARE_BYTES_MIN, used // SPARE_SHARE)
             spare, reusable = free - reserve, self._reusable_bytes(used or 0)
             self._age_histories(trim=spare < 0)
+            if spare < 0:
+                for log in self._logs():
+                    log.evict()
             now_s, was_short = asyncio.get_running_loop().time(), self._env.name in self._short
             is_short = spare + min(reusable, reserve // REUSABLE_SHARE) < 0
             if is_short and not was_short:
@@ -98,14 +110,14 @@ class MemoryMonitor:
     def _reusable_bytes(self, used: int) -> int:
         """Estimate how many of the ``used`` resident bytes are available for new objects.
 
-        These are the histories, and what the stores have freed since their peak without the process shrinking.
+        These are the histories and log caches, and what was freed since the peak without the process shrinking.
         """
-        stores = self._stores()
-        held = sum(store.memory_bytes for store in stores)
+        stores, cached = self._stores(), sum(log.cached_bytes for log in self._logs())
+        held = cached + sum(store.memory_bytes for store in stores)
         if held >= self._peak[0]:
             self._peak = (held, used)
         freed, returned = self._peak[0] - held, max(0, self._peak[1] - used)
-        return max(0, freed - returned) + sum(store.history_bytes for store in stores)
+        return max(0, freed - returned) + cached + sum(store.history_bytes for store in stores)
 
     def _age_histories(self, *, trim: bool) -> None:
         """Note how far each history reaches now. With ``trim``, discard changes older than :data:`HISTORY_POLLS`."""

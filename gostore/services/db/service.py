@@ -99,7 +99,12 @@ class DbService:
         self._started = False
         self._fits = True
         """Whether this node is configured with the same number of shards as its cluster."""
-        self._memory = MemoryMonitor(env, self._tell_memory, lambda: [shard.machine.store for shard in self._shards])
+        self._memory = MemoryMonitor(
+            env,
+            self._tell_memory,
+            lambda: [shard.machine.store for shard in self._shards],
+            lambda: [group.raft.log for group in groups.opened.values() if group.raft is not None],
+        )
         self._pins = Pins()
         self._cuts = 0
         policy = policy_of(config, env)

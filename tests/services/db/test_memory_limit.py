@@ -118,7 +118,8 @@ def test_deleting_makes_room_for_as_much_again_and_replicas_agree(shrinks: bool)
 
         def used() -> int:
             nonlocal resident
-            resident = max(shard.machine.store.memory_bytes, 0 if shrinks else resident)
+            held = shard.machine.store.memory_bytes + shard.replication._group.raft.log.cached_bytes
+            resident = max(held, 0 if shrinks else resident)
             return resident
 
         def fill() -> int:
@@ -143,6 +144,24 @@ def test_deleting_makes_room_for_as_much_again_and_replicas_agree(shrinks: bool)
         machines = [shards_of(cluster, name)[0].machine for name in cluster.nodes]
         assert [machine.store.history_bytes <= HISTORY_KEPT_BYTES for machine in machines] == [False, True, False]
         assert len({machine.digest() for machine in machines}) == 1
+
+
+def test_a_follower_catches_up_from_a_leader_that_has_emptied_its_log_cache() -> None:
+    with gs.simulate(3, seed=5, db={"shards": 1}) as cluster:
+        cluster.db.create_container_sync("c")
+        cluster.wait_settled_sync()
+        away, _, leader = sorted(cluster.nodes, key=lambda n: shards_of(cluster, n)[0].replication.role == "primary")
+        cluster.faults.kill_sync(away)
+        for number in range(10):
+            cluster.db.set_sync("c", f"k{number}", number)
+        free(cluster, leader, 0)
+        cluster.sleep_sync(2 * LOOK_S)
+        assert shards_of(cluster, leader)[0].replication._group.raft.log.cached_bytes == 0
+        cluster.faults.restart_sync(away)
+        cluster.db.delete_sync("c", "k0")
+        cluster.wait_settled_sync()
+        cluster.sleep_sync(2 * LOOK_S)
+        assert len({shards_of(cluster, name)[0].machine.digest() for name in cluster.nodes}) == 1
 
 
 def test_a_trimmed_history_refuses_what_it_has_lost_and_serves_the_rest() -> None:
