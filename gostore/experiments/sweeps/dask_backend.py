@@ -2,12 +2,21 @@
 
 Each dask task computes a batch of jobs in a GoStore worker process, just as a local sweep does, so the rows are the
 same. The same version of GoStore must be installed on those machines.
+
+Workers may die at any time. The function is therefore the result of a task, which dask can compute again, and not
+scattered data, which it cannot. Dask reruns the batches of a dead worker, but gives up on one that has been on several
+dead workers; such a batch is submitted again. A batch that is cancelled or lost otherwise becomes rows with an error.
 """
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
+import queue
 import threading
-from collections.abc import Iterator, Sequence
+import time
+import weakref
+from collections.abc import Generator, Iterator, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -22,7 +31,25 @@ TASKS_EACH: Final = 8
 
 JOBS_MAX: Final = 100
 
+FRUITLESS_ROUNDS_MAX: Final = 3
+"""Number of consecutive submissions that may lose all their batches to dying workers before the sweep gives up."""
+
+NO_WORKERS_S: Final = 60.0
+"""How long a sweep waits for a cluster without any workers to get one, in seconds."""
+
+POLL_S: Final = 1.0
+"""How often a sweep that receives no results checks that the cluster still has workers, in seconds."""
+
 _mine = threading.local()
+
+
+class _ThreadWorker:
+    """The worker process of one dask thread. It is stopped when the thread ends or turns to another sweep."""
+
+    def __init__(self, parcel: PickledFunction) -> None:
+        self.parcel = parcel
+        self.worker: Worker[Job, Outcome] = Worker(partial(load_job_runner, parcel))
+        weakref.finalize(self, self.worker.stop)
 
 
 def compute_batch(
@@ -32,13 +59,11 @@ def compute_batch(
 
     The thread keeps its worker process for the next batch of the same sweep.
     """
-    if getattr(_mine, "parcel", None) != parcel:
-        if hasattr(_mine, "worker"):
-            _mine.worker.stop()
-        _mine.parcel, _mine.worker = parcel, Worker(partial(load_job_runner, parcel))
+    if not hasattr(_mine, "current") or _mine.current.parcel != parcel:
+        _mine.current = _ThreadWorker(parcel)
     outcomes: list[tuple[Job, Outcome | LostJob]] = []
     while len(outcomes) < len(jobs):
-        outcomes += _mine.worker.run(jobs[len(outcomes) :], timeout_s)
+        outcomes += _mine.current.worker.run(jobs[len(outcomes) :], timeout_s)
     return outcomes
 
 
@@ -47,27 +72,89 @@ def run_on_dask(
 ) -> Iterator[tuple[Job, Outcome | LostJob]]:
     """Run ``jobs`` on the dask ``client``, and yield ``(job, outcome)`` pairs as they complete.
 
-    The pairs are the same as those of a local :class:`~gostore.system.process_pool.Pool`.
+    The pairs are the same as those of a local :class:`~gostore.system.process_pool.Pool`. Every job is yielded once,
+    with a :class:`LostJob` if the cluster could not compute it.
     """
     try:
-        from distributed import as_completed
+        from distributed import KilledWorker
     except ImportError:
         raise NotSupported(f"client= needs dask.distributed; {how_to_install('bench')}") from None
     threads = max(1, sum(client.nthreads().values()))
     size = max(1, min(JOBS_MAX, len(jobs) // (threads * TASKS_EACH)))
     batches = [list(jobs[start : start + size]) for start in range(0, len(jobs), size)]
-    shared = client.scatter(parcel, broadcast=True)
-    futures = [client.submit(compute_batch, shared, batch, timeout_s, pure=False) for batch in batches]
-    batch_by_key = {future.key: batch for future, batch in zip(futures, batches, strict=True)}
+    fruitless, any_succeeded = 0, False
+    while batches:
+        fruitless += 1
+        again = []
+        with contextlib.closing(_run_round(client, parcel, batches, timeout_s)) as results:
+            for batch, result in results:
+                if not isinstance(result, BaseException):
+                    fruitless, any_succeeded = 0, True
+                    yield from result
+                elif isinstance(result, GoStoreError) and not any_succeeded:
+                    raise result  # the function cannot be loaded on the cluster
+                elif isinstance(result, KilledWorker) and fruitless < FRUITLESS_ROUNDS_MAX:
+                    again.append(batch)
+                else:
+                    lost = LostJob(f"the dask cluster lost this row: {type(result).__name__}: {result!s:.200}", 0.0)
+                    yield from ((job, lost) for job in batch)
+        batches = again
+
+
+def _provide(parcel: PickledFunction) -> PickledFunction:
+    """Return ``parcel``. As a dask task, this sends the function once and lets dask restore it on any worker."""
+    return parcel
+
+
+def _run_round(
+    client: Any, parcel: PickledFunction, batches: list[list[Job]], timeout_s: float | None
+) -> Generator[tuple[list[Job], list[tuple[Job, Outcome | LostJob]] | BaseException]]:
+    """Submit each batch once, and yield it with its outcomes, or with the exception that says why it has none."""
+    unfinished = dict(enumerate(batches))
+    numbers: dict[Any, int] = {}
+    done: queue.SimpleQueue[Any] = queue.SimpleQueue()
     try:
-        for future in as_completed(futures):  # type: ignore[no-untyped-call]
-            error = future.exception()
-            if isinstance(error, GoStoreError):
-                raise error
-            if error is None:
-                yield from future.result()
-            else:
-                lost = LostJob(f"the dask cluster lost this row: {error!r:.200}", 0.0)
-                yield from ((job, lost) for job in batch_by_key[future.key])
+        shared = client.submit(_provide, parcel, pure=False)
+        for number, batch in enumerate(batches):
+            future = client.submit(compute_batch, shared, batch, timeout_s, pure=False)
+            numbers[future] = number
+            future.add_done_callback(done.put)
+        workers_seen = time.monotonic()
+        while numbers:
+            if (finished := _next_result(done)) is not None:
+                future, result = finished
+                number = numbers.pop(future)
+                future.release()  # or dask would compute it again when the worker that holds it dies
+                yield unfinished.pop(number), result
+            if finished is not None or _has_workers(client):
+                workers_seen = time.monotonic()
+            elif time.monotonic() - workers_seen > NO_WORKERS_S:
+                raise TimeoutError(f"it has had no workers for {NO_WORKERS_S:g} s")
+    except (Exception, asyncio.CancelledError) as error:  # dask has many errors for a lost scheduler or closed client
+        for batch in unfinished.values():
+            yield batch, error
     finally:
-        client.cancel(futures)
+        if numbers and client.status == "running":
+            client.cancel(list(numbers))
+
+
+def _next_result(done: queue.SimpleQueue[Any]) -> tuple[Any, Any] | None:
+    """Return the next finished future with its result or exception, or None if there is none for a while."""
+    try:
+        future = done.get(timeout=POLL_S)
+    except queue.Empty:
+        return None
+    try:
+        return future, future.result(timeout=NO_WORKERS_S)
+    except (Exception, asyncio.CancelledError) as error:
+        if isinstance(error, TimeoutError) and future.status not in ("error", "cancelled"):
+            future.add_done_callback(done.put)  # its worker died with the result, and dask has yet to recompute it
+            return None
+        return future, error
+
+
+def _has_workers(client: Any) -> bool:
+    """Return whether the cluster has a worker. Raises ``ConnectionError`` if the client is no longer connected."""
+    if client.status != "running":
+        raise ConnectionError(f"the dask client is {client.status}")
+    return bool(client.nthreads())
