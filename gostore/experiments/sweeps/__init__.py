@@ -6,6 +6,7 @@
 - :mod:`gostore.experiments.sweeps.worker` computes rows in worker processes.
 - :mod:`gostore.experiments.sweeps.dask_backend` distributes them over a dask cluster.
 - :mod:`gostore.experiments.sweeps.plot` plots the table.
+- :mod:`gostore.experiments.sweeps.layers` lays out the plots that share one axes.
 - :mod:`gostore.experiments.sweeps.compare` compares it with published results.
 
 This package imports nothing itself, because a worker needs only one of its modules.

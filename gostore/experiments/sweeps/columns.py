@@ -3,7 +3,13 @@
 from __future__ import annotations
 
 import math
+import sys
 from typing import Any, Final
+
+from gostore.core.user_arguments import from_numpy_scalar
+
+NODE_FAILURES: Final = "node_failures"
+"""Name of the column that describes failed nodes, which a sweep adds if ``allow_failures=True``."""
 
 UNITS: Final = {
     "ns": "ns", "us": "µs", "ms": "ms", "s": "s", "min": "min", "h": "h", "percent": "%",
@@ -32,14 +38,47 @@ def setting_of(column: str, value: Any) -> str:
     return f"{words} = {name_of(value)}" + (f" {unit}" if unit else "")
 
 
+def is_missing(value: Any) -> bool:
+    """Return whether a table cell is None, NaN, ``pandas.NA`` or ``pandas.NaT``."""
+    if isinstance(value, float):
+        return math.isnan(value)
+    pandas = sys.modules.get("pandas")  # its missing values exist only once it is imported
+    return value is None or (pandas is not None and (value is pandas.NA or value is pandas.NaT))
+
+
+def canonical(value: Any) -> Any:
+    """Return the hashable value by which a table cell is grouped.
+
+    Every missing value becomes None, and a list, set or dictionary becomes its text. A fraction is rounded to the 15
+    digits that a float holds reliably, so that 0.1 + 0.2 and 0.3 are the same setting.
+    """
+    if type(value) in (str, int):
+        return value
+    value = from_numpy_scalar(value)
+    if is_missing(value):
+        return None
+    if isinstance(value, float):
+        return value if value.is_integer() else float(f"{value:.15g}")
+    try:
+        hash(value)
+    except TypeError:
+        return str(value.tolist() if hasattr(value, "tolist") else value)
+    return value
+
+
 def name_of(value: Any) -> str:
     """Format a setting's value as a string. NaN becomes "None", because pandas stores None as NaN among numbers."""
-    return "None" if value is None or (isinstance(value, float) and math.isnan(value)) else str(value)
+    return str(canonical(value))
+
+
+def is_finite_number(value: Any) -> bool:
+    """Return whether a canonical value can be a position on a numeric axis."""
+    return type(value) in (int, float) and abs(value) <= sys.float_info.max
 
 
 def is_number(values: Any) -> bool:
     """Return whether a column contains only finite numbers, so that it can be plotted on a numeric axis."""
-    return values.dtype.kind in "iuf" and bool(values.map(math.isfinite).all())
+    return str(values.dtype) != "category" and all(is_finite_number(canonical(each)) for each in values.tolist())
 
 
 def is_proportion(column: str, values: Any) -> bool:

@@ -12,17 +12,17 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.core.confidence_intervals import median_range, proportion_interval, runs_needed, t_quantile
 from gostore.core.errors import BadRequest
 from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar
-from gostore.experiments.sweeps.columns import name_of
+from gostore.experiments.sweeps.columns import canonical, name_of
 from gostore.experiments.sweeps.samples import (
     SAMPLES,
     check_columns,
     count_proportion_trials,
     find_varying_settings,
-    hashable,
     require_finite,
     runs_of,
     values_of,
 )
+from gostore.experiments.sweeps.tables import flatten_table, group_rows
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -71,16 +71,17 @@ def compare(
     published_values: Mapping[Any, Any] = {} if callable(published) else published
     published_keys = [*published_values, *(trials if isinstance(trials, Mapping) else ())]
     single = isinstance(x, str) or (len(columns) == 1 and not any(isinstance(key, tuple) for key in published_keys))
+    table = flatten_table(table, [*columns, y])
     check_columns(table, [*columns, y])
-    runs, _ = runs_of(table, y)
-    unnamed = find_varying_settings(runs, columns)
+    runs, _ = runs_of(table, y, columns)
+    unnamed = find_varying_settings(runs, columns, y)
     trials_per_run = count_proportion_trials(y, runs) if statistic == "mean" else 0
     keys = PublishedValues(published_values)
     results = []
     every = [*columns, *unnamed]
-    for group_key, group in table.groupby([table[name].map(hashable) for name in every], sort=False, dropna=False):
+    for group_key, group in group_rows(table, every):
         value = group_key[0] if single else group_key[: len(columns)]
-        rows, omitted = runs_of(group, y)
+        rows, omitted = runs_of(group, y, every)
         expected, unit = (_theory(published, rows), 0.0) if callable(published) else keys.find(value)
         if expected is None:
             continue
@@ -135,7 +136,7 @@ class PublishedValues:
 def _same(key: Any, value: Any) -> bool:
     if isinstance(key, tuple) and isinstance(value, tuple):
         return len(key) == len(value) and all(map(_same, key, value))
-    numbers = all(isinstance(from_numpy_scalar(each), int | float) for each in (key, value))
+    numbers = all(isinstance(canonical(each), int | float) for each in (key, value))
     return math.isclose(key, value, rel_tol=ROUNDING) if numbers else bool(name_of(key) == name_of(value))
 
 

@@ -1,19 +1,30 @@
 """Plot a sweep's table with confidence intervals, a theoretical curve and published points (``gs.plot``).
 
-:mod:`gostore.experiments.sweeps.samples` selects the runs, and :mod:`gostore.experiments.sweeps.series_drawing` draws
-the series. The caption states which runs were omitted.
+:mod:`gostore.experiments.sweeps.samples` selects the runs, and :mod:`gostore.experiments.sweeps.layers` lays out and
+draws the series. The caption states which runs were omitted.
 """
 
 from __future__ import annotations
 
+import math
 import textwrap
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.confidence_intervals import percentile_name
 from gostore.core.errors import BadRequest
 from gostore.core.user_arguments import accepted_arguments
-from gostore.experiments.sweeps.columns import is_number, label_of, name_of, setting_of
+from gostore.experiments.sweeps.columns import canonical, is_finite_number, is_missing, is_number, label_of, setting_of
+from gostore.experiments.sweeps.layers import (
+    Layer,
+    Series,
+    add_layer,
+    categories_of,
+    find_value,
+    layers_on,
+    layers_sharing_x,
+    names_of,
+)
 from gostore.experiments.sweeps.samples import (
     SAMPLES,
     check_columns,
@@ -23,14 +34,9 @@ from gostore.experiments.sweeps.samples import (
     hashable,
     runs_of,
 )
-from gostore.experiments.sweeps.series_drawing import DRAW, Curve, check_percentiles
-from gostore.experiments.sweeps.styles import (
-    COLUMN,
-    PAGE,
-    PlotDimensions,
-    choose_foreground_colors,
-    choose_series_style,
-)
+from gostore.experiments.sweeps.series_drawing import check_percentiles
+from gostore.experiments.sweeps.styles import COLUMN, PAGE, PlotDimensions, choose_foreground_colors
+from gostore.experiments.sweeps.tables import flatten_table, group_rows, is_categorical, keys_of
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -63,11 +69,13 @@ def plot(
     percentile: float | Sequence[float] | None = None,
     width: str = "page",
     ax: Axes | None = None,
+    label: str | None = None,
 ) -> Axes:
     """Plot column ``y`` against column ``x`` of a sweep's table, with one line for each value of ``by``.
 
     Any other swept setting also gets one line per value, so runs with different settings are never mixed. To mix them
-    on purpose, drop that column from the table.
+    on purpose, drop that column from the table. The table may be melted, joined, concatenated or exploded: rows with
+    the same seed count as samples of one run only if they also have the same ``x`` and ``by``.
 
     ``kind`` selects the type of plot:
 
@@ -86,56 +94,40 @@ def plot(
     are drawn as crosses. ``width="column"`` makes the plot 3.33 inches wide with small fonts, for a two-column paper.
 
     Returns the matplotlib axes, which are ``ax`` if that is given. Axes created here also have ``save("figure.pdf")``
-    and a suggested ``caption``.
+    and a suggested ``caption``. A further plot on the same axes continues the earlier ones: it shares their x axis,
+    sizes, legend and caption, and takes the next colours. ``label`` names a plot in the legend.
 
     Runs that failed or have no value are omitted, and the caption counts them. Raises :class:`BadRequest`, which lists
     the table's columns, if a named column does not exist.
     """
     value = _check(kind, width, x, y)
     percentiles = check_percentiles(percentile, kind)
-    named = [by] if isinstance(by, str) else list(by or ())
+    named = list(by) if isinstance(by, Iterable) and not isinstance(by, str) else [] if by is None else [by]
+    table = flatten_table(table, [x, value, *named])
     check_columns(table, [x, value, *named])
-    rows, omitted = runs_of(table, value)
+    point = named if kind == "cdf" else [x, *named]
+    rows, omitted = runs_of(table, value, point)
     if omitted.without == len(rows):
         raise BadRequest(f"nothing to draw: no row has a value of {value}" + "".join(f"; {w}" for w in omitted.words()))
-    unnamed = find_varying_settings(rows, named if kind == "cdf" else [x, *named])
-    look = COLUMN if width == "column" else PAGE
-    ax = ax if ax is not None else _new_axes(look)
-    side_by_side = kind in ("box", "bar")
-    to_position = float if kind == "cdf" else _places(ax, rows[x], named=side_by_side)
-    groups = _groups(rows, [*named, *unnamed], unnamed)
+    unnamed = find_varying_settings(rows, point, value)
+    grouping = list(dict.fromkeys([*named, *unnamed]))
+    earlier = [] if ax is None else layers_on(ax)
+    look = earlier[0].look if earlier else COLUMN if width == "column" else PAGE
     trials = count_proportion_trials(value, rows) if kind in ("mean", "bar") and percentile is None else 0
-    drawn: list[Curve] = []
-    lines: dict[tuple[Any, ...], Curve] = {}
-    for group_key, group in groups:
-        for percent in percentiles:
-            labels = [setting_of(name, each) for name, each in zip([*named, *unnamed], group_key, strict=True)]
-            labels += [percentile_name(percent)] if percent and len(percentiles) > 1 else []
-            runs: dict[float, list[Sequence[float]]] = {}
-            positions = [0.0] * len(group) if kind == "cdf" else map(to_position, group[x])
-            for position, samples in zip(positions, group[SAMPLES], strict=True):
-                runs.setdefault(position, []).append(samples)
-            number = len(drawn)
-            line = Curve(", ".join(labels) or None, choose_series_style(number, ax, look), runs, percent, trials,
-                         (number, len(groups) * len(percentiles)) if side_by_side else (0, 1))  # fmt: skip
-            DRAW[kind](ax, line, value)
-            drawn.append(line)
-        lines[group_key] = drawn[-1]
-        if theory is not None:
-            _theory(ax, group, x, to_position, theory, [*named, *unnamed], drawn[-1], cdf=kind == "cdf")
+    layer = _new_layer(rows, kind, x, y, label, look, trials)
+    _add_series(layer, _groups(rows, grouping, unnamed), grouping, percentiles, theory)
     if published is not None:
-        _published(ax, published, to_position, lines, look)
-    _finish(ax, x, y, rows, look, many=any(len(each) > 1 for each in rows[SAMPLES]))
-    phrases = [
-        _method(kind, percentiles, rows) + (" (Wilson)" if trials else ""),
-        _counts(drawn, kind),
-        *omitted.words(),
-    ]
-    phrases += [f"a line for each {name}" for name in unnamed]
-    if open_ends := sum(line.open_ends for line in drawn):
-        phrases.append(f"too few runs for {open_ends} of the intervals")
-    _caption(ax, phrases, look, [word for word in omitted.words() if word.startswith("interrupted")])
-    if len(drawn) > 1 or named or theory is not None or published is not None:
+        _add_published(layer, published, categories_of([*([] if ax is None else layers_sharing_x(ax)), layer]))
+    layer.phrases = [_method(kind, percentiles, rows) + (" (Wilson)" if trials else ""), _counts(layer.series, kind)]
+    layer.phrases += [*omitted.words(), *(f"a line for each {name}" for name in unnamed)]
+    layer.interruptions = [word for word in omitted.words() if word.startswith("interrupted")]
+    ax = ax if ax is not None else _new_axes(look)
+    layers = add_layer(ax, layer)
+    if layer.open_ends:
+        layer.phrases.append(f"too few runs for {layer.open_ends} of the intervals")
+    _finish(ax, layers, look)
+    _caption(ax, layers, look)
+    if earlier or len(layer.series) > 1 or named or label or theory is not None or published is not None:
         _legend(ax, look)
     return ax
 
@@ -147,8 +139,10 @@ def _check(kind: str, width: str, x: str, y: str | None) -> str:
     if width not in ("page", "column"):
         raise BadRequest(f"width = {width!r}: expected 'page' or 'column'")
     if (y is None) != (kind == "cdf"):
-        raise BadRequest("kind='cdf' shows the distribution of x alone: leave y out" if y else "y is missing")
-    return y or x
+        raise BadRequest(
+            "kind='cdf' shows the distribution of x alone: leave y out" if kind == "cdf" else "y is missing"
+        )
+    return x if y is None else y
 
 
 def _groups(rows: pd.DataFrame, names: list[str], unnamed: list[str]) -> list[tuple[tuple[Any, ...], pd.DataFrame]]:
@@ -157,9 +151,9 @@ def _groups(rows: pd.DataFrame, names: list[str], unnamed: list[str]) -> list[tu
     ``unnamed`` lists the settings that vary although the user did not ask for a line per value. Raises
     :class:`BadRequest` if there are such settings and more than ``LINES_MAX`` lines.
     """
-    if not names:
-        return [((), rows)]
-    groups = list(rows.groupby([rows[name].map(hashable) for name in names], sort=False, dropna=False))
+    if categorical := [name for name in names if is_categorical(rows[name])]:
+        rows = rows.sort_values(categorical, kind="stable")
+    groups = group_rows(rows, names)
     if unnamed and len(groups) > LINES_MAX:
         example = f"table[table[{unnamed[0]!r}] == {hashable(rows[unnamed[0]].iloc[0])!r}]"
         raise BadRequest(
@@ -178,79 +172,99 @@ def _new_axes(look: PlotDimensions) -> Axes:
     return figure.add_subplot(axes_class=SavableAxes)
 
 
-def _places(ax: Axes, values: Any, *, named: bool) -> Callable[[Any], float]:
-    """Return a function that maps a value to its x position, and label the ticks if the axis is categorical.
-
-    Numbers are their own positions; other values are spaced evenly in table order. With ``named``, numbers are spaced
-    evenly too, in ascending order, because boxes and bars need equal space.
-    """
-    numbers = is_number(values)
-    if numbers and not named:
-        return float
-    names = list(dict.fromkeys(map(name_of, sorted(values) if numbers else values)))
-    ax.set_xticks(range(len(names)), names)
-    return lambda value: float(names.index(name_of(value)))
-
-
-def _theory(
-    ax: Axes, rows: pd.DataFrame, x: str, places: Callable[[Any], float], theory: Callable[..., float],
-    by: list[str], line: Curve, *, cdf: bool,
-) -> None:  # fmt: skip
-    """Draw the theoretical curve as a dashed line, in a shade of the series' colour if it depends on the series."""
-    names = accepted_arguments(theory, [str(name) for name in rows.columns if name != SAMPLES], "theory")
-    points: dict[float, float] = {}
-    if cdf:
-        sample_values = sorted({sample for samples in rows[SAMPLES] for sample in drop_missing(samples)})
-        first = rows.iloc[0]
-        for value in sample_values[:: len(sample_values) // POINTS_MAX + 1]:
-            points[value] = theory(**{name: value if name == x else first[name] for name in names})
-    else:
-        for _, row in rows[~rows[x].map(hashable).duplicated()].iterrows():
-            points[places(row[x])] = theory(**{name: row[name] for name in names})
-    in_legend = any(each.get_label() == "theory" for each in ax.lines)
-    per_series = bool({*by} & {*names})
-    curve = [(position, points[position]) for position in sorted(points)]
-    if per_series and line.shift != (0, 1):  # draw a level across each bar, as connecting lines would cross
-        curve = [point for position, value in curve for point in line.level(position, value)]
-    ax.plot(
-        *zip(*curve, strict=True), "--", lw=line.pen.look.line * 0.7, zorder=5,
-        color=line.pen.theory if per_series else choose_foreground_colors(ax)[0], label=None if in_legend else "theory",
+def _new_layer(
+    rows: pd.DataFrame, kind: str, x: str, y: str | None, label: str | None, look: PlotDimensions, trials: int
+) -> Layer:
+    """Return a layer that describes the axes of a plot of ``rows``, and has no series yet."""
+    ordered = y is not None and is_categorical(rows[x])
+    values = [] if y is None else list(dict.fromkeys(keys_of(rows[x].sort_values() if ordered else rows[x])))
+    many = any(len(each) > 1 for each in rows[SAMPLES])
+    return Layer(
+        kind, x, y, label, look, [], values, numeric=y is None or is_number(rows[x]), ordered=ordered, trials=trials,
+        y_label=f"share of {'samples' if many else 'runs'}" if y is None else label_of(y),
+        integers=(rows[x].infer_objects().dtype.kind in "iu", y is not None and rows[y].dtype.kind in "iu"),
     )  # fmt: skip
 
 
-def _published(
-    ax: Axes, published: Mapping[Any, float | str], places: Callable[[Any], float],
-    lines: Mapping[tuple[Any, ...], Curve], look: PlotDimensions,
+def _add_series(
+    layer: Layer, groups: list[tuple[tuple[Any, ...], pd.DataFrame]], grouping: list[str],
+    percentiles: list[float | None], theory: Callable[..., float] | None,
 ) -> None:  # fmt: skip
-    """Draw each published value as a cross, outlined in the background colour so that it stands out."""
-    for number, (key, published_value) in enumerate(published.items()):
-        value, *series_key = key if isinstance(key, tuple) else (key,)
-        line = lines.get(tuple(series_key))
-        try:
-            at = places(value)
-        except (ValueError, TypeError):
-            raise BadRequest(f"published: {value!r} is not a value on the x axis") from None
-        color = choose_foreground_colors(ax)[0]
-        if line is not None and series_key:
-            at, color = line.beside(at)[0], line.pen.theory
-        style: dict[str, Any] = {"ls": "", "zorder": 9, "marker": "x", "ms": 1.25 * look.marker}
-        ax.plot([at], [float(published_value)], **style, color=ax.get_facecolor(), mew=2.2 * look.line)
-        ax.plot(
-            [at], [float(published_value)], **style, color=color, mew=look.line, label=None if number else "published"
-        )
+    """Add a series for each group and percentile. The last series of a group carries its theoretical curve."""
+    for key, group in groups:
+        runs: dict[Any, list[Sequence[float]]] = {}
+        values = [0.0] * len(group) if layer.kind == "cdf" else keys_of(group[layer.x])
+        for value, samples in zip(values, group[SAMPLES], strict=True):
+            runs.setdefault(value, []).append(samples)
+        for percent in percentiles:
+            labels = [setting_of(name, each) for name, each in zip(grouping, key, strict=True)]
+            labels += [percentile_name(percent)] if percent and len(percentiles) > 1 else []
+            layer.series.append(Series(key, ", ".join(labels), runs, percent))
+        if theory is not None:
+            names = accepted_arguments(theory, [str(name) for name in group.columns if name != SAMPLES], "theory")
+            layer.theory_per_series = bool({*grouping} & {*names})
+            layer.series[-1].theory = _predictions(layer, group, theory, names)
 
 
-def _finish(ax: Axes, x: str, y: str | None, rows: pd.DataFrame, look: PlotDimensions, *, many: bool) -> None:
-    """Set the axis labels, ticks and grid. ``many`` means that each run of the sweep has several measurements."""
+def _predictions(
+    layer: Layer, rows: pd.DataFrame, theory: Callable[..., float], names: Sequence[str]
+) -> dict[Any, float]:
+    """Call ``theory`` once for each value of x, with the columns ``names`` of the first row that has this value."""
+
+    def arguments(number: int) -> dict[str, Any]:
+        return {name: rows[name].iloc[number] for name in names}
+
+    points: dict[Any, float] = {}
+    if layer.kind == "cdf":
+        samples = sorted({sample for each in rows[SAMPLES] for sample in drop_missing(each)})
+        first = arguments(0)
+        for value in samples[:: len(samples) // POINTS_MAX + 1]:
+            points[value] = theory(**(first | {layer.x: value} if layer.x in names else first))
+    else:
+        for number, value in enumerate(keys_of(rows[layer.x])):
+            if value not in points:
+                points[value] = theory(**arguments(number))
+    return {value: math.nan if is_missing(predicted) else predicted for value, predicted in points.items()}
+
+
+def _add_published(layer: Layer, published: Mapping[Any, float | str], categories: list[Any] | None) -> None:
+    """Find the value of x and the series of each published value. Raises :class:`BadRequest`."""
+    groups = {series.group: series for series in layer.series}
+    for key, number in published.items():
+        wanted, *group = map(canonical, key if isinstance(key, tuple) else (key,))
+        if categories is not None:
+            found = find_value(wanted, categories)
+        else:
+            found = [each for each in (_to_float(wanted),) if is_finite_number(each)]
+        if not found:
+            raise BadRequest(f"published: {wanted!r} is not a value on the x axis")
+        if (value := _to_float(number)) is None:
+            raise BadRequest(f"published: {key!r}: {number!r:.60} is not a number")
+        layer.published.append((found[0], groups.get(tuple(group)) if group else None, value))
+
+
+def _to_float(value: Any) -> float | None:
+    try:
+        return math.nan if is_missing(value) else float(value)
+    except (TypeError, ValueError):
+        return None
+
+
+def _finish(ax: Axes, layers: list[Layer], look: PlotDimensions) -> None:
+    """Set the axis labels, ticks and grid after the last of ``layers`` was added."""
     from matplotlib.ticker import AutoLocator, MaxNLocator
 
-    ax.set_xlabel(label_of(x), fontsize=look.label)
-    ax.set_ylabel(f"share of {'samples' if many else 'runs'}" if y is None else label_of(y), fontsize=look.label)
-    ax.tick_params(labelsize=look.tick)
-    for axis, name in ((ax.xaxis, x), (ax.yaxis, y)):
-        whole = name is not None and rows[name].dtype.kind in "iu"
-        if whole and isinstance(axis.get_major_locator(), AutoLocator):
+    labels = ([label_of(layer.x) for layer in layers], [layer.y_label for layer in layers])
+    for number, (axis, names) in enumerate(zip((ax.xaxis, ax.yaxis), labels, strict=True)):
+        if names[-1] not in names[:-1]:  # otherwise keep the label, which the user may have changed
+            axis.set_label_text(", ".join(dict.fromkeys(names)), fontsize=look.label)
+        integers = [layer.integers[number] for layer in layers]
+        locator = axis.get_major_locator()
+        if all(integers) and isinstance(locator, AutoLocator):
             axis.set_major_locator(MaxNLocator("auto", integer=True, steps=[1, 2, 5, 10]))
+        elif integers[0] and not integers[-1] and type(locator) is MaxNLocator:
+            axis.set_major_locator(AutoLocator())
+    ax.tick_params(labelsize=look.tick)
     ax.grid(alpha=0.3, lw=0.8 * look.line / PAGE.line)
     ax.set_axisbelow(True)
     ax.spines[["top", "right"]].set_visible(False)
@@ -263,7 +277,7 @@ def _method(kind: str, percentiles: list[float | None], rows: pd.DataFrame) -> s
     return KINDS[kind].format(sample="sample" if any(len(each) > 1 for each in rows[SAMPLES]) else "run")
 
 
-def _counts(drawn: list[Curve], kind: str) -> str:
+def _counts(drawn: list[Series], kind: str) -> str:
     """Return the caption's sample size text: the runs per point and, if there are several, the samples per run."""
     runs = [
         len(each) if kind == "cdf" else sum(map(bool, map(drop_missing, each)))
@@ -281,11 +295,15 @@ def _range(counts: list[int]) -> str:
     return f"{min(counts)}" if min(counts) == max(counts) else f"{min(counts)} to {max(counts)}"
 
 
-def _caption(ax: Axes, words: list[str], look: PlotDimensions, interrupted: list[str]) -> None:
-    caption = ", ".join(words)
+def _caption(ax: Axes, layers: list[Layer], look: PlotDimensions) -> None:
+    """Set the caption and the title. Plots on the same axes are described one by one if their descriptions differ."""
+    texts = [", ".join(layer.phrases) for layer in layers]
+    parts = [f"{name}: {text}" for name, text in zip(names_of(layers), texts, strict=True)]
+    caption = texts[0] if len(set(texts)) == 1 else "; ".join(parts)
     if hasattr(ax, "caption"):
         ax.caption = f"{caption[0].upper()}{caption[1:]}."
-    title = caption if look is PAGE else ", ".join(interrupted)  # in a paper, the rest goes into the figure's caption
+    interrupted = [phrase for layer in layers for phrase in layer.interruptions]
+    title = caption if look == PAGE else ", ".join(interrupted)  # in a paper, the rest goes into the figure's caption
     wide = int(look.width * 72 / (0.58 * look.tick))  # characters per line
     ax.set_title(
         "\n".join(textwrap.wrap(title, wide)), fontsize=look.tick - 1, loc="left", color=choose_foreground_colors(ax)[1]
@@ -294,7 +312,7 @@ def _caption(ax: Axes, words: list[str], look: PlotDimensions, interrupted: list
 
 def _legend(ax: Axes, look: PlotDimensions) -> None:
     """Add the legend to the right of the plot, or above it for a narrow single-column plot."""
-    if look is PAGE:
+    if look == PAGE:
         ax.legend(fontsize=look.tick, frameon=False, loc="upper left", bbox_to_anchor=(1.0, 1.0))
     else:
         ax.legend(fontsize=look.tick, frameon=False, loc="lower left", bbox_to_anchor=(0.0, 1.0), ncols=2,

@@ -27,10 +27,10 @@ from gostore.core.replay_token import TokenKind
 from gostore.core.user_arguments import from_numpy_scalar
 from gostore.experiments.code_version import commit
 from gostore.experiments.resumable import Row
+from gostore.experiments.sweeps.columns import NODE_FAILURES
 from gostore.experiments.sweeps.fingerprint import source_of
 from gostore.experiments.sweeps.progress import Progress
 from gostore.experiments.sweeps.results_file import VERSION, Key, Records, key_of, python_of
-from gostore.experiments.sweeps.samples import NODE_FAILURES
 from gostore.experiments.sweeps.worker import Job, Outcome, load_job_runner, seed_everything
 from gostore.system.extras import how_to_install
 from gostore.system.process_pool import LostJob, Pool
@@ -264,7 +264,7 @@ def rerun(function: Callable[..., Any], row: Any, **settings: Any) -> Any:
     is missing or the token is invalid. Warns if the function has changed since the row was computed.
     """
     text = row if isinstance(row, str) else row["token"]
-    name, labels, seed, source = _parse(str(text))
+    name, labels, seed, source = parse_token(str(text))
     unknown = {key: value for key, value in labels.items() if _is_name(value)}
     arguments = {**labels, **settings}
     missing = [key for key in unknown if key not in settings]
@@ -457,7 +457,8 @@ def _pack_large(number: int) -> msgpack.ExtType:
     return msgpack.ExtType(1, str(number).encode())
 
 
-def _parse(text: str) -> tuple[str, dict[str, Any], int, str]:
+def parse_token(text: str) -> tuple[str, dict[str, Any], int, str]:
+    """Return the function name, settings, seed and source hash in a row's token. Raises :class:`BadRequest`."""
     text = text.strip()
     replay_token.reject_other_kinds(text, TokenKind.SWEEP_ROW)
     if replay_token.kind_of(text) is None:

@@ -3,10 +3,14 @@
 A *run* is one call of the swept function. It has either one value or many *samples*, such as the latencies of all its
 requests. Samples appear as a list in one row, or as separate rows after ``table.explode(...)``. The samples of one run
 are correlated, so only runs count as independent observations.
+
+A *point* is one combination of the columns that a plot or comparison distinguishes. After ``melt`` or ``concat``, one
+run has rows at several points, so rows are joined only within a point.
 """
 
 from __future__ import annotations
 
+import contextlib
 import json
 import math
 from collections.abc import Callable, Iterable, Sequence
@@ -15,8 +19,10 @@ from statistics import fmean
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.confidence_intervals import infer_trials
-from gostore.core.errors import BadRequest
-from gostore.experiments.sweeps.columns import is_proportion
+from gostore.core.errors import BadRequest, GoStoreError
+from gostore.experiments.sweeps.columns import NODE_FAILURES, is_missing, is_proportion
+from gostore.experiments.sweeps.run import PREFIX, RESERVED, parse_token
+from gostore.experiments.sweeps.tables import keys_of, row_keys
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -26,9 +32,6 @@ SAMPLES: Final = "samples of the run"
 
 TIMED_OUT: Final = "Timeout: still running"
 """The prefix of the error text of a row that exceeded ``timeout_s``."""
-
-NODE_FAILURES: Final = "node_failures"
-"""Name of the column that describes failed nodes, which a sweep adds if ``allow_failures=True``."""
 
 
 @dataclass(slots=True)
@@ -61,7 +64,7 @@ def has_failed(table: pd.DataFrame) -> pd.Series[bool]:
     """
     if "error" not in table.columns:
         return table.index.to_series().map(lambda _: False).astype(bool)
-    return table["error"].notna() & (table["error"] != "")
+    return (table["error"].notna() & (table["error"] != "")).astype(bool)
 
 
 def check_columns(table: pd.DataFrame, names: Iterable[str]) -> None:
@@ -71,25 +74,24 @@ def check_columns(table: pd.DataFrame, names: Iterable[str]) -> None:
             raise BadRequest(f"the table has no column {name!r}; it has {', '.join(map(str, table.columns))}")
 
 
-def runs_of(table: pd.DataFrame, value: str) -> tuple[pd.DataFrame, OmittedRuns]:
-    """Return a table with one row per successful run, and the counts of the omitted data.
+def runs_of(table: pd.DataFrame, value: str, point: Sequence[str] = ()) -> tuple[pd.DataFrame, OmittedRuns]:
+    """Return a table with one row per successful run and point, and the counts of the omitted data.
 
-    The added column :data:`SAMPLES` holds each run's samples of the column ``value``.
+    Rows that differ in a column of ``point`` stay apart. The added column :data:`SAMPLES` holds each run's samples of
+    the column ``value``.
     """
-    failing = has_failed(table)
-    errors = table.loc[failing, "error"].astype(str) if failing.any() else []
+    failing = has_failed(table).to_numpy()
+    errors = _errors(table[failing], value, point)
     timed_out = sum(error.startswith(TIMED_OUT) for error in errors)
     good = table[~failing]
-    plain = good[value].dtype.kind in "iuf"
-    samples = [[float(run_values)] if plain else _samples(run_values, value) for run_values in good[value].tolist()]
-    runs = good.assign(**{SAMPLES: samples})
-    names = _names_of_runs(good)
-    if names is not None and names.duplicated().any():
-        joined: dict[Any, list[float]] = {}
-        for name, run_values in zip(names, samples, strict=True):
-            joined.setdefault(name, []).extend(run_values)
-        runs = runs[~names.duplicated().to_numpy()].assign(**{SAMPLES: list(joined.values())})
-    omitted = OmittedRuns(len(errors) - timed_out, timed_out, runs=len(runs), more=_doubts(table, good))
+    names = _names_of_runs(good, value, point)
+    joined: dict[Any, tuple[int, list[float]]] = {}
+    for number, (name, cell) in enumerate(zip(names, good[value].tolist(), strict=True)):
+        joined.setdefault(name, (number, []))[1].extend(_samples(cell, value))
+    runs = good.iloc[[first for first, _ in joined.values()]]
+    runs = runs.assign(**{SAMPLES: [samples for _, samples in joined.values()]})
+    caveats = _doubts(table, good) + (_mixed_labels(good, names, value) if len(runs) < len(good) else [])
+    omitted = OmittedRuns(len(errors) - timed_out, timed_out, runs=len(runs), more=caveats)
     missing = [(sum(map(math.isnan, run_values)), len(run_values)) for run_values in runs[SAMPLES]]
     omitted.without = sum(count == size for count, size in missing)
     omitted.samples = sum(count for count, size in missing if count < size)
@@ -102,6 +104,8 @@ def _samples(value: Any, column: str) -> list[float]:
 
     Raises :class:`BadRequest` if the cell contains anything but numbers.
     """
+    if type(value) is float:
+        return [value]
     if isinstance(value, str) and value.startswith("["):  # a list that was read back from a CSV file
         try:
             value = json.loads(value.replace("None", "null").replace("nan", "NaN").replace("inf", "Infinity"))
@@ -109,7 +113,7 @@ def _samples(value: Any, column: str) -> list[float]:
             raise BadRequest(f"{column} = {value!r:.60}: expected numbers") from None
     if isinstance(value, list | tuple) or type(value).__name__ == "ndarray":
         return [number for each in value for number in _samples(each, column)]
-    if value is None:
+    if is_missing(value):
         return [math.nan]
     try:
         return [float(value)]
@@ -117,43 +121,99 @@ def _samples(value: Any, column: str) -> list[float]:
         raise BadRequest(f"{column} = {value!r:.60}: expected numbers") from None
 
 
-def _names_of_runs(rows: pd.DataFrame) -> pd.Series[Any] | None:
-    """Return a key for each row of a sweep's table that identifies its run, or None if every row is a separate run."""
-    if "token" in rows.columns and rows["token"].notna().all():
-        return rows["token"]
-    if "seed" not in rows.columns:
-        return None
-    return rows[[*_before_seed(rows), "seed"]].astype(str).agg("\0".join, axis=1) if len(rows) else None
+def _errors(failed: pd.DataFrame, value: str, point: Sequence[str]) -> list[str]:
+    """Return the error of each failed run once, however many rows the run has."""
+    if failed.empty:
+        return []
+    names = _names_of_runs(failed, value, () if _token_columns(failed) else point)
+    return list(dict(zip(names, map(str, failed["error"]), strict=True)).values())
+
+
+def _names_of_runs(rows: pd.DataFrame, value: str, point: Sequence[str]) -> list[Any]:
+    """Return a key for each row that identifies its run and point. A row without token and seed is a separate run."""
+    tokens = _token_columns(rows)
+    identity = [*tokens, *(["seed"] if "seed" in rows.columns else [])]
+    settings = settings_of(rows) if tokens else _before_seed(rows)
+    others = list(dict.fromkeys([*point, *(name for name in settings if name != value)]))
+    unknown = (None,) * len(identity)
+    keys = zip(row_keys(rows, identity), row_keys(rows, others), strict=True)
+    return [number if key[0] == unknown else key for number, key in enumerate(keys)]
+
+
+def _token_columns(table: pd.DataFrame) -> list[str]:
+    """Return the columns with the tokens of runs: ``token``, or ``token_x`` and the like after a join."""
+    return [
+        name
+        for name in table.columns
+        if name == "token"
+        or (
+            str(name).startswith("token") and any(str(cell).startswith(PREFIX) for cell in table[name].dropna().head(1))
+        )
+    ]
 
 
 def _before_seed(table: pd.DataFrame) -> list[str]:
-    names = [str(name) for name in table.columns]
-    return [name for name in names[: names.index("seed")] if not name.startswith("Unnamed:")]  # skip a CSV file's index
+    """Return the columns that precede ``seed``, except a CSV file's index."""
+    names = list(table.columns)
+    before = names[: names.index("seed")] if "seed" in names else []
+    return [name for name in before if isinstance(name, str) and not name.startswith("Unnamed:")]
 
 
 def settings_of(table: pd.DataFrame) -> list[str]:
-    """Return the names of the columns that hold a parameter sweep's settings, which precede ``seed``.
+    """Return the names of the columns that hold a parameter sweep's settings. A table without tokens has none.
 
-    A table not made by a sweep has none.
+    These are the columns that the tokens name, wherever they now stand, and those that precede ``seed``, which may
+    have been renamed or inserted.
     """
-    return _before_seed(table) if {"seed", "token"} <= {*table.columns} else []
+    tokens = _token_columns(table)
+    if not tokens:
+        return []
+    swept: set[str] = set()
+    # Concatenated sweeps with different settings differ in their empty columns, so one token of each pattern suffices.
+    for token in table.loc[~table.isna().duplicated().to_numpy(), tokens].to_numpy().ravel():
+        with contextlib.suppress(GoStoreError):  # a missing token, or a column of the user's that has this name
+            swept.update(parse_token(str(token))[1])
+    leading = {name for name in _before_seed(table) if name not in swept and not _describes_one_run(table, name)}
+    return [name for name in table.columns if name in swept or name in leading]
 
 
-def find_varying_settings(rows: pd.DataFrame, chosen: Sequence[str]) -> list[str]:
-    """Return the swept settings that still vary when the ``chosen`` columns are fixed. Their runs must not be mixed."""
-    varying = []
-    for name in settings_of(rows):
-        if name not in chosen:
-            kinds = rows[[*chosen, name]].astype(str).drop_duplicates()
-            if kinds.duplicated([*chosen]).any() if chosen else len(kinds) > 1:
-                varying.append(name)
-    return varying
+def _describes_one_run(table: pd.DataFrame, name: str) -> bool:
+    """Return whether a column is a former index or a result: unlike a setting, no two seeds share a value of it."""
+    if name in ("index", *RESERVED):
+        return True
+    pairs = set(row_keys(table, [name, "seed"]))
+    return len({seed for _, seed in pairs}) > 1 and len({value for value, _ in pairs}) == len(pairs)
+
+
+def find_varying_settings(rows: pd.DataFrame, chosen: Sequence[str], value: str | None = None) -> list[str]:
+    """Return the swept settings that still vary when the ``chosen`` columns are fixed. Their runs must not be mixed.
+
+    The measured column ``value`` is never among them.
+    """
+    points = row_keys(rows, chosen)
+    return [name for name in settings_of(rows) if name not in (*chosen, value) and _varies(points, rows[name])]
+
+
+def _varies(groups: Sequence[Any], column: pd.Series[Any]) -> bool:
+    """Return whether ``column`` has several values within one group. ``groups`` has the group of each row."""
+    return len(set(zip(groups, keys_of(column), strict=True))) > len(set(groups))
+
+
+def _mixed_labels(rows: pd.DataFrame, runs: Sequence[Any], value: str) -> list[str]:
+    """Return a caveat for each text column that varies among the samples of a run, such as the variable of ``melt``."""
+    return [
+        f"all values of {name} pooled"
+        for name, column in rows.items()
+        if name not in (value, *RESERVED)
+        and any(isinstance(cell, str) for cell in column.dropna().head(1))
+        and _varies(runs, column)
+    ]
 
 
 def _doubts(table: pd.DataFrame, good: pd.DataFrame) -> list[str]:
     """Return further caveats for a caption: node failures, rows from different versions, and interruptions."""
     caveats = []
-    if NODE_FAILURES in good.columns and (count := int((good[NODE_FAILURES].fillna("") != "").sum())):
+    if NODE_FAILURES in good.columns and (count := int((good[NODE_FAILURES].dropna() != "").sum())):
         caveats.append(f"nodes failed in {count} runs")
     if "version" in good.columns and (versions := good["version"].nunique()) > 1:
         caveats.append(f"rows of {versions} versions")

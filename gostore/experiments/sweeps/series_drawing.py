@@ -38,6 +38,8 @@ class Curve:
     """The index of this series and the number of series, used to position boxes or bars side by side."""
     open_ends: int = field(default=0)
     """The number of points with too few runs for a confidence interval. It is counted while drawing."""
+    slots: dict[float, tuple[float, float]] = field(default_factory=dict)
+    """The x centre and the width of this series at the positions where a layout overrides ``shift``."""
 
     @property
     def places(self) -> list[float]:
@@ -51,6 +53,8 @@ class Curve:
 
     def beside(self, place: float) -> tuple[float, float]:
         """Return the x centre and the width of this series' box or bar at the x position ``place``."""
+        if place in self.slots:
+            return self.slots[place]
         number, count = self.shift
         width = BESIDE / count
         return place + (number - (count - 1) / 2) * width, width
@@ -63,7 +67,7 @@ class Curve:
 
 def draw_means(ax: Axes, group: Curve, column: str) -> None:
     """Draw a series as a line through its means (or percentiles), with confidence intervals as error bars."""
-    points = [(position, *_estimate(group, position, column)) for position in group.places]
+    points = [(group.beside(position)[0], *_estimate(group, position, column)) for position in group.places]
     if points:
         xs, middles, below, above = zip(*points, strict=True)
         style = {**group.pen.line, **group.pen.dots}
@@ -120,10 +124,9 @@ def draw_dots(ax: Axes, group: Curve, column: str) -> None:
     pen = group.pen
     for position in group.places:
         samples = [sample for sample in group.samples(position) if math.isfinite(sample)]
-        ax.plot(
-            [position] * len(samples), samples, **{**pen.dots, "ls": "", "ms": pen.look.marker * 2 / 3, "alpha": 0.35}
-        )
-    medians = [(position, percentile_of(group.samples(position), 50)) for position in group.places]
+        style = {**pen.dots, "ls": "", "ms": pen.look.marker * 2 / 3, "alpha": 0.35}
+        ax.plot([group.beside(position)[0]] * len(samples), samples, **style)
+    medians = [(group.beside(position)[0], percentile_of(group.samples(position), 50)) for position in group.places]
     shown = [(position, median) for position, median in medians if math.isfinite(median)]
     ax.plot([x for x, _ in shown], [y for _, y in shown], label=group.label, **{**pen.line, **pen.dots})
 
