@@ -2,7 +2,8 @@
 
 Every kernel of the environment in which GoStore is installed loads it. ``!gostore`` then works wherever
 ``import gostore`` does, even if JupyterLab was started by its full path, without the environment's programs in
-``PATH``. ``pyproject.toml`` installs the configuration that enables the extension.
+``PATH``. ``pyproject.toml`` installs ``ipython_startup.ipy``, which loads the extension, as a startup file. A
+configuration file would not do: its list of extensions would replace the user's.
 """
 
 from __future__ import annotations

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import os
+import shutil
+import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import nbformat
@@ -11,6 +15,44 @@ import pytest
 from nbconvert.preprocessors import ExecutePreprocessor
 
 from gostore.system.ipython import load_ipython_extension
+
+ROOT = Path(__file__).parents[2]
+
+START_KERNEL = """
+import json, os, pathlib, sys
+import IPython.core.application
+
+IPython.core.application.ENV_CONFIG_DIRS[:] = [os.path.abspath("etc/ipython")]
+if sys.argv.pop() == "missing":
+    sys.modules["gostore"] = None
+from ipykernel.kernelapp import IPKernelApp
+
+app = IPKernelApp.instance()
+app.initialize([])
+names = [name for name in app.shell.user_ns if not name.startswith("_")]
+pathlib.Path("found.json").write_text(json.dumps([sorted(app.shell.extension_manager.loaded), names]))
+os._exit(0)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+@pytest.mark.parametrize("package", ["installed", "missing"])
+def test_the_installed_files_keep_the_users_extensions_and_startup_files(tmp_path: Path, package: str) -> None:
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
+    for source, target in project["tool"]["hatch"]["build"]["targets"]["wheel"]["shared-data"].items():
+        (tmp_path / target).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(ROOT / source, tmp_path / target)
+    profile = tmp_path / "user" / "profile_default"
+    (profile / "startup").mkdir(parents=True)
+    (profile / "ipython_config.py").write_text('c.InteractiveShellApp.extensions = ["IPython.extensions.autoreload"]')
+    (profile / "startup" / "99-mine.py").write_text("mine = 1")
+    variables = {**os.environ, "IPYTHONDIR": str(profile.parent), "JUPYTER_RUNTIME_DIR": str(tmp_path)}
+    subprocess.run([sys.executable, "-c", START_KERNEL, package], cwd=tmp_path, env=variables, check=True)
+    extensions, names = json.loads((tmp_path / "found.json").read_text())
+    assert "IPython.extensions.autoreload" in extensions
+    assert ("gostore.system.ipython" in extensions) == (package == "installed")
+    assert set(names) - {"In", "Out", "get_ipython", "exit", "quit", "open"} == {"mine"}
 
 
 @pytest.mark.processes
