@@ -33,7 +33,7 @@ from fsspec.utils import tokenize
 from gostore.client.cluster_location import absolute
 from gostore.client.files import FsHandle
 from gostore.client.fsspec_connection import LazyConnection
-from gostore.client.fsspec_literal_paths import LiteralPaths
+from gostore.client.fsspec_move import CheckedMove
 from gostore.client.transfer.local_files import LINK_TYPE, NAME_NOT_ALLOWED
 from gostore.core.errors import (
     AlreadyExists,
@@ -101,7 +101,7 @@ def _only_here(handle: FsHandle) -> str:
     return location
 
 
-class GoStoreFileSystem(LiteralPaths, metaclass=_AbsoluteLocationMeta):
+class GoStoreFileSystem(CheckedMove, metaclass=_AbsoluteLocationMeta):
     """An fsspec file system that stores its files in a GoStore cluster.
 
     ``at`` is the cluster's directory or ``HOST:PORT``. Alternatively, pass a cluster's ``fs`` as ``handle``.
@@ -242,16 +242,11 @@ class GoStoreFileSystem(LiteralPaths, metaclass=_AbsoluteLocationMeta):
             else:
                 await fs.copy(source, target, overwrite=True)
 
-    def mv(self, path1: str, path2: str, recursive: bool = False, maxdepth: int | None = None, **options: Any) -> None:
-        """Move or rename a file or directory atomically. An existing target file is replaced.
-
-        If the target is a directory, the source is moved into it.
-        """
+    async def _mv_file(self, path1: str, path2: str) -> None:
+        """Rename a file or directory atomically. An existing target file is replaced."""
         source, target = self._strip_protocol(path1), self._strip_protocol(path2)
-        if self.isdir(target):
-            target = f"{target.rstrip('/')}/{source.rpartition('/')[2]}"
         with _as_os_errors(source):
-            self._fs_sync().move_sync(source, target, overwrite=True)
+            await (await self._fs()).move(source, target, overwrite=True)
 
     async def _mkdir(self, path: str, create_parents: bool = True, **_: Any) -> None:
         """Create a directory. Without ``create_parents``, its parent must exist."""

@@ -42,6 +42,9 @@ class LiteralPaths(AsyncFileSystem):  # type: ignore[misc]
         """Return whether the path contains glob characters but names an existing file or directory."""
         return has_magic(os.fspath(path)) and bool(await self._exists(path))
 
+    async def _is_pattern(self, path: str) -> bool:
+        return has_magic(path) and not await self._exists(path)
+
     # Given two lists, the base class copies each path to its counterpart without expanding patterns.
 
     async def _get(
@@ -60,13 +63,39 @@ class LiteralPaths(AsyncFileSystem):  # type: ignore[misc]
     async def _copy(
         self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **options: Any
     ) -> Any:
-        if isinstance(path1, str) and isinstance(path2, str) and await self._names_one(path1):
-            if not (sources := await self._sources(path1, recursive, maxdepth)):
-                return None
-            into = trailing_sep(path2) or await self._isdir(path2)
-            path2 = other_paths(sources, self._strip_protocol(path2), exists=into and not trailing_sep(path1))
-            path1 = sources
-        return await super()._copy(path1, path2, recursive=recursive, maxdepth=maxdepth, **options)
+        sources, targets = await self._plan_copy(path1, path2, recursive, maxdepth)
+        if not sources:
+            return None
+        return await super()._copy(sources, targets, recursive=recursive, maxdepth=maxdepth, **options)
+
+    async def _plan_copy(
+        self, path1: Any, path2: Any, recursive: bool, maxdepth: int | None
+    ) -> tuple[list[str], list[str]]:
+        """Return the files and directories that a copy reads, and their targets, by the rules of fsspec."""
+        if isinstance(path1, str):
+            sources = await self._sources(path1, recursive, maxdepth)
+        elif isinstance(path1, list) and isinstance(path2, list):
+            sources = self._strip_protocol(path1)
+        else:
+            sources = await self._expand_path(path1, recursive=recursive, maxdepth=maxdepth)
+        if isinstance(path2, str | os.PathLike):
+            return sources, await self._targets(path1, sources, os.fspath(path2)) if sources else []
+        if len(sources) != len(path2):
+            raise ValueError(f"there are {len(sources)} sources and {len(path2)} targets; give one for each source")
+        return sources, self._strip_protocol(list(path2))
+
+    async def _targets(self, path1: Any, sources: list[str], path2: str) -> list[str]:
+        """Return where ``sources``, the expansion of ``path1``, go if they are copied to ``path2``."""
+        if not isinstance(path1, str):
+            targets = other_paths(sources, self._strip_protocol(path2), flatten=True)
+        elif await self._is_pattern(path1):
+            targets = other_paths(sources, self._strip_protocol(path2), exists=len(sources) == 1)
+        else:
+            # A slash after the source stands for its content. A file has none, and must not become the directory.
+            is_content = trailing_sep(path1) and not await self._isfile(path1)
+            into = not is_content and (trailing_sep(path2) or await self._isdir(path2))
+            targets = other_paths(sources, self._strip_protocol(path2), exists=into)
+        return [self._strip_protocol(target) for target in targets]
 
     async def _put(
         self, lpath: Any, rpath: Any, recursive: bool = False, maxdepth: int | None = None, **options: Any
