@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from gostore.core.errors import BadRequest, NotFound
+from gostore.system.files.replacement import replace_file
 from gostore.system.package_root import PACKAGE_ROOT
 
 KINDS: Final = ("notebooks", "labs", "docs")
@@ -65,11 +66,12 @@ def copy(target: Path, *, solutions: bool = False) -> MaterialsCopyResult:
                 continue
             destination = target / kind / relative
             content = file.read_bytes()
-            if destination.exists():
+            if destination.exists() or destination.is_symlink():
                 if not destination.is_file() or destination.read_bytes() != content:
                     copied.kept.append(Path(kind) / relative)
                 continue
             destination.parent.mkdir(parents=True, exist_ok=True)
-            destination.write_bytes(content)
+            with replace_file(destination) as out:  # A partial file would later be kept as one that the user changed.
+                out.write(content)
             copied.new.append(Path(kind) / relative)
     return copied

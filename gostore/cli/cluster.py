@@ -8,6 +8,7 @@ import json
 import os
 import shlex
 import sys
+from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any, Final
@@ -175,8 +176,11 @@ def curl_config(path: Path) -> Path:
     The file keeps the token out of the process list, and disables proxies so that none receives it.
     """
     from gostore.client import read_connection
+    from gostore.system.files.output_files import FileKind, check_kind
 
     file = path / "curl"
+    with suppress(PermissionError):  # An earlier run as another user has left a private file.
+        check_kind(file, FileKind("a configuration that GoStore wrote for curl", rb'header = "Authorization: Bearer '))
     file.unlink(missing_ok=True)  # An existing file may have another owner or mode.
     with open(os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as stream:
         stream.write(f'header = "Authorization: Bearer {read_connection(path).rest_token}"\nnoproxy = "*"\n')

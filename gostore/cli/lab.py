@@ -151,8 +151,7 @@ def lab_grade(
         raise BadRequest("--gradescope and --student are for one FILE, and --student needs --secret")
     sheet = read_moodle(moodle) if moodle is not None else None
     book = open_gradebook(gradebook) if gradebook is not None else None
-    for parent in {target.parent for target in (table, gradescope, junit) if target is not None}:
-        parent.mkdir(parents=True, exist_ok=True)  # Fail before grading starts, like the other checks.
+    _prepare_reports(table, gradescope, junit)
     student_seeds = None
     students = {str(file): student or student_of(file, files) for file in submissions}
     if secret is not None:
@@ -190,6 +189,17 @@ def lab_grade(
         print_json({"points": points, "points_max": points_max, "checks": [], "submissions": details})
     if status:
         sys.exit(status)
+
+
+def _prepare_reports(table: Path | None, gradescope: Path | None, junit: Path | None) -> None:
+    """Create the folders of the reports and refuse files of another kind, so that grading fails before it starts."""
+    from gostore.lab.reports import GRADE_TABLE, GRADESCOPE_RESULTS, JUNIT_REPORT
+    from gostore.system.files.output_files import check_kind
+
+    for file, kind in ((table, GRADE_TABLE), (gradescope, GRADESCOPE_RESULTS), (junit, JUNIT_REPORT)):
+        if file is not None:
+            file.parent.mkdir(parents=True, exist_ok=True)
+            check_kind(file, kind)
 
 
 def _write_reports(rows: Sequence[Any], gradescope: Path | None, junit: Path | None, failure: str = "") -> None:

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import click
 
 from gostore.cli.common import INPUT_FILE, command, print_json
+
+OUTPUT_HEAD: Final = rb'(?:[^\n]*\n){2,8} +(?:step +)?time s\b|<svg|\(\?<time>|\{"traceEvents":|order,stamp,'
+"""A regular expression for the first bytes of each format, in the order of ``--format``."""
 
 
 @click.command()
@@ -30,6 +33,7 @@ from gostore.cli.common import INPUT_FILE, command, print_json
 @command
 def trace(file: Path, form: str, output: Path | None, events_max: int, **wanted: Any) -> None:
     """Show or convert FILE, a journal that was saved with `journal.save(FILE)`."""
+    from gostore.system.files.output_files import FileKind, write_output
     from gostore.trace import Journal
     from gostore.trace.convert import convert
 
@@ -47,6 +51,6 @@ def trace(file: Path, form: str, output: Path | None, events_max: int, **wanted:
     if output is None:
         click.echo(text)
     else:
-        output.write_text(text + "\n", encoding="utf-8")
+        write_output(output, FileKind("an output of gostore trace", OUTPUT_HEAD), text + "\n")
     summary = {"events": len(events), "format": form, "complete": journal.complete}
     print_json(summary | {"output": str(output) if output else None})

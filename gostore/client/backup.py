@@ -27,7 +27,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 
-from gostore.client.backup_file import Reader, Writer
+from gostore.client.backup_file import MAGIC, Reader, Writer
 from gostore.client.connection import PATIENCE_S, TIMEOUT_S, Connection
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.core.env_interfaces import Rng
@@ -48,6 +48,7 @@ from gostore.core.keyvalue import Write
 from gostore.core.limits import WIDEST
 from gostore.core.values import unpack
 from gostore.system.files.durability import replace, sync_directory, sync_file
+from gostore.system.files.output_files import FileKind, check_kind
 
 FILES: Final = ("fs", "fs.intents")
 """The containers that hold the file system's metadata. Backups exclude them."""
@@ -459,6 +460,9 @@ def _target(path: str | os.PathLike[str]) -> Path:
     with _file_errors(target, "written"):
         if target.is_dir():
             raise ConfigError(f"{target}: cannot be written: it is a directory; give the path of a file")
+        if target.exists() and not target.is_file():
+            raise ConfigError(f"{target}: cannot be written: it is a device or a pipe; give the path of a file")
+        check_kind(target, FileKind("a backup", MAGIC))
     return target
 
 

@@ -39,6 +39,8 @@ def read_record(root: Path) -> dict[str, Any] | None:
     version = record.get("version") if isinstance(record, dict) else None
     if version != RECORD_VERSION:
         raise ConfigError(f"{file}: has version {version!r}; this program reads version {RECORD_VERSION}")
+    if not {"secret", "nodes"} <= record.keys():
+        raise ConfigError(f"{file}: is damaged, or belongs to another program; choose another directory")
     return dict(record)
 
 

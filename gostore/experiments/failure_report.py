@@ -10,10 +10,13 @@ from typing import Any, Final
 from gostore.experiments.replay import Replay, Token
 from gostore.experiments.simulation import minimise
 from gostore.faults import Step
+from gostore.system.files.output_files import FileKind, write_output
 from gostore.trace import Journal, export_perfetto, export_shiviz
 from gostore.viz.spacetime.model import SpaceTime
 
 GLANCE_EVENTS: Final = 30
+
+_TOKEN_FILE: Final = FileKind("a replay token", rb"gs\d+\.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +66,7 @@ class Explanation:
             "violations.txt": "\n".join([*self.violations, "", self.text()]),
         }
         for name, text in files.items():
-            (folder / name).write_text(text, encoding="utf-8")
+            write_output(folder / name, _TOKEN_FILE if name == "token.txt" else None, text)
         self.journal.save(folder / "journal.jsonl")
         export_shiviz(self.journal, folder / "shiviz.log")
         export_perfetto(self.journal, folder / "perfetto.json")

@@ -24,6 +24,7 @@ from gostore.lab.known_bugs import SOLUTIONS, solutions_of
 from gostore.lab.labs import Lab
 from gostore.lab.results import quiet
 from gostore.lab.submissions import extract_class_source
+from gostore.system.files.output_files import write_output
 from gostore.usercode.syntax_trees import parse, structure_of
 
 FILE: Final = "mutants.json"
@@ -357,9 +358,7 @@ class Results:
         for name, check in sorted(self.caught.items()):
             groups.setdefault(check, []).append(name)
         data = {"checks": self.checks, "survivors": dict(sorted(self.survivors.items())), "caught": groups}
-        part = self.file.with_suffix(".part")
-        part.write_text(json.dumps(data, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
-        part.replace(self.file)
+        write_output(self.file, None, json.dumps(data, indent=1, ensure_ascii=False) + "\n")
 
     @property
     def unexplained(self) -> list[str]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import csv
 import io
 import json
-import os
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
@@ -23,9 +22,14 @@ from gostore.lab.known_bugs import equal_solution
 from gostore.lab.labs import SCHEDULES, Lab, load_lab
 from gostore.lab.results import CheckResult, Grade
 from gostore.lab.submissions import extract_class_source, read_submission
-from gostore.system.files import durability
+from gostore.system.files.output_files import FileKind, open_output, write_output
 from gostore.system.process_pool import LostJob, Pool
 from gostore.system.procfs import processors
+
+# A spreadsheet program may have saved the table with another separator, or with quotes.
+GRADE_TABLE: Final = FileKind("a table of gostore lab grade", rb'(?:\xef\xbb\xbf)?"?file\W+points\W+points_max\b')
+GRADESCOPE_RESULTS: Final = FileKind("a results file for Gradescope", rb'\s*\{\s*"(?:tests|output|score)"\s*:')
+JUNIT_REPORT: Final = FileKind("a JUnit report", rb"(?:<\?xml[^>]*>)?\s*<testsuite")
 
 _NO_XML: Final = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
@@ -189,14 +193,13 @@ def write_csv(rows: Sequence[Row], students: Mapping[str, str], file: Path) -> N
         reasons = [f"{check.name}: {check.reason}" for check in row.grade.checks if check.reason and not row.error]
         notes = [row.error, students[row.file], " | ".join(" ".join(reason.split()) for reason in reasons)]
         table.writerow([row.file, row.grade.points, row.grade.points_max, *points, *notes])
-    replace_table(file, out.getvalue())
+    replace_table(file, out.getvalue(), GRADE_TABLE)
 
 
-def replace_table(file: Path, text: str) -> None:
+def replace_table(file: Path, text: str, kind: FileKind | None = None) -> None:
     """Write a CSV file atomically, so that an existing file stays intact until the new one is complete."""
-    part = file.with_name(f"{file.name}.{os.getpid()}.part")
-    part.write_text(text, encoding="utf-8-sig", errors="replace", newline="")  # Excel needs the byte-order mark
-    durability.replace(part, file)
+    with open_output(file, kind) as out:
+        out.write(text.encode("utf-8-sig", errors="replace"))  # Excel needs the byte-order mark
 
 
 def write_gradescope(row: Row, file: Path, execution_time_s: float | None = None) -> None:
@@ -221,13 +224,13 @@ def write_gradescope(row: Row, file: Path, execution_time_s: float | None = None
     if execution_time_s is not None:
         results["execution_time"] = round(execution_time_s)
     file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text(json.dumps(results, indent=1), encoding="utf-8")
+    write_output(file, GRADESCOPE_RESULTS, json.dumps(results, indent=1))
 
 
 def write_gradescope_failure(text: str, file: Path) -> None:
     """Write a ``results.json`` without a score, which Gradescope shows as a failure of the autograder."""
     file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text(json.dumps({"output": text}, indent=1), encoding="utf-8")
+    write_output(file, GRADESCOPE_RESULTS, json.dumps({"output": text}, indent=1))
 
 
 def write_junit(rows: Sequence[Row], file: Path, failure: str = "") -> None:
@@ -253,7 +256,8 @@ def write_junit(rows: Sequence[Row], file: Path, failure: str = "") -> None:
         suite = ElementTree.SubElement(suites, "testsuite", name="grader", tests="1", failures="0", errors="1")
         case = ElementTree.SubElement(suite, "testcase", classname="gostore", name="grader")
         ElementTree.SubElement(case, "error", message=_plain(failure))
-    ElementTree.ElementTree(suites).write(file, encoding="utf-8", xml_declaration=True)
+    with open_output(file, JUNIT_REPORT) as out:
+        ElementTree.ElementTree(suites).write(out, encoding="utf-8", xml_declaration=True)
 
 
 def feedback(check: CheckResult) -> str:

@@ -47,6 +47,18 @@ def check_node_name(name: str, others: Iterable[str] = ()) -> None:
             raise ConfigError(f"name = {name!r}: its directory would be that of the node {other}; choose another one")
 
 
+def check_new_node_directory(directory: Path) -> None:
+    """Raise :class:`ConfigError` if a new node's directory holds someone else's files. ``lose_disk`` deletes it."""
+    names = (
+        set(os.listdir(directory)) - {"lost+found"} if os.access(directory, os.R_OK) and directory.is_dir() else None
+    )
+    if names and not names & {"node.log", "anchor", "wal"} and not has_left(directory):
+        raise ConfigError(
+            f"{directory}: a new node needs this directory, but it holds other files ({min(names)}); "
+            "move them, or choose another path"
+        )
+
+
 def members_in(root: Path, record: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     """Return the entries of a cluster's configuration file for the nodes that are still members, by name.
 

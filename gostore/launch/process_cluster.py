@@ -26,7 +26,7 @@ from gostore.core.errors import BadRequest, ConfigError, GoStoreError, Timeout, 
 from gostore.env import resolve
 from gostore.faults.injector import cover_new_nodes
 from gostore.launch.cleanup import ClusterResources
-from gostore.launch.cluster_dir import RECORD, ClusterDirectory, check_node_name, members_in
+from gostore.launch.cluster_dir import RECORD, ClusterDirectory, check_new_node_directory, check_node_name, members_in
 from gostore.launch.copy_rekeying import choose_secret
 from gostore.launch.faults import ProcessFaults
 from gostore.launch.supervisor_client import SupervisorClient, tail
@@ -184,6 +184,8 @@ class ProcessClusterBase(Cluster):
             raise ConfigError(f"db.shards = {shards}: this cluster was created with {born_with}, which cannot change")
 
     def _add_process(self, name: str, settings: dict[str, Any], ports: dict[str, int]) -> Process:
+        if not ports:
+            check_new_node_directory(self._place.root / name)
         host = merged(self._settings, settings).get("host", "127.0.0.1")
         process = self._processes[name] = Process(name, host, settings, ports)
         self.nodes.add(NodeHandle(self, self._runner, name))

@@ -12,9 +12,9 @@ from __future__ import annotations
 
 import mmap
 import os
-import shutil
 import struct
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -196,22 +196,30 @@ def read_input_logs(root: Path) -> list[InputLogFile]:
     The files stay readable after the cluster removes its directory.
     """
     files = []
-    folder = root / FOLDER
-    for node in sorted(folder.iterdir()) if folder.is_dir() else ():
-        for path in sorted(node.iterdir()):
-            life, _, number = path.name.partition(".")
-            try:
-                with open(path, "rb") as file:
-                    memory = map_removable(file)
-            except (OSError, ValueError):
-                continue  # the file was just removed, or is still empty
-            files.append(InputLogFile(node.name, int(life), int(number), memory))
+    for path in _log_paths(root):
+        life, _, number = path.name.partition(".")
+        try:
+            with open(path, "rb") as file:
+                memory = map_removable(file)
+        except (OSError, ValueError):
+            continue  # the file was just removed, or is still empty
+        files.append(InputLogFile(path.parent.name, int(life), int(number), memory))
     return files
 
 
 def delete_input_logs(root: Path) -> None:
     """Delete the logs of node inputs, kept for replay, that an earlier cluster left in the directory ``root``."""
-    shutil.rmtree(root / FOLDER, ignore_errors=True)
+    for path in _log_paths(root):
+        with suppress(OSError):
+            remove(path)
+            path.parent.rmdir()  # This succeeds only after the node's last file.
+    with suppress(OSError):
+        (root / FOLDER).rmdir()
+
+
+def _log_paths(root: Path) -> list[Path]:
+    """Return the paths of all input logs. A folder of this name may also hold files of the user."""
+    return sorted((root / FOLDER).glob(f"*/{'[0-9]' * 8}.{'[0-9]' * 8}"))
 
 
 def entries_in(data: bytes) -> Iterator[list[Any]]:

@@ -22,6 +22,7 @@ from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack_foreign as unpack
 from gostore.recordings.input_log import InputLogFile, entries_in
 from gostore.recordings.recorder import COPY, DID, timer_of
+from gostore.system.files.output_files import FileKind, open_output
 
 MAGIC: Final = b"GSRECORD"
 FORMAT_VERSION: Final = 1
@@ -154,14 +155,11 @@ class Recording:
     def save(self, path: str | os.PathLike[str]) -> Path:
         """Write the recording to a file that :func:`gostore.replay` can open. Raises :class:`ConfigError`."""
         path = Path(path)
-        draft = path.with_name(f"{path.name}.new")
         try:
-            with open(draft, "wb") as file:
+            with open_output(path, FileKind("a recording", MAGIC)) as file:
                 facts = {name: value for name, value in vars(self).items() if name != "notes"}
                 RecordingWriter(file, facts).write(self.notes)
-            os.replace(draft, path)
         except OSError as error:
-            draft.unlink(missing_ok=True)
             raise ConfigError(f"{path}: cannot be written: {error.strerror}") from None
         return path
 

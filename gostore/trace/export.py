@@ -19,10 +19,14 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from gostore.core.events import CATEGORIES, Event
+from gostore.system.files.output_files import FileKind, write_output
 from gostore.trace.causality import Causality
 from gostore.trace.journal_file import encode_json_fallback
 
 SHIVIZ_REGEX: Final = r"(?<time>\S+) (?<kind>\S+) (?<event>.*)\n(?<host>\S+) (?<clock>\{.*\})"
+
+SHIVIZ_LOG: Final = FileKind("a log for ShiViz", rb"\(\?<time>")
+PERFETTO_TRACE: Final = FileKind("a trace for Perfetto", rb'\{"traceEvents":')
 
 MESSAGE_US: Final = 1.0
 """Maximum length, in microseconds, of the slice for a send or receive. A flow arrow needs a slice at each end."""
@@ -37,8 +41,7 @@ def export_shiviz(events: Iterable[Event] | Causality, path: str | Path) -> int:
     Each node is a host. Spaces and other special characters in node names are percent-encoded.
     """
     causality = _causality(events)
-    with Path(path).open("w", encoding="utf-8", newline="\n") as file:
-        file.writelines(f"{line}\n" for line in shiviz_lines(causality))
+    write_output(path, SHIVIZ_LOG, (f"{line}\n" for line in shiviz_lines(causality)))
     return len(causality)
 
 
@@ -69,7 +72,7 @@ def export_perfetto(events: Iterable[Event] | Causality, path: str | Path) -> in
     ``OSError``.
     """
     causality = _causality(events)
-    Path(path).write_text(perfetto_json(causality) + "\n", encoding="utf-8")
+    write_output(path, PERFETTO_TRACE, perfetto_json(causality) + "\n")
     return len(causality)
 
 

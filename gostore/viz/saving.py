@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 from xml.etree import ElementTree
 
 from gostore.system.browser_stubs import refuse_without
+from gostore.system.files.output_files import FileKind, open_output, write_output
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from matplotlib.transforms import Transform
 
 KINDS: Final = (".pdf", ".png", ".svg")
+_IMAGE: Final = FileKind("a PDF, PNG or SVG file", rb"%PDF|\x89PNG|.*<svg")
 PX_PER_INCH: Final = 96
 PNG_DPI: Final = 2 * PX_PER_INCH
 SVG: Final = "{http://www.w3.org/2000/svg}"
@@ -43,7 +45,7 @@ def save(svg: str, path: str | Path) -> Path:
     """
     path = check_image_path(path)
     if path.suffix.lower() == ".svg":
-        path.write_text(svg, encoding="utf-8")
+        write_output(path, _IMAGE, svg)
         return path
     refuse_without("matplotlib", f"A {path.suffix} file", f'use save("{path.stem}.svg") here')
     from matplotlib.figure import Figure
@@ -213,4 +215,8 @@ def write_figure(savefig: Callable[..., None], target: Any, **options: Any) -> N
     if undated := UNDATED.get(str(kind).lower()):
         options["metadata"] = {**undated, **(options.get("metadata") or {})}
     with rc_context(FONTS):
-        savefig(target, **options)
+        if isinstance(target, str | Path) and Path(target).suffix.lower() in KINDS:
+            with open_output(target, _IMAGE) as file:
+                savefig(file, **{**options, "format": kind})
+        else:
+            savefig(target, **options)

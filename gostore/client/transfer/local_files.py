@@ -1,18 +1,14 @@
 """Helpers for local files and directories, used when copying between a local disk and a cluster.
 
-A local file is replaced atomically: the new content is written to a temporary file (a *draft*) in the same directory,
-which is then renamed over the old file. A failure during the copy therefore leaves the old file intact.
+A failure during a copy leaves the old local file intact (see :mod:`gostore.system.files.replacement`).
 """
 
 from __future__ import annotations
 
-import errno
-import itertools
 import json
 import os
 import shutil
 import stat
-import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
@@ -21,9 +17,10 @@ from typing import IO, Any, Final, NamedTuple
 from gostore.client.cluster_file import RECORD
 from gostore.core import file_name_encoding, mtime
 from gostore.core.errors import BadRequest
-from gostore.system.files import durability, locks
+from gostore.system.files import locks
 from gostore.system.files.local_metadata import create_link, is_link, permission_bits, read_link
 from gostore.system.files.local_paths import allow_removal, extended_path, is_forbidden_name, long_path, plain_path
+from gostore.system.files.replacement import DRAFT_NAME_LENGTH, draft_name, rename_over, replace_file, status_of
 
 LINK_TYPE: Final = "inode/symlink"
 """The MIME type under which a symbolic link is stored. The file's content is the link's target."""
@@ -33,8 +30,6 @@ OF_A_CLUSTER: Final = "it holds a cluster's data; to copy it, stop the cluster a
 
 NAME_NOT_ALLOWED: Final = "this disk does not allow such a name"
 
-_DRAFT_NAME_LENGTH: Final = 40
-
 _NODE_FILES: Final = ((b"anchor", b"place"), (b"incarnation", b"wal"))
 """Pairs of file names that identify a node's data directory. Directories of earlier releases have only the second."""
 
@@ -42,8 +37,6 @@ _TRACES: Final = tuple(
     os.fsencode(os.sep) + name for name in (*(first for first, _ in _NODE_FILES), os.fsencode(RECORD))
 )
 """The files for a quick test: a directory that has none of them is not the data directory of a cluster or node."""
-
-_DRAFTS: Final = itertools.count()
 
 Local = str | bytes | os.PathLike[str]
 
@@ -122,9 +115,9 @@ def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow:
     ``path`` is a symbolic link, replace its target instead of the link; and write directly to a device or pipe (see
     :func:`is_stream`), which is otherwise rejected. Raises :class:`BadRequest`, with the path in its message.
     """
-    encoded, header = long_path(os.fsencode(path), _DRAFT_NAME_LENGTH), header or {}
+    encoded = long_path(os.fsencode(path), DRAFT_NAME_LENGTH)
     try:
-        existing = _status(encoded, follow=follow)
+        existing = status_of(encoded, follow=follow)
         if existing is not None and stat.S_ISDIR(existing.st_mode):
             raise BadRequest(f"{show(path)} cannot be written: it is a directory")
         if existing is not None and not stat.S_ISREG(existing.st_mode):
@@ -134,42 +127,13 @@ def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow:
                 yield out
             return
         _check_name(path)
-        target = os.path.realpath(encoded) if follow else os.path.abspath(encoded)
-        folder = os.path.dirname(target)
-        os.makedirs(folder, exist_ok=True)
-        draft = _draft(folder, must=existing is None)
+        os.makedirs(os.path.dirname(os.path.realpath(encoded) if follow else os.path.abspath(encoded)), exist_ok=True)
+        with replace_file(path, follow=follow, finish=lambda file: apply(file, header or {})) as draft:
+            yield draft
     except BrokenPipeError:  # The reader has closed the pipe.
         raise
     except OSError as error:
         raise _unwritable(path, error) from None
-    if draft is None:  # The file is writable, but its directory is not.
-        with tempfile.TemporaryFile() as spool:
-            yield spool
-            try:
-                _overwrite(target, spool, header)
-            except OSError as error:
-                raise _unwritable(path, error) from None
-        return
-    try:
-        with draft:
-            yield draft
-        if existing is not None:
-            os.chmod(draft.name, stat.S_IMODE(existing.st_mode))
-        apply(draft.name, header)
-        try:
-            _replace(draft.name, target)
-        except OSError as error:
-            if error.errno != errno.EBUSY:
-                raise
-            # The file is a mount point, as in a container, so it cannot be renamed over.
-            with open(draft.name, "rb") as complete:
-                _overwrite(target, complete, header)
-    except OSError as error:
-        raise _unwritable(path, error) from None
-    finally:
-        with suppress(OSError):
-            allow_removal(draft.name)
-            os.unlink(draft.name)
 
 
 def _check_name(path: Local) -> None:
@@ -177,60 +141,9 @@ def _check_name(path: Local) -> None:
         raise BadRequest(f"{show(path)} cannot be written: {NAME_NOT_ALLOWED}")
 
 
-def _replace(draft: str | bytes, target: bytes) -> None:
-    allow_removal(target)
-    durability.replace(os.fsdecode(draft), os.fsdecode(target))
-
-
-def _status(path: bytes, *, follow: bool) -> os.stat_result | None:
-    """Return the ``stat`` result of a local path, or None if the path is missing.
-
-    Without ``follow``, a symbolic link also gives None, because it is to be replaced. Raises ``OSError``.
-    """
-    try:
-        status = os.stat(path, follow_symlinks=follow)
-    except FileNotFoundError:
-        return None
-    return None if stat.S_ISLNK(status.st_mode) else status
-
-
 def is_stream(path: Local) -> bool:
     """Return whether the path is a pipe or device, to which :func:`atomic_replace` writes directly and irrevocably."""
     return os.path.exists(path) and not os.path.isfile(path) and not os.path.isdir(path)
-
-
-def _overwrite(target: bytes, content: IO[bytes], header: dict[str, Any]) -> None:
-    content.seek(0)
-    with open(target, "wb") as out:
-        shutil.copyfileobj(content, out)
-    apply(target, header)
-
-
-def _draft(folder: bytes, *, must: bool) -> IO[bytes] | None:
-    """Create and open a temporary file in ``folder``, with the default permissions for new files.
-
-    If the directory is not writable, return None, or raise ``PermissionError`` if ``must`` is set.
-    """
-    while True:
-        try:
-            return open(draft_name(folder), "xb")
-        except FileExistsError:
-            continue
-        except PermissionError:
-            if must:
-                raise
-            return None
-
-
-def draft_name(folder: bytes) -> bytes:
-    """Return an unused path for a temporary file in ``folder``.
-
-    Leftovers of killed processes are skipped, because in a Docker container every run may get the same process id.
-    """
-    while True:
-        name = os.path.join(folder, b".gostore-%d-%d.part" % (os.getpid(), next(_DRAFTS)))
-        if not os.path.lexists(name):
-            return name
 
 
 def _unwritable(path: Local, error: OSError) -> BadRequest:
@@ -301,7 +214,7 @@ def make_link(path: bytes, target: bytes, header: dict[str, Any]) -> None:
     create_link(target, draft)
     apply(draft, header, link=True)
     try:
-        _replace(draft, path)
+        rename_over(draft, path)
     except OSError:
         os.unlink(draft)
         raise

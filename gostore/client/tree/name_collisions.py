@@ -14,10 +14,11 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from gostore.client.transfer.local_files import NAME_NOT_ALLOWED, Entry, draft_name
+from gostore.client.transfer.local_files import NAME_NOT_ALLOWED, Entry
 from gostore.core import file_name_encoding
 from gostore.system.files.local_metadata import create_link
 from gostore.system.files.local_paths import is_forbidden_name, is_forbidden_on_windows
+from gostore.system.files.replacement import draft_name
 
 SAME: Final = "another name in its directory is the same on this disk"
 NONE: Final = NAME_NOT_ALLOWED

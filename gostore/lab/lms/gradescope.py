@@ -26,6 +26,7 @@ from gostore.lab.lms.submission_folders import submissions_in
 from gostore.lab.lms.submitter_identity import read_secret, seed_of
 from gostore.lab.reports import Row, grade_files, write_gradescope, write_gradescope_failure
 from gostore.system.extras import how_to_install
+from gostore.system.files.replacement import replace_file
 
 READERS: Final = ("ipython",)
 """The extra packages that the autograder needs to read notebooks with magics."""
@@ -66,7 +67,7 @@ def pack(lab: Lab, target: Path, secret: Path | None = None) -> int:
     if secret is not None:
         about["secret"] = read_secret(secret).decode("latin-1")
     target.parent.mkdir(parents=True, exist_ok=True)
-    with zipfile.ZipFile(target, "w", zipfile.ZIP_DEFLATED) as archive:
+    with replace_file(target) as out, zipfile.ZipFile(out, "w", zipfile.ZIP_DEFLATED) as archive:
         for name, text in (("setup.sh", _SETUP), ("run_autograder", _RUN)):
             entry = zipfile.ZipInfo(name, (2020, 1, 1, 0, 0, 0))
             entry.external_attr = 0o100755 << 16

@@ -32,6 +32,10 @@ def write_assignment(lab: Lab, course: Path) -> Path:
     if target.exists():
         raise BadRequest(f"{target} exists; remove it or choose another name for the course")
     own = not (folder("labs") / lab.name).is_dir()
+    if own and not (target.parent / "lab.toml").exists():  # An earlier export may be replaced.
+        for name in PUBLIC:
+            if (target.parent / name).exists():
+                raise BadRequest(f"{target.parent / name} exists; move it or choose another name for the course")
     file = lab.folder / "hidden.py"
     hidden = file.read_text(encoding="utf-8") if own and file.is_file() else ""
     readme = (lab.folder / "README.md").read_text(encoding="utf-8").partition("## How it is graded")[0]

@@ -7,9 +7,7 @@ replace these automatic scores. Scores and extra credit that a teacher has enter
 from __future__ import annotations
 
 import json
-import os
 import sqlite3
-import stat
 from collections.abc import Iterable, Iterator
 from contextlib import closing
 from pathlib import Path
@@ -19,7 +17,7 @@ from gostore.core.errors import BadRequest, NotSupported
 from gostore.lab.lms.nbgrader_penalties import update_penalty
 from gostore.lab.lms.submitter_identity import SUBMITTED, nbgrader_place
 from gostore.lab.reports import Row, feedback
-from gostore.system.files import durability
+from gostore.system.files.replacement import replace_file
 
 AUTOGRADED: Final = "autograded"
 """The name of the folder of executed notebooks, from which nbgrader generates the feedback."""
@@ -150,11 +148,8 @@ def _write_feedback(row: Row) -> str:
         if book["nbformat_minor"] >= 5:
             cell["id"] = _CELL_ID
         book["cells"] = [cell, *(other for other in book["cells"] if _CELL_ID not in other["metadata"])]
-        part, mode = file.with_name(f"{file.name}.{os.getpid()}.part"), stat.S_IMODE(file.stat().st_mode)
-        part.write_text(json.dumps(book, indent=1), encoding="utf-8")
-        file.chmod(mode | stat.S_IWUSR)  # nbgrader makes it read-only, and Windows does not replace such a file
-        durability.replace(part, file)
-        file.chmod(mode)
+        with replace_file(file, follow=False) as out:  # nbgrader has made the file read-only, and it stays so
+            out.write(json.dumps(book, indent=1).encode())
     except (OSError, ValueError, KeyError, TypeError) as error:
         return f"the feedback for {row.file} will lack the reasons for its marks: {type(error).__name__}: {error}"
     return ""

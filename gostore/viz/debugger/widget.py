@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 import traitlets
 
 from gostore.core.errors import GoStoreError
+from gostore.system.files.output_files import FileKind, write_output
 from gostore.system.gc_tuning import collection_paused
 from gostore.viz.assets import build_widget_module
 from gostore.viz.debugger.document import Document, packed
@@ -31,6 +32,10 @@ long run opens at once and the kernel stays available.
 
 ANALYSED_ROWS: Final = 300
 """The turning point of a run with up to this many rows is found without being asked for."""
+
+_SAVED_PAGE: Final = FileKind(
+    "a page that the debugger saved", rb"<!doctype html>.*'none'; script-src 'unsafe-inline';"
+)
 
 PAGE: Final = """<!doctype html>
 <html lang="en">
@@ -103,7 +108,7 @@ class DebuggerWidget(FallbackWidget):
         path = Path(path)
         if path.suffix.lower() != ".html":
             return self.space_time().save(path)
-        path.write_text(self.html(), encoding="utf-8")
+        write_output(path, _SAVED_PAGE, self.html())
         return path
 
 

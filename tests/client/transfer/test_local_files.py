@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 
 from gostore.client.cluster_file import write_record
-from gostore.client.transfer import local_files
 from gostore.client.transfer.local_files import (
     OF_A_CLUSTER,
     SkippedEntries,
@@ -23,6 +22,7 @@ from gostore.client.transfer.local_files import (
 )
 from gostore.core.errors import BadRequest
 from gostore.recovery.copy_detection import refuse_copy
+from gostore.system.files import replacement
 
 OLD_CLUSTER = Path(__file__).parents[2] / "formats" / "v1" / "cluster"
 
@@ -101,7 +101,7 @@ def test_a_mounted_file_gets_the_content(tmp_path: Path, monkeypatch: pytest.Mon
 
 def test_what_a_killed_process_has_left_is_in_nobodys_way(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """In a container, the next process may have its number."""
-    monkeypatch.setattr(local_files, "_DRAFTS", iter(range(10)))
+    monkeypatch.setattr(replacement, "_DRAFTS", iter(range(10)))
     for number in (0, 2, 4):
         (tmp_path / f".gostore-{os.getpid()}-{number}.part").write_text("mine")
     root = os.fsencode(tmp_path)

@@ -1,0 +1,66 @@
+"""Writes results to paths that the user names, without destroying what is there.
+
+An existing file is replaced only if it is of the kind that is being written, and only once the new content is complete.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import re
+import stat
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from typing import IO, Final, NamedTuple
+
+from gostore.system.files.replacement import replace_file, status_of
+
+HEAD_SIZE_BYTES: Final = 4096
+"""How much of an existing file is read to determine its kind."""
+
+
+class FileKind(NamedTuple):
+    """A kind of file: its ``name`` in messages, with an article, and a regular expression for its first bytes."""
+
+    name: str
+    head: bytes
+
+
+def check_kind(path: str | os.PathLike[str], kind: FileKind) -> None:
+    """Raise ``FileExistsError`` if ``path`` is a regular file that is neither empty nor of this kind."""
+    if not _has_content(path):
+        return
+    with open(path, "rb") as file:
+        if not re.match(kind.head, file.read(HEAD_SIZE_BYTES), re.DOTALL):
+            reason = f"it exists and is not {kind.name}, so it was left unchanged; delete it or choose another name"
+            raise FileExistsError(errno.EEXIST, reason, os.fspath(path))
+
+
+@contextmanager
+def open_output(path: str | os.PathLike[str], kind: FileKind | None) -> Iterator[IO[bytes]]:
+    """Yield a binary file for the new content of ``path``. If the block fails, the old content remains.
+
+    ``kind`` is None if the file's name already determines its kind. Raises ``OSError``; see also :func:`check_kind`.
+    """
+    if os.path.exists(path) and not _has_content(path):
+        # A device, a pipe or an empty file has nothing to lose, and the caller may have it open already.
+        with open(path, "wb") as file:
+            yield file
+        return
+    if kind is not None:
+        check_kind(path, kind)
+    if os.path.exists(path) and not os.access(path, os.W_OK):  # A rename would ignore that the file is read-only.
+        raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), os.fspath(path))
+    with replace_file(path) as draft:
+        yield draft
+
+
+def write_output(path: str | os.PathLike[str], kind: FileKind | None, text: str | Iterable[str]) -> None:
+    """Write a text, or its successive parts, as UTF-8. See :func:`open_output`."""
+    with open_output(path, kind) as file:
+        file.writelines(part.encode() for part in ([text] if isinstance(text, str) else text))
+
+
+def _has_content(path: str | os.PathLike[str]) -> bool:
+    status = status_of(os.fsencode(path), follow=True)
+    return status is not None and stat.S_ISREG(status.st_mode) and status.st_size > 0
