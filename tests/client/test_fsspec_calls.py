@@ -46,6 +46,19 @@ def _round(fs: AbstractFileSystem, path: str, target: str, scratch: Path, **opti
     return found
 
 
+def _move(fs: AbstractFileSystem, path: str, target: str) -> None:
+    """The local ``mv`` refuses to merge two directories, which its ``copy`` does. That case is a copy and a removal."""
+    merged = f"{target}/{os.path.basename(path)}"
+    if isinstance(fs, LocalFileSystem) and fs.isdir(path) and fs.isdir(merged):
+        for entry in Path(path).rglob("*"):
+            other = merged / entry.relative_to(path)
+            if other.exists() and other.is_dir() != entry.is_dir():
+                raise FileExistsError(other)
+        AbstractFileSystem.mv(fs, path, target, recursive=True)
+    else:
+        fs.mv(path, target, recursive=True)
+
+
 Call = Callable[[AbstractFileSystem, str, str, int, Path], Any]
 """With two paths, a number from 0 to 7, and a local path that does not exist."""
 
@@ -70,7 +83,7 @@ CALLS: dict[str, Call] = {
     "ls": lambda fs, a, b, n, _: sorted(fs.ls(a, detail=n > 3), key=str),
     "makedirs": lambda fs, a, b, n, _: fs.makedirs(a, exist_ok=n > 3),
     "mkdir": lambda fs, a, b, n, _: fs.mkdir(a, create_parents=n > 3),
-    "mv": lambda fs, a, b, n, _: fs.mv(a, b, recursive=True) and None,
+    "mv": lambda fs, a, b, n, _: _move(fs, a, b),
     "open": lambda fs, a, b, n, _: _read(fs, a) if n > 2 else _written(fs, a, ("wb", "ab", "xb")[n]),
     "pipe": lambda fs, a, b, n, _: fs.pipe({a: b"a" * n}) and None,
     "pipe_file": lambda fs, a, b, n, _: fs.pipe_file(a, b"12345678"[:n], mode="create" if n > 3 else "overwrite"),
