@@ -9,7 +9,7 @@ from typing import Any
 from gostore.check.custom_model import is_custom_model
 from gostore.check.deliveries import Delivered, is_delivery_check
 from gostore.check.delivery_answers import check_deliveries
-from gostore.check.history import History, failures_of
+from gostore.check.history import History, failures_of, validate_depth
 from gostore.check.history_answers import check_history, prepare_history
 from gostore.check.inconclusive_reasons import why_nodes_failed, why_nothing_completed
 from gostore.check.initial_value import FROM_HISTORY
@@ -20,10 +20,12 @@ from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied, as_calls, delivered, replied
 from gostore.core.errors import BadRequest
 from gostore.core.verdict import INCONCLUSIVE, VIOLATED, CheckCoverage
+from gostore.system.files.input_limits import deep_values
 
 __all__ = ["Answer", "check", "invariant_violation"]
 
 
+@deep_values
 def check(
     what: Any,
     model: Any = None,
@@ -63,7 +65,7 @@ def check(
     or if there is nothing to judge: no completed operation, no delivery, or no running node.
 
     Raises :class:`BadRequest` if the history contains operations that the model does not have, if ``what`` lacks what a
-    property needs, or for a specification with ``peek``.
+    property needs, for a value that is nested more than 700 levels deep, or for a specification with ``peek``.
     """
     is_cluster = hasattr(what, "history") and not isinstance(what, History)
     run = what if is_cluster else getattr(what, "run", None)
@@ -135,6 +137,7 @@ def _check_observations(source: Any, run: Any, spec: Specification, strict: bool
             remedy = "pass consistency='causal'" if spec.check == "causal" else "pass the cluster of a protocol"
             raise BadRequest(f"{spec.check_name!r} is a check of deliveries, which a history lacks; {remedy}")
         return check_deliveries(run.deliveries, run, spec)
+    validate_depth(source, spec.initial)
     if isinstance(spec.check, Replied):
         return _check_function(as_calls(source, spec.kinds), spec)
     history = prepare_history(source, spec.check, spec.kinds)

@@ -22,20 +22,25 @@ return::
 ``result``, ``error`` and ``time_s`` are optional and default to null. ``model`` defines the meaning of the operations:
 it is a name in :data:`gostore.check.models.MODELS`, or ``transactions`` (:mod:`gostore.check.txn.transactions`).
 If nodes died of an exception during the run, the header also has ``failures``, a list of their descriptions.
+:mod:`gostore.system.files.input_limits` limits the nesting depth of values and the length of lines.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, fields
 from enum import StrEnum
-from operator import itemgetter
+from itertools import chain
+from operator import attrgetter, itemgetter
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.protocol.value_json import from_json_field, to_json_field
+from gostore.protocol.value_text import stable_repr
+from gostore.protocol.value_walk import is_deeper
+from gostore.system.files.input_limits import DEPTH_MAX, SHALLOWER, LimitedInput, LimitExceeded, deep_values, json_line
 
 T = TypeVar("T")
 
@@ -43,7 +48,12 @@ FORMAT: Final = 1
 OPERATIONS_MAX: Final = 1_000_000
 """The most operations that one history can hold. Each takes about half a kilobyte of memory."""
 
+PLACE: Final = "{name}:{line}"
+"""How an error names a line of a history file."""
+
 _FIELDS: Final = frozenset({"type", "id", "process", "kind", "key", "argument", "result", "error", "time_s"})
+
+_values_of: Final = attrgetter("key", "argument", "result")
 
 NOTES: Final = frozenset(
     {
@@ -211,9 +221,10 @@ class History:
         return [(o, begins) for _, o, begins in sorted(events, key=itemgetter(0))]
 
     def dump(self) -> Iterator[str]:
-        """Yield the history as JSON lines. Raises :class:`BadRequest` for a value that JSON cannot represent."""
+        """Yield the history as JSON lines. Raises :class:`BadRequest` for a value that a file cannot hold."""
         failures = self.node_failures()
-        yield _line({"gostore_history": FORMAT, "model": self.model} | ({"failures": failures} if failures else {}))
+        header = {"gostore_history": FORMAT, "model": self.model} | ({"failures": failures} if failures else {})
+        yield _line(header, "the header")
         for o, begins in self.moments():
             if begins:
                 line = {"type": "invoke", "id": o.id, "process": o.process, "kind": o.kind, "key": o.key}
@@ -221,7 +232,7 @@ class History:
             else:
                 line = {"type": o.outcome.value, "id": o.id, "result": o.result, "time_s": o.returned_s}
                 line |= {"error": o.error} if o.error else {}
-            yield _line(line)
+            yield _line(line, f"operation {o.id}")
 
     def save(self, path: str | Path) -> None:
         """Write the history to a file that ``gostore check`` can read. Raises ``OSError`` or :class:`BadRequest`."""
@@ -230,9 +241,14 @@ class History:
     @classmethod
     def load(cls, lines: Iterable[str], name: str = "history") -> History:
         """Read a history that :meth:`dump` has written. Raises a :class:`BadRequest` that names the faulty line."""
+        with LimitedInput(name, PLACE) as source:
+            return cls._load(source.text_lines(lines) if hasattr(lines, "read") else lines, name, source)
+
+    @classmethod
+    def _load(cls, lines: Iterable[str], name: str, source: LimitedInput) -> History:
         numbered = ((number, line) for number, line in enumerate(lines, 1) if line.strip())
         start, first = next(numbered, (1, ""))
-        match _parse(first):
+        match _parse(source, first, start):
             case {"gostore_history": 1, "model": str(model), **rest}:
                 history = cls(model)
                 failures = rest.get("failures", [])
@@ -244,8 +260,9 @@ class History:
             case _:
                 raise line_error(name, start, '{"gostore_history": 1, "model": NAME}', first)
         for number, line in numbered:
+            parsed = _parse(source, line, number)
             try:
-                history._take(_parse(line))
+                history._take(parsed)
             except BadRequest as error:
                 raise line_error(name, number, error.message, line) from None
         return history
@@ -271,6 +288,15 @@ class History:
                 raise BadRequest('{"type": "invoke", "id", "process", "kind"} or {"type": "ok|fail|info", "id"}')
 
 
+def validate_depth(history: Collection[Operation] | History, initial: Any = None) -> None:
+    """Raise :class:`LimitExceeded` if a value of the history, or ``initial``, has more than ``DEPTH_MAX`` levels."""
+    if is_deeper([initial], DEPTH_MAX):
+        raise LimitExceeded(f"initial: expected {SHALLOWER}")
+    if is_deeper(chain.from_iterable(map(_values_of, history)), DEPTH_MAX):
+        first = next(operation for operation in history if is_deeper(_values_of(operation), DEPTH_MAX))
+        raise LimitExceeded(f"operation {first.id} of process {first.process}: expected {SHALLOWER}")
+
+
 def failures_of(run: Any) -> list[str]:
     """Describe each exception of which a node of the cluster ``run`` died. Only protocol clusters report them."""
     return list(run.node_failures()) if hasattr(run, "node_failures") else []
@@ -286,9 +312,9 @@ def line_error(name: str, line: int, expected: str, found: str) -> BadRequest:
     return BadRequest(f"{name}:{line}: expected {expected}; found {found.strip()[:120]!r}", file=name, line=line)
 
 
-def _parse(line: str) -> Any:
+def _parse(source: LimitedInput, line: str, number: int) -> Any:
     try:
-        parsed = json.loads(line)
+        parsed = source.parse(line, number, 1)
         has_typed = isinstance(parsed, dict) and "$packed" in line
         return {name: from_json_field(part) for name, part in parsed.items()} if has_typed else parsed
     except (ValueError, RecursionError):
@@ -304,11 +330,12 @@ def _number(value: Any) -> float | None:
 _dumps: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode
 
 
-def _line(value: Any) -> str:
+@deep_values
+def _line(value: Any, what: str) -> str:
     try:
         try:
-            return _dumps(value) + "\n"
+            return json_line(value, _dumps, 1, what)
         except TypeError:
-            return _dumps({name: to_json_field(part) for name, part in value.items()}) + "\n"
+            return json_line({name: to_json_field(part) for name, part in value.items()}, _dumps, 1, what)
     except (TypeError, ValueError) as error:
-        raise BadRequest(f"a history holds JSON values only, not {value!r:.200} ({error})") from None
+        raise BadRequest(f"a history holds JSON values only, not {stable_repr(value, 200):.200} ({error})") from None

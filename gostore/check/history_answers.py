@@ -35,10 +35,12 @@ from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.violation_summary import links_of, summarize_violation
 from gostore.core.errors import BadRequest
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage
+from gostore.system.files.input_limits import deep_values
 
 _OF_TRANSACTIONS: Final = (TRANSACTIONS, REGISTERS)
 
 
+@deep_values
 def prepare_history(history: History, model: Any, kinds: Mapping[str, str | None] | None = None) -> History:
     """Convert requests, and transactions that are lists of steps, to the operations that the checkers take.
 
@@ -54,6 +56,7 @@ def prepare_history(history: History, model: Any, kinds: Mapping[str, str | None
     return as_model(history, model, kinds)
 
 
+@deep_values
 def judge(
     history: History,
     model: Any = None,
@@ -107,6 +110,7 @@ def judge_consistency(
     return check_consistency(history, model, consistency, initial=initial, steps_max=steps_max, explained=explained)
 
 
+@deep_values
 def check_history(
     history: History, model: Any, consistency: str | None, *, strict: bool, steps_max: int, initial: Any
 ) -> Answer:

@@ -9,7 +9,7 @@ from gostore.core.errors import BadRequest
 
 
 @click.command()
-@click.argument("what", type=click.Choice(["launch", "sim", "db", "rpc", "fs", "explore", "debugger"]))
+@click.argument("what", type=click.Choice(["launch", "sim", "db", "rpc", "fs", "explore", "debugger", "journal"]))
 @click.option(
     "--vs",
     default="",
@@ -20,13 +20,14 @@ from gostore.core.errors import BadRequest
 @click.option(
     "--full",
     is_flag=True,
-    help="For sim: also measure memory growth and 1,000 members (half an hour). For explore: also 12 managers.",
+    help="For sim: also measure memory growth and 1,000 members (half an hour). For explore: also 12 managers. "
+    "For journal: a million events.",
 )
 @command
 def bench(what: str, vs: str, rounds: int, full: bool) -> None:
     """Run a benchmark, comparing GoStore with other systems in the same run. A ratio above 1 favours GoStore."""
     peers = [peer for peer in vs.split(",") if peer]
-    if full and what not in ("sim", "explore"):
+    if full and what not in ("sim", "explore", "journal"):
         raise BadRequest(f"--full: `bench {what}` has no extended version; leave it out")
     if what == "sim":
         from gostore.bench.sim import bench_sim
@@ -46,6 +47,12 @@ def bench(what: str, vs: str, rounds: int, full: bool) -> None:
         if peers:
             raise BadRequest(f"--vs {vs}: `bench debugger` compares with its targets; leave it out")
         cases = bench_debugger(rounds=rounds, progress=say)
+    elif what == "journal":
+        from gostore.bench.journal import bench_journal
+
+        if peers:
+            raise BadRequest(f"--vs {vs}: `bench journal` has no other system to compare with; leave it out")
+        cases = bench_journal(rounds=rounds, full=full, progress=say)
     else:
         from gostore.bench.db import bench_db
         from gostore.bench.fs import bench_fs

@@ -94,6 +94,7 @@ def check(
     from gostore.check import read_history
     from gostore.check.consistency.hierarchy import validate_consistency
     from gostore.check.custom_model import CustomModel
+    from gostore.check.history import validate_depth
     from gostore.check.history_answers import check_history, prepare_history
     from gostore.check.initial_value import FROM_HISTORY
     from gostore.check.request_mapping import MODEL
@@ -111,6 +112,7 @@ def check(
         raise BadRequest(f"{file} holds requests to a protocol: name their model, for example --model lock")
     history = prepare_history(history, custom_model or model)
     first_value = FROM_HISTORY if initial is None else json_or_text(initial)
+    validate_depth((), first_value)  # the reader has checked the operations
     answer = check_history(
         history, custom_model or model, consistency, strict=strict, steps_max=steps, initial=first_value
     )

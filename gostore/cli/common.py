@@ -16,6 +16,7 @@ from gostore.client.status import health
 from gostore.core.errors import GoStoreError, Timeout, Unavailable
 from gostore.core.glossary import pointer
 from gostore.core.verdict import USAGE_STATUS
+from gostore.system.files.input_limits import LimitExceeded
 
 INTERRUPTED: Final = 130
 """The exit status after Ctrl-C, following the shell's convention (128 + SIGINT)."""
@@ -50,6 +51,8 @@ def json_or_text(text: str) -> Any:
         return json.loads(text)
     except ValueError:
         return text
+    except RecursionError:
+        raise LimitExceeded(f"{text:.20}...: this value is nested too deeply; flatten it") from None
 
 
 class UsageFailure(click.ClickException):
@@ -78,7 +81,10 @@ def on_cluster(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def clear_errors(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Decorate a command so that an expected error prints a message and exits with 1, without a traceback."""
+    """Decorate a command so that an expected error prints a message and exits with 1, without a traceback.
+
+    A file beyond the limits on nesting depth and line length exits with 2, because 1 can mean a violation.
+    """
 
     @functools.wraps(function)
     def run(*args: Any, as_json: bool = False, **kwargs: Any) -> Any:
@@ -87,9 +93,8 @@ def clear_errors(function: Callable[..., Any]) -> Callable[..., Any]:
         except GoStoreError as error:
             words = "" if as_json else pointer(error.message)
             print_json({"error": error.code, "message": error.message, "definite": error.definite})
-            raise click.ClickException(
-                escape_control_characters(f"{error.message}\n{words}".rstrip("\n"), lines=True)
-            ) from None
+            failure = UsageFailure if isinstance(error, LimitExceeded) else click.ClickException
+            raise failure(escape_control_characters(f"{error.message}\n{words}".rstrip("\n"), lines=True)) from None
         except BrokenPipeError:  # The reader, such as `head`, has closed the pipe. Click exits silently.
             raise
         except OSError as error:

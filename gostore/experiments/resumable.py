@@ -1,7 +1,8 @@
 """Resumable series of runs: each finished run is one JSON line of a result file, and a restart runs only the rest.
 
 Sweeps and soak tests share this file format. If a process is killed while it writes, the last line is incomplete; that
-line is dropped and its run is repeated. A file with any other content is rejected and left unchanged.
+line is dropped and its run is repeated. A file with any other content is rejected and left unchanged, and so is
+one beyond the limits of :mod:`gostore.system.files.input_limits`.
 """
 
 from __future__ import annotations
@@ -13,13 +14,19 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import IO, Any, TypeVar
+from typing import IO, Any, Final, TypeVar
 
 from gostore.core.errors import BadRequest, GoStoreError
+from gostore.system.files.input_limits import LimitedInput, deep_values, json_line
 from gostore.system.process_pool import LostJob, Pool
 
 Row = dict[str, Any]
 Plan = TypeVar("Plan")
+
+_ENCLOSING: Final = 2
+"""The levels around a value: the row, and its ``settings`` or ``values``."""
+
+_encode: Final = json.JSONEncoder(separators=(",", ":")).encode
 
 
 def rows_in(lines: IO[bytes], name: str | Path, fields: Sequence[str], complaint: str) -> tuple[list[Row], int]:
@@ -30,34 +37,29 @@ def rows_in(lines: IO[bytes], name: str | Path, fields: Sequence[str], complaint
     """
     rows, size = [], 0
     lines.seek(0)
-    for number, line in enumerate(lines, 1):
-        is_complete = line.endswith(b"\n")
-        if not is_complete:
-            line = line.rstrip(b"\0")  # After a power failure, some file systems fill unwritten blocks with zeros.
-            if _is_start_of_row(line, fields):
-                break
-        if line.strip():
+    with LimitedInput(name) as source:
+        for number, line in source.byte_lines(lines):
+            is_complete = line.endswith(b"\n")
+            if not is_complete:
+                line = line.rstrip(b"\0")  # After a power failure, some file systems fill unwritten blocks with zeros.
             try:
-                row = dict(json.loads(line))
-            except (ValueError, TypeError, RecursionError) as error:
+                row = dict(source.parse(line, number, _ENCLOSING)) if line.strip() else None
+            except (ValueError, TypeError) as error:
+                if not is_complete and _is_start_of_row(line, fields):
+                    break
                 raise BadRequest(f"{name}, line {number}: {complaint}: {error!s:.100}") from None
-            if missing := [field for field in fields if field not in row]:
-                raise BadRequest(f"{name}, line {number}: {complaint}; it has no {', '.join(missing)}")
-            rows += [row] if is_complete else []
-        size += len(line) if is_complete else 0
+            if row is not None:
+                if missing := [field for field in fields if field not in row]:
+                    raise BadRequest(f"{name}, line {number}: {complaint}; it has no {', '.join(missing)}")
+                rows += [row] if is_complete else []
+            size += len(line) if is_complete else 0
     return rows, size
 
 
 def _is_start_of_row(line: bytes, fields: Sequence[str]) -> bool:
-    """Return whether an unterminated line is what an interrupted write of a row leaves behind."""
+    """Return whether an unterminated line that is not JSON is what an interrupted write of a row leaves behind."""
     starts = [b'{"%s":' % field.encode() for field in fields]
-    if not any(line.startswith(start) or start.startswith(line) for start in starts):
-        return False
-    try:
-        json.loads(line)
-    except (ValueError, RecursionError):
-        return True
-    return False
+    return any(line.startswith(start) or start.startswith(line) for start in starts)
 
 
 def read_rows(file: Path, fields: Sequence[str], complaint: str) -> list[Row]:
@@ -79,14 +81,19 @@ def open_result_file(file: Path) -> Iterator[IO[bytes]]:
         yield lines
 
 
+@deep_values
 def write_rows(lines: IO[bytes], rows: Iterable[Row]) -> None:
-    """Append rows to an open result file that :func:`rows_in` has accepted, after dropping an incomplete last row."""
+    """Append rows to an open result file that :func:`rows_in` has accepted, after dropping an incomplete last row.
+
+    Raises :class:`BadRequest`, and writes nothing, if a row is beyond the limits.
+    """
+    text = "".join(json_line(row, _encode, _ENCLOSING, f"the row of seed {row.get('seed')}") for row in rows)
     if lines.seek(0, os.SEEK_END):
         lines.seek(-1, os.SEEK_END)
         if lines.read(1) != b"\n":
             lines.seek(0)
             lines.truncate(lines.read().rfind(b"\n") + 1)
-    lines.write(b"".join(json.dumps(row, separators=(",", ":")).encode() + b"\n" for row in rows))
+    lines.write(text.encode())
     lines.flush()
 
 

@@ -88,6 +88,16 @@ def _parts_of(value: Any) -> Iterable[Any] | None:
     return None if fields is None else fields.values()
 
 
+def is_deeper(values: Iterable[Any], depth_max: int) -> bool:
+    """Return whether any of the values has more than ``depth_max`` levels. One that contains itself has."""
+    for _ in range(depth_max + 1):
+        distinct = {id(value): value for value in values if type(value) not in ATOMS}
+        if not distinct or not (containers := [one for one in map(_parts_of, distinct.values()) if one is not None]):
+            return False
+        values = chain.from_iterable(containers)
+    return True
+
+
 def is_shallow(value: Any, parts_max: int) -> bool:
     """Return whether a value of built-in types has at most :data:`DEPTH_MAX` levels and ``parts_max`` parts.
 

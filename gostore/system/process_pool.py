@@ -23,6 +23,7 @@ from typing import Any, Final, Generic, Self, TypeVar
 
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.system import interpreter, pipe_framing, stdlib_shadowing
+from gostore.system.files.input_limits import deep_values
 from gostore.system.process.guarded_child import GuardedChild
 from gostore.system.process.signals import signal_name
 
@@ -156,6 +157,7 @@ class Worker(Generic[Job, Result]):
             process.close()
 
 
+@deep_values
 def _send(pipe: Any, value: Any) -> None:
     pipe_framing.send(pipe.write, pickle.dumps(value))
 

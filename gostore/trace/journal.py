@@ -304,7 +304,7 @@ class Journal(SyncTwins):
     def save(self, path: str | Path) -> None:
         """Write the events and the ranges of missing ones to a file of JSON lines (:mod:`gostore.trace.journal_file`).
 
-        Raises ``OSError``.
+        Raises ``OSError``, and :class:`BadRequest` for an event that is too large or nested too deeply.
         """
         events = tuple(self)
         gaps = [[gap.node, gap.incarnation, gap.after, gap.upto, gap.reason] for gap in self._gaps]

@@ -100,7 +100,7 @@ def test_what_is_written_is_read_again(history: History) -> None:
         ([HEADER, INVOKE, '{"type": "ok", "id": 0}', '{"type": "info", "id": 0}'], 4, "has not returned"),
         ([HEADER, INVOKE, '{"type": "perhaps", "id": 0}'], 3, '"type"'),
         ([HEADER, INVOKE[:-1] + ', "time_s": "noon"}'], 2, "time_s"),
-        ([HEADER, "[" * 100_000], 2, '"type"'),
+        ([HEADER, "[" * 100_000], 2, "nested at most 700 levels"),
     ],
 )
 def test_a_broken_line_is_named(lines: list[str], number: int, expected: str) -> None:

@@ -29,6 +29,7 @@ from gostore.check.models import BuiltinModel, Model, freeze, model_named
 from gostore.check.shrinking import minimal_subset
 from gostore.core.errors import BadRequest
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED
+from gostore.system.files.input_limits import deep_values
 
 SMALL_HISTORY: Final = 16
 """A longer history is first checked for linearizability, which implies every other model and is faster to confirm."""
@@ -63,6 +64,7 @@ def is_defined_for(consistency: str, model: Model) -> bool:
     return not needs_reads_from or (isinstance(model, BuiltinModel) and model.name in READ_UPDATE_MODELS)
 
 
+@deep_values
 def check_consistency(
     history: History,
     model: Any,

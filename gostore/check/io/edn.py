@@ -11,12 +11,14 @@ import re
 from collections.abc import Iterator
 from typing import Any, Final
 
-DEPTH_MAX: Final = 200
-"""The maximum nesting depth of collections and tags in one EDN form."""
+from gostore.system.files import input_limits
+
+DEPTH_MAX: Final = input_limits.DEPTH_MAX
+"""The maximum nesting depth of collections and tags in one value."""
 
 _TOKEN: Final = re.compile(
     r"""[\s,]*(?:(?P<comment>;[^\n]*)
-    |(?P<string>"(?:[^"\\]|\\.)*")
+    |(?P<string>"[^"\\]*(?:\\.[^"\\]*)*")
     |(?P<open>\#\{|[\[({]|\#:[^\s{]*\{)
     |(?P<close>[\])}])
     |(?P<discard>\#_)
@@ -25,7 +27,8 @@ _TOKEN: Final = re.compile(
     |(?P<atom>[^\s\[\](){}",;]+))""",
     re.VERBOSE | re.DOTALL,
 )
-_VECTOR: Final = re.compile(r"(?:[\s,]+|;[^\n]*)*([\[(])(?=(?:[\s,]+|;[^\n]*)*[\[({#\])])")
+_BLANK: Final = r"[\s,]*(?:;[^\n]*\n[\s,]*)*"
+_VECTOR: Final = re.compile(rf"{_BLANK}([\[(])(?={_BLANK}[\[({{#\])])")
 """Matches the opening bracket of a vector or list that is empty or starts with a collection, skipping comments."""
 
 _INTEGER: Final = re.compile(r"[+-]?\d+N?")
@@ -73,9 +76,13 @@ _CLOSED: Final = object()
 class Reader:
     """An incremental parser for the EDN forms in a string. Its methods raise :class:`EdnSyntaxError` for a syntax
     error.
+
+    Each form encloses its values in ``enclosing`` levels, which do not count towards :data:`DEPTH_MAX`. Parsing is
+    recursive, so deep values need :data:`~gostore.system.files.input_limits.deep_values`.
     """
 
-    def __init__(self, text: str) -> None:
+    def __init__(self, text: str, enclosing: int = 0) -> None:
+        self._outside = -enclosing
         self._text = text
         self._at = 0
         self.start = 0
@@ -84,7 +91,7 @@ class Reader:
     def forms(self) -> Iterator[Any]:
         """Yield each top-level form in turn, setting :attr:`start` to its offset."""
         while True:
-            form = self._form("", 0, outermost=True)
+            form = self._form("", self._outside, outermost=True)
             if form is _END:
                 return
             yield form
@@ -96,7 +103,7 @@ class Reader:
             yield from self.forms()
             return
         self._at = begin.end()
-        while (item := self._form(_ENDS[begin[1]], 1, outermost=True)) is not _CLOSED:
+        while (item := self._form(_ENDS[begin[1]], self._outside, outermost=True)) is not _CLOSED:
             yield item
         yield from self.forms()
 
@@ -125,14 +132,14 @@ class Reader:
                     raise EdnSyntaxError(f"there is a {text} where {end or 'no closing bracket'} was expected", at)
                 return _CLOSED
             if kind == "tag":
-                return self._value(depth, at)
+                return self._value(depth - 1 if outermost else depth, at)  # the tag of a record is not a level
             if kind == "open":
                 return self._collection(text, depth + 1, at)
             return _plain(kind, text, at)
 
     def _value(self, depth: int, at: int) -> Any:
         if depth >= DEPTH_MAX:
-            raise EdnSyntaxError(f"more than {DEPTH_MAX} nested tags and collections", at)
+            raise EdnSyntaxError(f"more than {DEPTH_MAX} nested tags and collections; flatten the value", at)
         form = self._form("", depth + 1)
         if form is _END:
             raise EdnSyntaxError("a tag has no value after it", at)
@@ -140,7 +147,7 @@ class Reader:
 
     def _collection(self, begin: str, depth: int, at: int) -> Any:
         if depth > DEPTH_MAX:
-            raise EdnSyntaxError(f"more than {DEPTH_MAX} nested collections", at)
+            raise EdnSyntaxError(f"more than {DEPTH_MAX} nested collections; flatten the value", at)
         end = _ENDS.get(begin, "}")
         items = []
         while (item := self._form(end, depth)) is not _CLOSED:

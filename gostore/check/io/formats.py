@@ -1,7 +1,8 @@
 """Detect the format of a history file and read it: GoStore's own, or that of another tool.
 
 The readers take lines, not paths; the caller opens the file. The text may be UTF-8, UTF-16 or UTF-32, with or without a
-byte-order mark, with any line endings and with blank lines. The format is detected from the first operation.
+byte-order mark, with any line endings and with blank lines. The format is detected from the first operation. The limits
+of :mod:`gostore.system.files.input_limits` apply to all formats.
 
 * ``gostore``: the format of :mod:`gostore.check.history`, or other tools' operations as JSON objects.
 * ``jepsen``: the output of Jepsen, Knossos, Elle and Maelstrom (:mod:`gostore.check.io.jepsen`): EDN maps,
@@ -12,16 +13,17 @@ byte-order mark, with any line endings and with blank lines. The format is detec
 
 from __future__ import annotations
 
-import json
 import re
-from collections.abc import Callable, Iterable
+from array import array
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
+from itertools import chain, repeat
 from typing import Any, Final
 
 import gostore.check.builtin_models  # noqa: F401 - adds its models
 from gostore.check.custom_model import CustomModel
-from gostore.check.history import History, line_error
-from gostore.check.io.invocation_pairing import HistoryReadOptions
+from gostore.check.history import PLACE, History, line_error
+from gostore.check.io.invocation_pairing import HistoryLine, HistoryReadOptions
 from gostore.check.io.jepsen import (
     LOG_LINE,
     MAP_LINE,
@@ -35,11 +37,12 @@ from gostore.check.models import MODELS
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.txn.transactions import transaction_of
-from gostore.core.encoding_detection import encoding_of
 from gostore.core.errors import BadRequest
+from gostore.system.files import input_limits
+from gostore.system.files.input_limits import LimitedInput
+from gostore.system.gc_tuning import collection_paused
 
-LINE_CHARACTERS_MAX: Final = 1 << 20
-
+LINE_CHARACTERS_MAX: Final = input_limits.LINE_CHARACTERS_MAX
 
 _COMMENT: Final = re.compile(r"\s*(?:;|//|#(?:[\s!#]|$))")
 """Matches a comment line: EDN's ``;``, or the ``//`` and ``#`` that people add to history files."""
@@ -56,8 +59,15 @@ def _read_foreign(
     Like the other readers here, this raises :class:`BadRequest` with the file name, the line number and the expected
     form.
     """
-    text = "\n".join(lines)
-    entries = read_maps(text, name) if text.lstrip()[:1] in ("{", "[", "(", "#", ";") else read_log(text, name)
+    _, first, lines = _peek(lines)
+    is_edn = first.lstrip()[:1] in ("{", "[", "(", "#", ";")
+    entries = read_maps("\n".join(lines), name) if is_edn else read_log(lines, name)
+    return _foreign_history(entries, name, reading, models, expected)
+
+
+def _foreign_history(
+    entries: list[HistoryLine], name: str, reading: HistoryReadOptions, models: tuple[str, ...], expected: str
+) -> History:
     if isinstance(reading.model, str) and reading.model not in (*MODELS, TRANSACTIONS):
         raise BadRequest(f"there is no model {reading.model!r}; there are {', '.join(MODELS)}")
     if not entries and reading.model is None:
@@ -69,11 +79,16 @@ def _read_foreign(
 
 def _read_gostore(lines: Iterable[str], name: str, reading: HistoryReadOptions) -> History:
     """Read a history in GoStore's format and validate it against its model, or read other tools' JSON operations."""
-    lines = list(lines)
-    objects = _json_operations(lines)
-    if objects is not None:
-        return history_of(read_objects(objects, name), name, MAP_LINE, models=_MAP_MODELS, reading=reading)
-    history = History.load(lines, name)
+    start, first, lines = _peek(lines)
+    source = LimitedInput(name, PLACE)
+    if first.lstrip().startswith("["):
+        entries = read_objects(source.array_items("\n".join(lines), 1), name)
+        return _foreign_history(entries, name, reading, _MAP_MODELS, MAP_LINE)
+    if _is_foreign_operation(_object(source, start, first)):
+        objects = ((number, _object(source, number, line)) for number, line in enumerate(lines, 1) if line.strip())
+        return _foreign_history(read_objects(objects, name), name, reading, _MAP_MODELS, MAP_LINE)
+    numbers = array("q")
+    history = History.load(_numbering(lines, numbers), name)
     if history.model == REQUESTS or isinstance(reading.model, CustomModel):
         return history
     if history.model != TRANSACTIONS and history.model not in MODELS:
@@ -88,37 +103,36 @@ def _read_gostore(lines: Iterable[str], name: str, reading: HistoryReadOptions) 
         except BadRequest as error:
             # The non-blank lines are the header, followed by one line for each position in the history.
             position = 1 + (operation.invoked if operation.returned is None else operation.returned)
-            line = [number for number, text in enumerate(lines, 1) if text.strip()][position]
+            line = numbers[position]
             raise BadRequest(f"{name}:{line}: {error.message}", file=name, line=line) from None
     return history
 
 
-def _json_operations(lines: list[str]) -> list[tuple[int, Any]] | None:
-    """Parse other tools' JSON operations into (line number, object) pairs.
+def _peek(lines: Iterable[str]) -> tuple[int, str, Iterator[str]]:
+    """Return the number and the text of the first line that is not blank, or 0 and "", and an iterator of all lines."""
+    rest = iter(lines)
+    number, first = next(((number, line) for number, line in enumerate(rest, 1) if line.strip()), (0, ""))
+    return number, first, chain(repeat("", number - 1), [first], rest)
 
-    Return None if the lines are in GoStore's own format, or are not JSON.
-    """
-    first = next((line for line in lines if line.strip()), "")
-    try:
-        if first.lstrip().startswith("["):
-            items = json.loads("\n".join(lines))
-            return [(1, item) for item in items] if isinstance(items, list) and items else None
-        first_object = json.loads(first)
-    except (ValueError, RecursionError):
-        return None
-    if (
-        not isinstance(first_object, dict)
-        or "gostore_history" in first_object
-        or not {"f", "process", "value"} & set(first_object)
-    ):
-        return None
-    objects = []
+
+def _numbering(lines: Iterable[str], numbers: array[int]) -> Iterator[str]:
+    """Yield the lines, and append the number of each one that is not blank to ``numbers``."""
     for number, line in enumerate(lines, 1):
-        try:
-            objects += [(number, json.loads(line))] if line.strip() else []
-        except (ValueError, RecursionError):
-            objects.append((number, line))
-    return objects
+        if line.strip():
+            numbers.append(number)
+        yield line
+
+
+def _object(source: LimitedInput, number: int, line: str) -> Any:
+    """Parse a line of JSON. Return any other line unchanged, for the error that quotes it."""
+    try:
+        return source.parse(line, number, 1)
+    except ValueError:
+        return line
+
+
+def _is_foreign_operation(first: Any) -> bool:
+    return isinstance(first, dict) and "gostore_history" not in first and bool({"f", "process", "value"} & set(first))
 
 
 FORMATS: Final[dict[str, Callable[..., History]]] = {
@@ -145,53 +159,29 @@ def read_history(
     observed an absent value. ``model`` selects the model if the names of the operations are ambiguous.
 
     Raises :class:`BadRequest` for a line that cannot be read, with ``name``, the line number and the expected form.
+    That includes a line that is too long or nested too deeply. Pass the open file, so that it is read in pieces.
     """
     if format != "auto" and format not in FORMATS:
         raise BadRequest(f"there is no format {format!r}; there are auto, {', '.join(FORMATS)}")
-    texts = _without_comments(_texts(lines, name))
-    number = next((number for number, text in enumerate(texts, 1) if text.strip()), None)
-    if number is None:
-        raise BadRequest(f"{name}: expected a history; the file is empty")
-    if format == "auto":
-        format = _format_of(texts[number - 1], name, number)
-    return FORMATS[format](texts, name, HistoryReadOptions(refused_cas, nil_unknown, model))
+    with LimitedInput(name, PLACE) as source, collection_paused():
+        number, first, texts = _peek(_without_comments(source.text_lines(lines)))
+        if not number:
+            raise BadRequest(f"{name}: expected a history; the file is empty")
+        if format == "auto":
+            format = _format_of(first, name, number)
+        return FORMATS[format](texts, name, HistoryReadOptions(refused_cas, nil_unknown, model))
 
 
-def _without_comments(texts: list[str]) -> list[str]:
-    """Return the lines with comment lines blanked, which keeps the line numbers.
+def _without_comments(texts: Iterable[str]) -> Iterator[str]:
+    """Yield the lines with comment lines blanked, which keeps the line numbers.
 
     In EDN, only comments before the first operation are blanked, because a later one may be inside a multi-line string.
     """
-    cleaned: list[str] = []
     edn = False
     for text in texts:
-        cleaned.append("" if not edn and _COMMENT.match(text) else text)
-        edn = edn or (text.lstrip()[:1] in ("{", "[", "(", "#") and cleaned[-1] != "" and '"' not in text[:3])
-    return cleaned
-
-
-def _texts(lines: Iterable[str | bytes], name: str) -> list[str]:
-    """Decode the input and return its lines without line endings. Raises :class:`BadRequest` for an overlong line."""
-    raw_lines = list(lines)
-    if any(isinstance(line, bytes) for line in raw_lines):
-        text = _decoded(b"".join(line if isinstance(line, bytes) else line.encode() for line in raw_lines), name)
-    else:
-        text = "".join(line if line.endswith("\n") else f"{line}\n" for line in raw_lines if isinstance(line, str))
-    texts = text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n").split("\n")
-    for number, line in enumerate(texts, 1):
-        if len(line) > LINE_CHARACTERS_MAX and line.lstrip()[:1] not in ("[", "("):
-            raise BadRequest(f"{name}:{number}: expected at most {LINE_CHARACTERS_MAX:,} characters in a line")
-    return texts
-
-
-def _decoded(data: bytes, name: str) -> str:
-    """Decode the bytes, detecting the encoding from a byte-order mark or from zero bytes. The default is UTF-8."""
-    try:
-        return data.decode(encoding_of(data) or "utf-8")
-    except UnicodeDecodeError as error:
-        line = data.count(b"\n", 0, error.start) + 1
-        excerpt = repr(data.split(b"\n")[line - 1][:60])
-        raise line_error(name, line, "text in UTF-8 (or UTF-16 with a byte-order mark)", excerpt) from None
+        cleaned = "" if not edn and _COMMENT.match(text) else text
+        edn = edn or (cleaned.lstrip()[:1] in ("{", "[", "(", "#") and '"' not in text[:3])
+        yield cleaned
 
 
 def _format_of(first: str, name: str, number: int) -> str:

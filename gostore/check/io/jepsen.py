@@ -27,6 +27,7 @@ from gostore.check.history import NOTES, History, Operation, line_error
 from gostore.check.io.edn import EdnSyntaxError, Keyword, Reader, Symbol
 from gostore.check.io.invocation_pairing import ONE_CLIENT, HistoryLine, HistoryReadOptions, finish, pair_completions
 from gostore.check.io.list_append import REGISTERS, transactions_history
+from gostore.system.files.input_limits import deep_values
 
 LOG_LINE: Final = "INFO jepsen.util - PROCESS :invoke|:ok|:fail|:info :read|:write|:cas VALUE"
 MAP_LINE: Final = '{:process N, :type :invoke|:ok|:fail|:info, :f :get|:put|:append, :key "K", :value "V"}'
@@ -47,13 +48,14 @@ _FAMILIES: Final[dict[str, tuple[str, ...]]] = {
 _READS: Final = frozenset({"read", "get", "dequeue", "drain"})
 
 
+@deep_values
 def read_maps(text: str, name: str) -> list[HistoryLine]:
     """Parse a history of EDN maps into its lines. ``name`` is the file name for error messages.
 
     Like the other readers here, this raises :class:`BadRequest` with the file name, the line number and the cause.
     """
     ends = [match.start() for match in re.finditer("\n", text)]
-    reader = Reader(text)
+    reader = Reader(text, enclosing=1)
     entries: list[HistoryLine] = []
     try:
         for form in reader.items():
@@ -66,6 +68,7 @@ def read_maps(text: str, name: str) -> list[HistoryLine]:
     return entries
 
 
+@deep_values
 def read_objects(objects: Iterable[tuple[int, Any]], name: str) -> list[HistoryLine]:
     """Convert (line number, JSON object) pairs into history lines. Raises :class:`BadRequest` for an invalid one."""
     return [entry for line, item in objects for entry in _entry(item, line, name, str(item))]
@@ -116,11 +119,12 @@ def is_log_line(line: str) -> bool:
     return _OPERATION.fullmatch(line.strip()) is not None or _OTHER.match(line.strip()) is not None
 
 
-def read_log(text: str, name: str) -> list[HistoryLine]:
-    """Parse ``history.txt`` or a Jepsen log into history lines, skipping the messages of other loggers."""
+@deep_values
+def read_log(text: str | Iterable[str], name: str) -> list[HistoryLine]:
+    """Parse the text or the lines of ``history.txt`` or a Jepsen log, skipping the messages of other loggers."""
     entries: list[HistoryLine] = []
     foreign = False
-    for number, line in enumerate(text.split("\n"), 1):
+    for number, line in enumerate(text.split("\n") if isinstance(text, str) else text, 1):
         stripped = line.strip()
         parsed = _OPERATION.fullmatch(stripped)
         if parsed is None:

@@ -19,6 +19,7 @@ from gostore.check.linearizability.counterexample import EXPLAIN_EACH, EXPLAIN_S
 from gostore.check.linearizability.search import MEMORY_BYTES_MAX, STEPS_MAX, Budget, Problem, Search, SearchOutcome
 from gostore.check.linearizability.unique_writes import find_contradiction
 from gostore.check.models import FrozenValue, Model, freeze, model_named, show_value
+from gostore.system.files.input_limits import deep_values
 
 FIRST_STEPS: Final = 20_000
 """The budget of model steps per key in the first pass over all keys. Most violations are found with few steps."""
@@ -77,6 +78,7 @@ class Linearizability:
         first = None if self.initial is MODELS_OWN else self.initial
         return {"keys": len(self.keys), "steps": self.steps, "keys_not": bad, "initial": first}
 
+    @deep_values
     def text(self) -> str:
         """Return the verdict as text, with an explanation for each key that is not linearizable or is undecided."""
         labels = {Verdict.LINEARIZABLE: "linearizable", Verdict.NOT: "not linearizable", Verdict.UNKNOWN: "unknown"}
@@ -99,6 +101,7 @@ class Linearizability:
     __str__ = text
 
 
+@deep_values
 def check_linearizable(
     history: History | Iterable[Operation],
     model: Model | type | str | None = None,

@@ -39,6 +39,7 @@ from gostore.check.linearizability.search import (
     open_classes,
 )
 from gostore.check.models import Model, show_operation, show_value
+from gostore.system.files.input_limits import deep_values
 
 EXPLAIN_STEPS_MIN: Final = 300_000
 """The minimum budget of model steps for shrinking one counterexample: about a second."""
@@ -82,6 +83,7 @@ class Counterexample:
     others: int
     minimal: bool
 
+    @deep_values
     def text(self) -> str:
         """Return the counterexample as text: a summary, the start states and a timeline of the operations."""
         name = "" if self.key is None else f"key {show_value(self.key)}: "

@@ -35,6 +35,7 @@ from gostore.check.models import show_value
 from gostore.check.txn.cycles import Edge, components, edges_of, nonadjacent_cycle, shortest_path
 from gostore.check.txn.dependency_graph import Dependencies, dependencies
 from gostore.check.txn.transactions import Transaction, transactions_of
+from gostore.system.files.input_limits import deep_values
 
 TRIES_MAX: Final = 500
 """The most edges per component and cycle type from which a cycle search starts. More tries can find shorter cycles."""
@@ -174,6 +175,7 @@ class Serializability:
         first = None if self.initial is MODELS_OWN else self.initial
         return {"dependencies": self.edges, "anomalies": anomalies, "initial": first}
 
+    @deep_values
     def text(self) -> str:
         """Return the verdict as text, with the anomalies and their cycles, and the reasons for an unknown result."""
         level = self.level or Serializable.SERIALIZABLE.value
@@ -191,6 +193,7 @@ class Serializability:
     __str__ = text
 
 
+@deep_values
 def check_serializable(
     history: History | Iterable[Transaction], *, strict: bool = False, steps_max: int = STEPS_MAX
 ) -> Serializability:

@@ -37,6 +37,7 @@ from gostore.check.txn.reads_from import RegisterValue, find_reads_from, known_o
 from gostore.check.txn.register_checker import NO_ORDER, check_registers, first_values
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.txn.transactions import show_transaction
+from gostore.system.files.input_limits import deep_values
 
 ALWAYS: Final = ("duplicate version", "duplicate elements", "incompatible order", "garbage read", "G0")
 """The anomalies that every isolation level forbids."""
@@ -63,6 +64,7 @@ def forbids(model: str, anomaly: Anomaly) -> bool:
     return True
 
 
+@deep_values
 def check_isolation(
     history: History, level: str, *, initial: Any = FROM_HISTORY, steps_max: int = STEPS_MAX, explained: bool = True
 ) -> Serializability:

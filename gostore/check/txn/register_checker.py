@@ -30,6 +30,7 @@ from gostore.check.txn.checker import Anomaly, Serializability, Serializable, cy
 from gostore.check.txn.greedy_order import GreedyOrderSearch, Order, reads_from_order, real_time_order
 from gostore.check.txn.order_constraints import OrderConstraints, search
 from gostore.check.txn.reads_from import RegisterValue, Txn, find_reads_from, known_order, txn_of
+from gostore.system.files.input_limits import deep_values
 
 FORCED_MAX: Final = 12_000
 """The most transactions for which ordering constraints are inferred. For n transactions that takes 2 * n * n bits."""
@@ -41,6 +42,7 @@ class _OutOfStepsError(Exception):
     """The check has exhausted its budget, so its verdict is "unknown"."""
 
 
+@deep_values
 def check_registers(
     history: History, *, strict: bool = False, steps_max: int = STEPS_MAX, initial: Any = FROM_HISTORY
 ) -> Serializability:

@@ -18,6 +18,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest
+from gostore.protocol.value_walk import is_deeper
+from gostore.system.files.input_limits import DEPTH_MAX, SHALLOWER, deep_values
 from gostore.usercode.capture.pickled_function import PickledFunction
 from gostore.usercode.runtime.error_reports import collecting
 
@@ -115,6 +117,7 @@ def describe(error: BaseException) -> str:
     return f"{type(error).__name__}: {error}{where}"
 
 
+@deep_values
 def to_json_row(result: Any) -> dict[str, Any]:
     """Convert a swept function's result to a dictionary of JSON-serializable column values.
 
@@ -122,6 +125,8 @@ def to_json_row(result: Any) -> dict[str, Any]:
     """
     if result is None:
         return {}
+    if is_deeper(result.values() if isinstance(result, dict) else [result], DEPTH_MAX):
+        raise TypeError(f"the result: expected {SHALLOWER}")
     if not isinstance(result, dict):
         return {"value": to_json_value(result, "the result")}
     for name in result:

@@ -1,1 +1,1 @@
-"""Local files that behave alike on Linux, macOS and Windows: binary descriptors, locks, durability and names."""
+"""Local files that behave alike on Linux, macOS and Windows: descriptors, locks, durability, names and limits."""
