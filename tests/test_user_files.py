@@ -49,12 +49,14 @@ def run_command(*arguments: object) -> None:
 def writers(tmp_path_factory: pytest.TempPathFactory) -> Writers:
     with gs.simulate(2, protocol=Answer) as cluster:
         cluster.ask_sync("n1", "read")
-        recording, journal = cluster.recording_sync(), cluster.events
+        recording, journal, history = cluster.recording_sync(), cluster.events, cluster.history
         diagram = cluster.space_time()
     saved = tmp_path_factory.mktemp("journal") / "run.jsonl"
     journal.save(saved)
     return {
         "run.gsrec": recording.save,
+        "journal.jsonl": journal.save,
+        "history.jsonl": history.save,
         "shiviz.log": lambda path: export_shiviz(journal, path),
         "perfetto.json": lambda path: export_perfetto(journal, path),
         "run.svg": diagram.save,
@@ -99,15 +101,16 @@ def test_a_writer_replaces_its_own_file_atomically(
     assert sorted(os.listdir(tmp_path)) == sorted(writers)
 
 
-def test_an_interrupted_write_keeps_the_old_content(tmp_path: Path) -> None:
+@pytest.mark.parametrize("old", ["old", ""])
+def test_an_interrupted_write_keeps_the_old_content(tmp_path: Path, old: str) -> None:
     def parts() -> Iterator[str]:
         yield "new" * 100_000
         raise KeyboardInterrupt
 
-    (tmp_path / "file").write_text("old")
+    (tmp_path / "file").write_text(old)
     with pytest.raises(KeyboardInterrupt):
         write_output(tmp_path / "file", None, parts())
-    assert {file.name: file.read_text() for file in tmp_path.iterdir()} == {"file": "old"}
+    assert {file.name: file.read_text() for file in tmp_path.iterdir()} == {"file": old}
 
 
 @pytest.mark.skipif(os.name != "posix", reason="needs symbolic links and permission bits")

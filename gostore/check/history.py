@@ -41,6 +41,7 @@ from gostore.protocol.value_json import from_json_field, to_json_field
 from gostore.protocol.value_text import stable_repr
 from gostore.protocol.value_walk import is_deeper
 from gostore.system.files.input_limits import DEPTH_MAX, SHALLOWER, LimitedInput, LimitExceeded, deep_values, json_line
+from gostore.system.files.output_files import FileKind, write_output
 
 T = TypeVar("T")
 
@@ -236,7 +237,7 @@ class History:
 
     def save(self, path: str | Path) -> None:
         """Write the history to a file that ``gostore check`` can read. Raises ``OSError`` or :class:`BadRequest`."""
-        Path(path).write_text("".join(self.dump()), encoding="utf-8")
+        write_output(path, FileKind("a history", rb'\s*\{[^\n]*"gostore_history"'), self.dump())
 
     @classmethod
     def load(cls, lines: Iterable[str], name: str = "history") -> History:

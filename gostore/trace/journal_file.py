@@ -10,8 +10,6 @@ faulty line; the reader never guesses. :mod:`gostore.system.files.input_limits` 
 from __future__ import annotations
 
 import json
-import shutil
-import tempfile
 from collections.abc import Callable, Iterable, Mapping
 from operator import itemgetter
 from pathlib import Path
@@ -21,6 +19,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.events import KINDS, Event
 from gostore.protocol.value_json import from_json_field, to_json_field
 from gostore.system.files.input_limits import LimitedInput, deep_values, json_line
+from gostore.system.files.output_files import FileKind, open_output
 from gostore.system.gc_tuning import collection_paused
 
 FORMAT: Final = "gostore journal"
@@ -38,7 +37,7 @@ _SHARED_MAX: Final = 1 << 16
 _SHARED_TYPES: Final = frozenset({str, int})
 """Floats and booleans are left out, because 1.0 and True are equal to 1."""
 
-_SPOOLED_BYTES_MAX: Final = 1 << 24
+_KIND: Final = FileKind("a journal", rb'\{"format": ?"gostore journal"')
 
 
 @deep_values
@@ -48,16 +47,13 @@ def write(path: Path, header: Mapping[str, Any], events: Iterable[Event]) -> Non
     Raises ``OSError``, or :class:`BadRequest` for an event beyond the limits, which leaves the file unchanged.
     """
     encode = json.JSONEncoder(default=encode_json_fallback).encode
-    with tempfile.SpooledTemporaryFile(_SPOOLED_BYTES_MAX) as lines:
+    with open_output(path, _KIND) as lines:
         lines.write(json_line({"format": FORMAT, "version": VERSION, **header}, encode, 1, "the header").encode())
         for event in events:
             fields = dict(zip(_FIELDS, event.to_wire(), strict=True))
             if event.kind == "deliver":
                 fields["data"] = {name: to_json_field(part) for name, part in event.data.items()}
             lines.write(json_line(fields, encode, _ENCLOSING, f"event {event.seq} of {event.node}").encode())
-        lines.seek(0)
-        with path.open("wb") as file:
-            shutil.copyfileobj(lines, file)
 
 
 def read(path: Path) -> tuple[dict[str, Any], list[Event]]:

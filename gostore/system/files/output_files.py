@@ -10,7 +10,7 @@ import os
 import re
 import stat
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import IO, Final, NamedTuple
 
 from gostore.system.files.replacement import replace_file, status_of
@@ -44,8 +44,13 @@ def open_output(path: str | os.PathLike[str], kind: FileKind | None) -> Iterator
     """
     if os.path.exists(path) and not _has_content(path):
         # A device, a pipe or an empty file has nothing to lose, and the caller may have it open already.
-        with open(path, "wb") as file:
-            yield file
+        try:
+            with open(path, "wb") as file:
+                yield file
+        except BaseException:
+            with suppress(OSError):  # Part of a history could pass for a whole one. Devices cannot be truncated.
+                os.truncate(path, 0)
+            raise
         return
     if kind is not None:
         check_kind(path, kind)

@@ -115,7 +115,8 @@ def test_a_history_in_memory_is_refused_beyond_the_limit(tmp_path: Path) -> None
     cycle: list[Any] = []
     cycle += [cycle, cycle]
     path = tmp_path / "history"
-    path.write_text("kept")
+    write_and_read(1, 1).save(path)
+    kept = path.read_text()
     for value in (nested(DEPTH_MAX + 1), nested(20_000), cycle):
         with pytest.raises(LimitExceeded, match="operation 1 of process 0: .* 700 levels"):
             gs.check(write_and_read(1, value))
@@ -123,7 +124,7 @@ def test_a_history_in_memory_is_refused_beyond_the_limit(tmp_path: Path) -> None
             gs.check(write_and_read(1, 1), initial=value)
         with pytest.raises(BadRequest):
             write_and_read(1, value).save(path)
-    assert path.read_text() == "kept"
+    assert path.read_text() == kept
 
 
 def test_brackets_in_strings_and_wide_values_are_not_depth() -> None:
