@@ -38,7 +38,7 @@ class CheckedMove(LiteralPaths):
     async def _mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **_: Any) -> None:
         path1, path2 = _as_text(path1), _as_text(path2)
         if path1 == path2:
-            return None
+            return
         if isinstance(path1, str) and not await self._is_pattern(path1):
             recursive = True
             source = (await self._info(path1))["name"]
@@ -46,7 +46,8 @@ class CheckedMove(LiteralPaths):
                 (target,) = await self._targets(path1, [source], path2)
                 _check_not_into_itself(source, target)
                 if not await self._exists(target):
-                    return await self._mv_file(source, target)
+                    await self._mv_file(source, target)
+                    return
         moves = await self._plan_move(path1, path2, recursive, maxdepth)
         is_directory = {source: (await self._info(source))["type"] == "directory" for source in moves}
         await self._check_move(moves, is_directory)
@@ -58,7 +59,7 @@ class CheckedMove(LiteralPaths):
         for source in sorted(moves.keys() - moves.values(), reverse=True):
             if is_directory[source] and not await self._ls(source):
                 await self._rmdir(source)
-        return None
+        return
 
     async def _plan_move(self, path1: Any, path2: Any, recursive: bool, maxdepth: int | None) -> dict[str, str]:
         """Return the target of each file and directory that is to be moved."""

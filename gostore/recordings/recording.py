@@ -14,7 +14,7 @@ import zlib
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Final, NamedTuple, Self
+from typing import Any, BinaryIO, Final, NamedTuple, Self, cast
 
 from gostore.core.errors import BadRequest, ConfigError, Corrupt
 from gostore.core.record_file import RecordFileReader, RecordFileWriter
@@ -158,7 +158,7 @@ class Recording:
         try:
             with open_output(path, FileKind("a recording", MAGIC)) as file:
                 facts = {name: value for name, value in vars(self).items() if name != "notes"}
-                RecordingWriter(file, facts).write(self.notes)
+                RecordingWriter(cast(BinaryIO, file), facts).write(self.notes)
         except OSError as error:
             raise ConfigError(f"{path}: cannot be written: {error.strerror}") from None
         return path

@@ -272,6 +272,7 @@ def test_a_column_that_is_taken_is_refused_at_once(tmp_path):
     def taken(seed, path):
         with open(path, "a") as runs:
             runs.write("x")
+        sum(range(300_000))  # without any work, the workers could finish many runs before the first row is looked at
         return {"token": seed}
 
     with pytest.raises(BadRequest, match="'token', which is a column already"):
