@@ -27,14 +27,14 @@ def global_names(node: ast.stmt, *, annotations: bool = True) -> frozenset[str]:
     recognise by name.
     """
     future = ""
+    names = {name for part in ast.walk(node) if isinstance(part, ast.ClassDef) for name in _markers_in(part)}
     if not annotations:  # annotations are strings on the nodes, so their names need not exist
         node = _without_annotations(node)
         future = "from __future__ import annotations\n"
-    names: set[str] = set()
     try:
         scopes = [symbol_table(future + unparse(node))]
     except (SyntaxError, ValueError):  # `await` at the top level, or an integer with too many digits to print
-        return frozenset(part.id for part in ast.walk(node) if isinstance(part, ast.Name))
+        return frozenset(names).union(part.id for part in ast.walk(node) if isinstance(part, ast.Name))
     counted = _counted_in(node)
     while scopes:
         scope = scopes.pop()
@@ -48,7 +48,6 @@ def global_names(node: ast.stmt, *, annotations: bool = True) -> frozenset[str]:
     for part in ast.walk(node):
         if isinstance(part, ast.ClassDef):
             names |= _outer_names(part)
-            names |= _markers_in(part)
     return frozenset(names)
 
 

@@ -73,7 +73,7 @@ def select_explanation(causality: Causality, facts: Sequence[Event], most: int) 
     lost = [
         event for event in causality.events if event.kind == "drop" and event.cause in sent and event.time_s <= end_s
     ]
-    add(_first_of_each_link(lost)[: max(most // 4, WAY_EACH)])
+    add(lost)  # A message that is shown without its loss would seem to be still in flight.
     return [selected[index] for index in sorted(selected)]
 
 
