@@ -60,7 +60,7 @@ def patch(function):
 
 SUM: Final = " + ".join(["1"] * 600)
 BRANCHES: Final = "".join(
-    f"        elif n == {n}: return TOTAL + self.size - self.more() + len(text())\n" for n in range(600)
+    f"        elif n == {n}: return LONG_SUM + self.size - self.more() + len(long_text())\n" for n in range(600)
 )
 
 CELLS: Final[dict[str, list[str]]] = {
@@ -71,8 +71,8 @@ CELLS: Final[dict[str, list[str]]] = {
     "a constant that is changed": ["STEP = 1", mine("10 + STEP"), "STEP = 2"],
     "a constant that is changed back": ["STEP = 1", mine("10 + STEP"), "STEP = 2", "STEP = 1"],
     "a constant that the class has read": ["STEP = 1", "class Mine(Roles):\n    step = STEP\n    def answer(self, more=STEP):\n        return 10 + self.step + more\n", "STEP = 5"],
-    "methods that a decorator adds and renames": [PATCH, "def size(): return 4\nclass Mine(Roles):\n    def answer(self): return 0\n", "@patch\ndef size(self: Mine): return size()", "@patch\ndef __len__(self: Mine): return 2", "@patch\ndef max(self: Mine, *values): return max(values)", "@patch\ndef answer(self: Mine):\n    return self.size() + len(self) + self.max(1, 7)"],
-    "very long expressions": [f"TOTAL = {SUM}\ndef text(): return 'a'{'.strip()' * 250}", f"class Mine(Roles):\n    size: int = {SUM}; more = lambda self: {SUM}\n    def answer(self, n=599):\n        if n < 0: return 0\n{BRANCHES}"],
+    "methods that a decorator adds and renames": [PATCH, "def breadth(): return 4\nclass Mine(Roles):\n    def answer(self): return 0\n", "@patch\ndef breadth(self: Mine): return breadth()", "@patch\ndef __len__(self: Mine): return 2", "@patch\ndef max(self: Mine, *values): return max(values)", "@patch\ndef answer(self: Mine):\n    return self.breadth() + len(self) + self.max(1, 7)"],
+    "very long expressions": [f"LONG_SUM = {SUM}\ndef long_text(): return 'a'{'.strip()' * 250}", f"class Mine(Roles):\n    size: int = {SUM}; more = lambda self: {SUM}\n    def answer(self, n=599):\n        if n < 0: return 0\n{BRANCHES}"],
     "%%time": [mine(11), "%%time\n" + mine(12)],
     "%%capture": [mine(11), "%%capture\n" + mine(12)],
     "%%prun": [mine(11), "%%prun -q\n" + mine(12)],
@@ -84,7 +84,7 @@ CELLS: Final[dict[str, list[str]]] = {
     "two definitions in one cell": [mine(11) + "\n" + mine(12)],
     "inside an if": ["if True:\n" + indent(mine('len("""a\nb\n""") + 8'), "    ")],
     "a subclass without functions": [mine("self.step"), "class First(Mine):\n    step = 1\nclass Second(Mine):\n    step = 2\n", "class Mine(Mine):\n    step = 12\n"],
-    "a dataclass with markers": ["import typing as t\nfrom dataclasses import KW_ONLY, InitVar, dataclass, fields\n@dataclass\nclass Marked:\n    shared: t.ClassVar[list] = [1]\n    seed: InitVar[int] = 0\n    _: KW_ONLY\n    size: int = 2", mine("len(fields(Marked)) + 10 * len(Marked.__match_args__)")],
+    "a dataclass with markers": ["import typing as hints\nfrom dataclasses import KW_ONLY, InitVar, dataclass, fields\n@dataclass\nclass Marked:\n    shared: hints.ClassVar[list] = [1]\n    seed: InitVar[int] = 0\n    _: KW_ONLY\n    size: int = 2", mine("len(fields(Marked)) + 10 * len(Marked.__match_args__)")],
     "a dataclass": [dedent("""
         from dataclasses import dataclass, field
         from typing import ClassVar
