@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 import collections
+import dataclasses
 import functools
 import importlib
 import io
@@ -167,6 +168,8 @@ def pickle_by_value(value: Any, what: str) -> bytes:
         def reducer_override(self, value: Any) -> Any:
             if isinstance(value, types.ModuleType) and type(value) is not types.ModuleType:
                 return importlib.import_module, (value.__name__,)  # a callable package, such as `gs.check`
+            if value is dataclasses.KW_ONLY:  # it is recognized by its identity
+                return getattr, (dataclasses, "KW_ONLY")
             reduced = super().reducer_override(value)
             if reduced is NotImplemented and isinstance(type(value).__init__, types.FunctionType):
                 return _reduce_object(value)
