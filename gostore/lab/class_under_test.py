@@ -282,7 +282,9 @@ class ProtocolSubject(Subject):
         if isinstance(nodes, Mapping):
             scenario: dict[str, Any] = {"nodes": with_protocol(roles_in(nodes), program)}
         else:
-            program.names = None if isinstance(nodes, int) else tuple(nodes)
+            names = None if isinstance(nodes, int) else tuple(nodes)
+            if names != getattr(program, "names", None):  # an external program is immutable, and has no names
+                program.names = names
             scenario = {"nodes": nodes if isinstance(nodes, int) else len(nodes), "protocol": program}
         options.setdefault("callbacks_max", CALLBACKS_MAX)
         cluster = simulate(**scenario, seed=seed, hashed=self.hashed, **options)

@@ -101,7 +101,7 @@ def test_an_inconclusive_check_has_a_label_and_no_run_to_show(tools: ModuleType,
     cells = [
         f'import gostore as gs\nsource = {source!r}\nlab = gs.lab("09")',
         "lab.grade(source, seeds=1)",
-        'lab.grade(source.replace("self.me = me", "self.me, self.ids = me, (n for n in range(9))"), seeds=1)',
+        'lab.grade(source.replace("self.me = me", "self.me, self.ids = me, memoryview(bytes(3))"), seeds=1)',
         "lab.no_order_breaks_it(source)",
     ]
     lab.write("inconclusive.ipynb", cells)
