@@ -127,8 +127,9 @@ def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow:
                 yield out
             return
         _check_name(path)
-        os.makedirs(os.path.dirname(os.path.realpath(encoded) if follow else os.path.abspath(encoded)), exist_ok=True)
-        with replace_file(path, follow=follow, finish=lambda file: apply(file, header or {})) as draft:
+        target = os.path.realpath(encoded) if follow else os.path.abspath(encoded)
+        os.makedirs(os.path.dirname(target), exist_ok=True)
+        with replace_file(target, follow=False, finish=lambda file: apply(file, header or {})) as draft:
             yield draft
     except BrokenPipeError:  # The reader has closed the pipe.
         raise
