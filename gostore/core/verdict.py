@@ -7,7 +7,7 @@ exception is *inconclusive*. Only "holds" is true, and only "holds" exits with s
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal
 
@@ -22,6 +22,20 @@ EXIT_STATUS: Final[Mapping[CheckOutcome, int]] = {HOLDS: 0, VIOLATED: 1, INCONCL
 
 USAGE_STATUS: Final = 2
 """The exit status of a checking command whose arguments or input files are invalid, so that no check ran."""
+
+_STANDARD_TERMS: Final = {
+    "lock": "mutual exclusion",
+    "order": "total order",
+    "total-order": "total order",
+    "fifo": "FIFO order",
+    "causal": "causal order",
+    "once": "at-most-once delivery",
+    "reliable-broadcast": "reliable broadcast",
+    **{model: f"linearizability of the {model}" for model in ("register", "queue", "set", "log", "counter")},
+    "key_value": "linearizability of the key-value store",
+    "transactions": "serializability",
+}
+"""The textbook's name of each property that the argument ``check`` selects with a shorter word."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,8 +66,16 @@ class CheckCoverage:
 class Verdict:
     """The base class of every result that reports whether a property holds.
 
-    A subclass provides three attributes: ``outcome``; ``checked``, a :class:`CheckCoverage`; and ``reason``, which says
-    why the outcome is inconclusive and is empty otherwise.
+    Every result has these members:
+
+    * ``outcome`` is "holds", "violated" or "inconclusive". The result is true only for "holds".
+    * ``summary`` is the verdict in one line. It begins with ``Holds:``, ``Violated:`` or ``Inconclusive:``, and names
+      the property.
+    * ``violation`` describes the violation, and is "" for the other outcomes.
+    * ``reason`` says why the outcome is inconclusive, and is "" for the other outcomes.
+    * ``checked`` is a :class:`CheckCoverage`: the evaluated properties, the bounds and the counts.
+    * ``space_time()`` draws the run, up to the violation if there is one. It raises ``BadRequest`` if there is no run
+      to draw.
     """
 
     __slots__ = ()
@@ -66,6 +88,11 @@ class Verdict:
         def checked(self) -> CheckCoverage: ...
         @property
         def reason(self) -> str: ...
+        @property
+        def violation(self) -> str: ...
+        @property
+        def summary(self) -> str: ...
+        def space_time(self, **options: Any) -> Any: ...
 
     def __bool__(self) -> bool:
         return self.outcome == HOLDS
@@ -83,3 +110,34 @@ class Verdict:
 def outcome_of(violation: object, reason: str) -> CheckOutcome:
     """Return a check's outcome: violated if it found a violation, inconclusive if ``reason`` is set, else holds."""
     return VIOLATED if violation else INCONCLUSIVE if reason else HOLDS
+
+
+def property_term(name: str) -> str:
+    """Return the standard term for a value of ``check``, such as "mutual exclusion" for "lock"; keep other names."""
+    return _STANDARD_TERMS.get(name, name)
+
+
+def verdict_line(outcome: CheckOutcome, properties: str | Iterable[str], detail: str = "") -> str:
+    """Return the ``summary`` of a result. Every engine forms its verdict here.
+
+    ``properties`` names the violated property, or else those that the check was asked for; see :func:`property_term`.
+    ``detail`` is the scope within which they hold, the violation, or the reason::
+
+        Holds: mutual exclusion (6 operations).
+        Holds: mutual exclusion, in every execution within the bounds (3 nodes, 4 requests).
+        Violated: mutual exclusion. n1 and n2 both hold the lock.
+        Inconclusive: no operation completed. Property: mutual exclusion.
+
+    Only the first line of ``detail`` is used. Its case is kept, because it may begin with a name or a user's text.
+    """
+    names = list(dict.fromkeys(map(property_term, [properties] if isinstance(properties, str) else properties)))
+    subject = " and ".join(filter(None, [", ".join(names[:-1]), *names[-1:]]))
+    detail = detail.strip().partition("\n")[0].rstrip(": ")
+    if outcome == HOLDS:
+        sentences = [subject + (" " if detail.startswith("(") else ", " * bool(subject and detail)) + detail]
+    elif outcome == VIOLATED:
+        sentences = [subject, detail]
+    else:
+        sentences = [detail, subject and f"{'Properties' if len(names) > 1 else 'Property'}: {subject}"]
+    ended = [text if text.endswith((".", "!", "?")) else f"{text}." for text in sentences if text]
+    return " ".join([f"{outcome.capitalize()}:", *ended])

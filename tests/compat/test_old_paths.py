@@ -98,7 +98,7 @@ def test_a_program_with_present_paths_never_loads_the_table():
 import sys, gostore as gs, gostore.cli, gostore.launch.process_cluster, gostore.node
 with gs.simulate(1) as cluster:
     cluster.fs.write_sync("/a", b"a")
-print([name for name in sys.modules if name.startswith("gostore.compat")])
+print([name for name in sys.modules if name.startswith("gostore.compat") and name != "gostore.compat.renames"])
 """
     assert run_python("-c", program) == "['gostore.compat']\n"
 

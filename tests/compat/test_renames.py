@@ -1,0 +1,65 @@
+"""The decorators that keep old names of methods, attributes and keywords working."""
+
+import asyncio
+import inspect
+import pickle
+from dataclasses import dataclass, replace
+
+import pytest
+
+from gostore.compat.renames import renamed_keywords, renamed_members
+
+
+@renamed_members(worlds="states", begin="start")
+@dataclass(slots=True)
+class Search:
+    states: int = 0
+
+    def start(self):
+        return ["base"]
+
+
+def test_an_old_attribute_reads_writes_and_constructs():
+    search = Search(worlds=3)
+    assert (search.states, search.worlds, search.begin()) == (3, 3, ["base"])
+    search.worlds = 4
+    assert pickle.loads(pickle.dumps(search)) == Search(4)
+    assert replace(search, worlds=5) == Search(5)
+
+
+def test_old_names_are_not_offered():
+    assert [name for name in dir(Search()) if not name.startswith("_")] == ["start", "states"]
+    assert list(inspect.signature(Search).parameters) == ["states"]
+
+
+def test_a_subclass_may_override_either_name():
+    class Old(Search):
+        def begin(self):
+            return [*super().begin(), "old"]
+
+    class New(Search):
+        def start(self):
+            return [*super().start(), "new"]
+
+    assert Old().start() == Old().begin() == ["base", "old"]
+    assert New().start() == New().begin() == ["base", "new"]
+
+
+def test_an_old_keyword_is_accepted_but_not_together_with_the_present_one():
+    @renamed_keywords(worlds_max="max_states")
+    def explore(*, max_states=1):
+        return max_states
+
+    assert (explore(worlds_max=2), explore(max_states=3), explore()) == (2, 3, 1)
+    assert list(inspect.signature(explore).parameters) == ["max_states"]
+    with pytest.raises(TypeError, match="pass only max_states="):
+        explore(worlds_max=2, max_states=3)
+
+
+def test_a_coroutine_function_stays_one():
+    @renamed_keywords(old="new")
+    async def wait(new):
+        return new
+
+    assert inspect.iscoroutinefunction(wait)
+    assert asyncio.run(wait(old=1)) == 1
