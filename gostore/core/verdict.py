@@ -44,22 +44,30 @@ class CheckCoverage:
 
     ``properties`` names the properties that were evaluated at least once. ``bounds`` holds the limits within which the
     outcome applies, such as ``{"nodes": 3, "crashes": 0}``. ``seen`` counts what the check examined, such as
-    ``{"operations": 12}`` or ``{"states": 4096}``.
+    ``{"operations": 12}`` or ``{"states": 4096}``. ``approximations`` lists what a search has left out within these
+    bounds, as pairs of a cause and a description; a property holds only if there is none.
     """
 
     properties: tuple[str, ...] = ()
     bounds: Mapping[str, Any] = field(default_factory=dict)
     seen: Mapping[str, int] = field(default_factory=dict)
+    approximations: tuple[tuple[str, str], ...] = ()
 
     def to_dict(self) -> dict[str, Any]:
         """Return the record as plain values, for ``--json``."""
-        return {"properties": list(self.properties), "bounds": dict(self.bounds), "seen": dict(self.seen)}
+        return {
+            "properties": list(self.properties),
+            "bounds": dict(self.bounds),
+            "seen": dict(self.seen),
+            "approximations": [{"cause": str(cause), "text": text} for cause, text in self.approximations],
+        }
 
     def __str__(self) -> str:
         parts = [", ".join(self.properties) or "no property"]
         for label, values in (("bounds", self.bounds), ("seen", self.seen)):
             if values:
                 parts.append(f"{label}: {', '.join(f'{name} = {value}' for name, value in values.items())}")
+        parts += [f"approximation ({cause}): {text}" for cause, text in self.approximations]
         return "; ".join(parts)
 
 

@@ -210,6 +210,7 @@ def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchL
         result.sentence += f".{hint}" if found[1].kind == "eventually" and (hint := predicate.hint(config)) else ""
         return result
     undecided = peek_error or next((search.undecided for search in searches if search.undecided), "")
+    undecided = undecided or ("" if limits.stopped else config.observed.approximations.text())
     if not undecided and not limits.stopped and not any(search.is_tested for search in searches):
         undecided = (
             "it is true in every state within the bounds, so nothing was tested; allow more timers, or use always="

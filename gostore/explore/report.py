@@ -73,7 +73,7 @@ class SearchReport:
         """
         coverage = SearchCoverage(self.config, rules)
         vacuous, never = coverage.vacuity(), coverage.unanswered()
-        reason = vacuous or coverage.gap(crashes=self.budget.crashes > 0)
+        reason = vacuous or coverage.gap(crashes=self.budget.crashes > 0) or rules.nodes.approximations.text()
         covered = rules.network if repeats else "growing"
         verdict = f"Inconclusive: {reason}. Searched" if reason else "No order of messages breaks it"
         sentence = f"{verdict}: {self._limits()}; {_NETWORKS[covered]}. {self._size()}, complete."
@@ -90,7 +90,9 @@ class SearchReport:
         result._scope = f"{self._limits()}; {_NETWORKS[covered]}. {self._size()}, complete"
         by_chance = rules.nodes.answers.kind != KINDS[0]  # another sequence has needed a search of its own
         result._doubt = (
-            coverage.pruned_start() or by_chance * f"only {len(KINDS)} sequences of random numbers were tried"
+            coverage.pruned_start()
+            or rules.nodes.approximations.text()
+            or by_chance * f"only {len(KINDS)} sequences of random numbers were tried"
         )
         return self._without_violation(result)
 

@@ -87,7 +87,7 @@ class Setup:
             before = summarize_initial_history(judge, self.start, names, others)
         if self.peek is not None:
             requests[PEEK] = self.peek, ()
-        nodes = NodeTransitions(list(self.programs), names, requests, self.parts, answers)
+        nodes = NodeTransitions(list(self.programs), names, requests, self.parts, answers, self.observed.approximations)
         clients = Clients([list(asks) for asks in self.asks], judge, before)
         kind = AgreementRules if isinstance(judge, AgreementMonitor) and judge.rejects_conflicts else Rules
         return kind(nodes, clients, network, budget, self.peek, self.start, Steering.of(self.spec))

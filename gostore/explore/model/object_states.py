@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, Final, NamedTuple, Protocol, cast, runtime_checkable
 
 from gostore.core.errors import PolicyError
+from gostore.explore.model.approximations import Approximation, Cause
 from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
 from gostore.explore.model.node_instance import CALLS, CLOCK, NAMES, HiddenStateFound, NodeInstance
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
@@ -58,12 +59,14 @@ class CallbackResult(NamedTuple):
     """The result of running one callback: the object's next state and the actions that it issued.
 
     ``app`` is the number of that state, or -1 if the node has failed. ``batches`` groups the actions: each batch is
-    released when the save in the previous batch is on disk.
+    released when the save in the previous batch is on disk. ``approximations`` says which other results the callback
+    might have had.
     """
 
     app: int
     batches: list[list[Action]]
     facts: StateFacts = StateFacts()
+    approximations: tuple[Approximation, ...] = ()
 
 
 class Callbacks(Protocol):
@@ -125,6 +128,8 @@ class LocalCallbacks:
         self._past_reads: Iterator[float] | None = None
         """The remaining clock readings of a simulated node whose inputs are being replayed."""
         self._named = 0
+        self._approximations: dict[Approximation, None] = {}
+        """The approximations of the running callback."""
         self._states: list[tuple[NodeInstance, FrozenState | Recipe]] = []
         self._facts: list[StateFacts] = []
         self._numbers: dict[Any, int] = {}
@@ -282,8 +287,13 @@ class LocalCallbacks:
         self._answers.source = None if seed is None else random.Random(seed)
         return self._answers.used
 
+    def record(self, cause: Cause, text: str) -> None:
+        """Record that the running callback has other possible results, which the search does not explore."""
+        self._approximations[Approximation(cause, text)] = None
+
     def _begin(self, node: int, clock_s: float) -> None:
         self._clock_s = clock_s
+        self._approximations.clear()
         self._answers.place = node
         self._named = self._answers.names["next"]
         self._answers.begin()
@@ -299,7 +309,7 @@ class LocalCallbacks:
         if instance.core.failed:
             return CallbackResult(-1, batches)
         number = self._remember(instance, origin, batches)
-        return CallbackResult(number, batches, self._facts[number])
+        return CallbackResult(number, batches, self._facts[number], tuple(self._approximations))
 
     @staticmethod
     def _freeze(instance: NodeInstance) -> FrozenState | None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from gostore.explore.model.approximations import Approximations
 from gostore.explore.model.object_states import HiddenStateFound
 
 DeliveryState = tuple[tuple[int, tuple[bytes, ...]], ...]
@@ -24,6 +25,8 @@ class Observations:
     All of these monitors share one instance. Requests are given by number.
     """
 
+    approximations: Approximations = field(default_factory=Approximations)
+    """What the search has left out. The monitors and the nodes' transitions add to it."""
     answered: set[int] = field(default_factory=set)
     """The requests that got any reply."""
     completed: set[int] = field(default_factory=set)

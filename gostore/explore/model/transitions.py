@@ -20,6 +20,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.core.policy_slots import PolicySource
+from gostore.explore.model.approximations import Approximations
 from gostore.explore.model.fixed_random import FixedRandom
 from gostore.explore.model.object_states import (
     CALLS,
@@ -166,8 +167,11 @@ class NodeTransitions:
         requests: Mapping[int, tuple[str, tuple[Any, ...]]],
         parts: TrackedStateParts,
         answers: str = "any",
+        approximations: Approximations | None = None,
     ) -> None:
         self.names = names
+        self.approximations = approximations or Approximations()
+        """The record of what the search leaves out."""
         self.states: list[State] = []
         self.messages: list[Message] = []
         self.callbacks = 0
@@ -276,6 +280,7 @@ class NodeTransitions:
         self._count()
         result = self._apps[before.node].run(before.app, before.disk, before.life, effects.clock_s, event.kind, *args)
         if result.app == before.app and event.kind == "message" and not any(result.batches):
+            self.approximations.extend(result.approximations)
             return Outcome(number, ())  # the common case: the message is ignored
         return self._perform(effects, result)
 
@@ -319,6 +324,7 @@ class NodeTransitions:
         """
         self._shapes[effects.node, ran.app] = ran.facts.shape
         self.unidentified = self.unidentified or ran.facts.unidentified
+        self.approximations.extend(ran.approximations)
         before_writes: list[Outcome] = []
         after_writes: list[Outcome] = []
         for writes, batch in enumerate(ran.batches):

@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from gostore.core.errors import PolicyError
+from gostore.explore.model.approximations import Approximation, Cause
 from gostore.explore.model.fixed_random import FixedRandom
 from gostore.explore.model.object_states import NODES_MAX, CallbackResult, HiddenStateFound, LocalCallbacks, StateFacts
 from gostore.explore.model.source_lines import TracedEffect
@@ -83,12 +84,12 @@ class SearchHost:
 
     def _told(self, callback: Callable[[], CallbackResult]) -> list[Any]:
         try:
-            app, batches, facts = callback()
+            app, batches, facts, approximations = callback()
         except HiddenStateFound as error:
             return ["depends", *error.what]
         except PolicyError as error:
             return ["refused", error.message]
-        return ["ran", app, [self._packed(batch) for batch in batches], *facts]
+        return ["ran", app, [self._packed(batch) for batch in batches], *facts, _plain(approximations)]
 
 
 class RemoteCallbacks:
@@ -158,13 +159,18 @@ class RemoteCallbacks:
                 raise HiddenStateFound((owner, name))
             case ["refused", str(why)]:
                 raise PolicyError(why)
-            case ["ran", int(app), list(batches), int(shape), str(unidentified)]:
+            case ["ran", int(app), list(batches), int(shape), str(unidentified), list(entries)]:
                 with contextlib.suppress(Exception):  # the process may have sent anything
                     actions = [
                         [action_of(self._student, self._known, *encoded) for encoded in batch] for batch in batches
                     ]
-                    return CallbackResult(app, actions, StateFacts(shape, short(unidentified, 200)))
+                    approximations = tuple(Approximation(Cause(cause), short(text, 300)) for cause, text in entries)
+                    return CallbackResult(app, actions, StateFacts(shape, short(unidentified, 200)), approximations)
         raise StudentError("the student's process sent an unreadable answer")
+
+
+def _plain(approximations: tuple[Approximation, ...]) -> list[list[str]]:
+    return [[cause.value, text] for cause, text in approximations]
 
 
 def _pairs(answer: Any, *kinds: type) -> list[Any]:

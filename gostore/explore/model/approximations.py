@@ -1,0 +1,78 @@
+"""The record of everything that keeps a search from being a proof, and the outcome that follows from it.
+
+A search covers the executions within the bounds that the user chose. Code that leaves out one of these executions, or
+skips a part of a property, adds an entry to the record at the place where that happens. :func:`derive_outcome` is the
+only place that decides that a property holds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from enum import StrEnum
+from typing import Final, NamedTuple
+
+from gostore.core.verdict import CheckOutcome, outcome_of
+
+ENTRIES_MAX: Final = 3
+"""The number of different entries that are kept for each cause. Further ones would not change the outcome."""
+
+
+class Cause(StrEnum):
+    """The kinds of approximation, in the order in which a verdict names them."""
+
+    NOT_REPRODUCED = "not reproduced"
+    """The model has a counterexample, but a simulation does not reproduce it."""
+    SAMPLING = "sampling"
+    """Only random executions were run."""
+    LIMIT = "limit"
+    """A limit on time, memory or states, or an interrupt, has stopped the search."""
+    VACUOUS = "vacuous"
+    """A property was never evaluated on anything that could violate it."""
+    UNEVALUATED = "unevaluated"
+    """A part of a property was skipped, or the whole property in some states or executions."""
+    UNDECIDED = "undecided"
+    """A suspected deadlock or cycle was neither confirmed nor excluded."""
+    RANDOMNESS = "randomness"
+    """Some results of a random draw were not explored."""
+    CLOCK = "clock"
+    """A clock was read, and the model does not cover every value that it may show."""
+    SET_ORDER = "set order"
+    """The iteration order of a set may matter, and only one order was explored."""
+
+
+class Approximation(NamedTuple):
+    """One entry of the record. ``text`` is a clause that can follow "Inconclusive:", with a remedy if there is one."""
+
+    cause: Cause
+    text: str
+
+
+class Approximations:
+    """The approximations that a search has made so far. Iteration yields them in the order of :class:`Cause`."""
+
+    def __init__(self, entries: Iterable[Approximation] = ()) -> None:
+        self._texts: dict[Cause, list[str]] = {cause: [] for cause in Cause}
+        self.extend(entries)
+
+    def add(self, cause: Cause, text: str) -> None:
+        """Record an approximation. An empty or repeated ``text`` is ignored."""
+        texts = self._texts[cause]
+        if text and len(texts) < ENTRIES_MAX and text not in texts:
+            texts.append(text)
+
+    def extend(self, entries: Iterable[Approximation]) -> None:
+        """Record each of ``entries``."""
+        for cause, text in entries:
+            self.add(cause, text)
+
+    def text(self, *causes: Cause) -> str:
+        """Return the entries with one of these causes, or all entries, as one text."""
+        return "; ".join(dict.fromkeys(text for cause, text in self if not causes or cause in causes))
+
+    def __iter__(self) -> Iterator[Approximation]:
+        return (Approximation(cause, text) for cause, texts in self._texts.items() for text in texts)
+
+
+def derive_outcome(violation: str, approximations: Iterable[Approximation]) -> CheckOutcome:
+    """Return the outcome of a search: violated if it has a ``violation``; else holds only if nothing is recorded."""
+    return outcome_of(violation, Approximations(approximations).text())
