@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import importlib.util
 import shutil
 import struct
 from collections.abc import Iterator
@@ -167,10 +166,3 @@ def test_damage_and_later_formats_are_told() -> None:
         read(begin(2), Record(PIECE, b"a"))
     with pytest.raises(NotSupported, match="run the release that wrote it"):
         read(Record(BEGIN, msgpack.packb([0, 0, None, False, "more"])))
-
-
-def test_what_released_notebooks_import_is_there() -> None:
-    """``imports.txt``: modules and names in the notebooks, labs and pages of all released versions."""
-    for line in (Path(__file__).parent / "formats" / "imports.txt").read_text().splitlines():
-        module, name = line.split()
-        assert hasattr(importlib.import_module(module), name) or importlib.util.find_spec(f"{module}.{name}"), line

@@ -7,13 +7,12 @@ import runpy
 import subprocess
 import sys
 from pathlib import Path
-from types import FunctionType
 
 import pytest
 
 import gostore as gs
 from gostore.compat import released_name
-from gostore.compat.table import DEFINITIONS, MERGED_MODULES, MOVED_MODULES
+from gostore.compat.table import DEFINITIONS, EXPORTS, MERGED_MODULES, MOVED_MODULES
 from gostore.core import hlc
 from gostore.core.hlc import NodeHybridClock
 from gostore.testbed.connect import connect
@@ -37,16 +36,50 @@ def test_the_table_is_up_to_date():
     assert text == GENERATOR["TABLE"].read_text(encoding="utf-8"), "run python tests/formats/write_table.py"
 
 
-def test_every_released_module_has_every_released_name():
-    released = GENERATOR["released_names"]()
-    assert len(released) > 550
-    for path, names in released.items():
-        module = importlib.import_module(path)
-        for name in (entry.lstrip("+") for entry in names):
-            value = getattr(module, name)
-            if moved := DEFINITIONS.get(f"{path}:{name}"):
-                home, _, new_name = moved.partition(":")
-                assert value is vars(importlib.import_module(home))[new_name], f"{path}:{name}"
+def test_every_public_name_of_a_release_exists():
+    public = GENERATOR["public_paths"]()
+    assert {"gostore:explore", "gostore.lab.adversary", "gostore.check.models:REFUSED"} <= public
+    for path, _, name in (entry.partition(":") for entry in public):
+        exec(f"from {path} import {name}" if name else f"import {path}", {})
+
+
+def test_every_moved_name_is_found_under_its_old_path():
+    for old, new in (DEFINITIONS | EXPORTS).items():
+        (path, _, name), (home, _, new_name) = old.partition(":"), new.partition(":")
+        assert getattr(importlib.import_module(path), name) is vars(importlib.import_module(home))[new_name], old
+
+
+def table_after(monkeypatch, change, moves=None):
+    """Return the table and the missing paths of a tree whose modules and names were changed by ``change``."""
+    present = GENERATOR["present_names"]()
+    change(present)
+    monkeypatch.setitem(GENERATOR["generate"].__globals__, "present_names", lambda: present)
+    text, missing = GENERATOR["generate"](moves or {})
+    exec(text, table := {})
+    return table, missing
+
+
+def test_only_internal_names_may_be_deleted(monkeypatch):
+    def delete(present):
+        del present["gostore.core.hlc"]
+        present["gostore.check.models"].remove("REFUSED")
+
+    table, missing = table_after(monkeypatch, delete)
+    assert missing == ["gostore.check.models:REFUSED"]
+    assert "gostore.core.stamps" not in table["MOVED_MODULES"]
+    assert "gostore.core.stamps:NodeStamps" not in table["DEFINITIONS"]
+
+
+def test_a_module_that_moves_again_keeps_both_paths_and_its_first_name(monkeypatch):
+    def move(present):
+        present["gostore.clocks"] = present.pop("gostore.core.hlc")
+
+    table, missing = table_after(monkeypatch, move, {"gostore.core.hlc": "gostore.clocks"})
+    assert missing == []
+    assert table["MOVED_MODULES"]["gostore.core.stamps"] == "gostore.clocks"
+    assert table["MERGED_MODULES"]["gostore.core.hlc"] == "gostore.clocks"
+    first = [old for old, new in table["DEFINITIONS"].items() if new == "gostore.clocks:NodeHybridClock"]
+    assert first == ["gostore.core.stamps:NodeStamps"]
 
 
 @pytest.mark.parametrize(
@@ -69,13 +102,11 @@ def test_each_form_of_import_works_in_a_new_process(program):
 
 
 def test_every_moved_definition_is_hashed_under_its_released_name():
-    exported = {f"{path}:{name}" for path, names in GENERATOR["released_names"]().items() for name in names}
-    for path, names in GENERATOR["released_names"]().items():
-        for name in (name for name in names if name[0] != "+"):
-            value = getattr(importlib.import_module(path), name)
-            if isinstance(value, type | FunctionType) and value.__module__.startswith("gostore."):
-                module, released = released_name(value.__module__, value.__qualname__)
-                assert "<" in released or f"{module}:{released}" in exported, f"{path}:{name}"
+    released = GENERATOR["released_names"]()
+    for new in DEFINITIONS.values():
+        home, _, name = new.partition(":")
+        module, first_name = released_name(home, name)
+        assert first_name in released[module], new
 
 
 def test_an_old_path_can_be_run_as_a_program():

@@ -1,14 +1,11 @@
 """Functions that now take a specification still accept the arguments of the last release."""
 
-from dataclasses import fields
-
 import pytest
 
 import gostore as gs
 from gostore.explore.run import search
 from gostore.lab.checks import Wrong
 from gostore.lab.random_orders import random_orders
-from gostore.play.game import Position
 
 ASK = {"n1": ["enter"], "n2": ["enter"]}
 
@@ -35,7 +32,3 @@ def test_search_takes_a_class_and_keywords():
         start=None, limit_s=60, worlds_max=1000,
     )  # fmt: skip
     assert (result.outcome, result.spec.names) == ("violated", ("n1", "n2"))
-
-
-def test_a_position_keeps_the_order_of_its_released_fields():
-    assert [field.name for field in fields(Position)][9:12] == ["wrong", "kind", "children"]

@@ -4,22 +4,33 @@
     python tests/formats/write_table.py gostore.comm.calls:Shelf=gostore.comm.calls:ReplyCache
 
 Each argument is one move, from the path before your change to the path after it. Earlier entries of the table follow
-the move. A name that went to another module without being renamed needs no argument. The script fails, and lists them,
-if released names remain that it cannot locate.
+the move. A name that went to another module without being renamed needs no argument.
 
-``released_names.txt`` lists the modules and public names of the releases. ``--release`` adds those of this tree to it.
+An internal name or module may be deleted, and its entry is then dropped. A public one may not: the script fails, and
+lists those that it cannot locate. A name is public if the manual, the API reference, a notebook or a lab of any release
+uses it.
+
+``imports.txt`` lists the public names, and ``released_names.txt`` all modules and top-level names of the releases.
+There, ``+name`` is a further path to a definition: a re-export, or its path in a later release. ``--release`` adds the
+names of this tree to both files.
 """
 
 from __future__ import annotations
 
 import ast
+import re
 import runpy
 import sys
+from functools import cache
 from pathlib import Path
+
+from gostore.compat import released_name
 
 ROOT = Path(__file__).parents[2]
 TABLE = ROOT / "gostore" / "compat" / "table.py"
 RELEASED = Path(__file__).with_name("released_names.txt")
+PUBLIC = Path(__file__).with_name("imports.txt")
+FOR_DEVELOPERS = ("architecture.md", "contributing.md", "map.md", "mutation.md")
 
 HEADER = '''"""The present location of every module and public name that has moved since a release.
 
@@ -38,8 +49,9 @@ SECTIONS = {
 }
 
 
-def public_names(file):
-    """Return the public names that a module defines, and with a leading ``+`` those that it only re-exports."""
+@cache
+def top_level_names(file):
+    """Return the names that a module defines, and with a leading ``+`` those that it only re-exports."""
     defined, exported = [], []
     for statement in ast.parse(file.read_text(encoding="utf-8")).body:
         match statement:
@@ -52,19 +64,44 @@ def public_names(file):
                 parts = [part for target in targets for part in ast.walk(target)]
                 defined += [part.id for part in parts if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Store)]
     names = {*defined, *(f"+{name}" for name in exported if name not in defined)}
-    return {name for name in names if not name.lstrip("+").startswith("_")}
+    return frozenset(name for name in names if not name.lstrip("+").startswith("_"))
 
 
 def present_names():
-    """Return the public names of each module of this tree."""
+    """Return the top-level names of each module of this tree."""
     files = [file for file in (ROOT / "gostore").rglob("*.py") if file.name != "__main__.py"]
     paths = {file: ".".join(file.relative_to(ROOT).with_suffix("").parts) for file in files}
-    return {path.removesuffix(".__init__"): public_names(file) for file, path in paths.items()}
+    return {path.removesuffix(".__init__"): set(top_level_names(file)) for file, path in paths.items()}
 
 
 def released_names():
-    """Return the public names of each released module."""
+    """Return the top-level names of each released module."""
     return {module: set(names) for module, *names in map(str.split, RELEASED.read_text().splitlines())}
+
+
+def public_paths():
+    """Return each public ``module`` and ``module:name``."""
+    return {line.replace(" ", ":") for line in PUBLIC.read_text().splitlines()}
+
+
+def documented_paths(root, modules):
+    """Return each ``module`` and ``module:name`` that the manual, a notebook or a lab below ``root`` uses."""
+    files = [root / "README.md", *(file for file in root.glob("docs/*.md") if file.name not in FOR_DEVELOPERS)]
+    files += [file for part in ("labs", "notebooks") for file in (root / part).rglob("*")]
+    texts = [file.read_text(encoding="utf-8") for file in files if file.suffix in (".py", ".md", ".ipynb")]
+    text = "\n".join(texts).replace('\\n",', "")  # The ends of a notebook's lines.
+    dotted = [f"gostore{path}" for path in re.findall(r"\b(?:gostore|gs)((?:\.\w+)+)", text)]
+    whole = re.findall(r"(?:automodule(?:::|\})|import) (gostore[\w.]*)", text)
+    for module, names in re.findall(r"from (gostore[\w.]*) import (\([^)]*\)|[\w, ]+)", text):
+        whole += [f"{module}.{name}" for name in re.findall(r"\w+", names)]
+    dotted += whole + [f"{module}.{name.lstrip('+')}" for module in whole for name in modules.get(module, ())]
+    paths = set()
+    for parts in (path.split(".") for path in dotted):
+        for length in range(1, len(parts) + 1):
+            module, name = ".".join(parts[:length]), "".join(parts[length : length + 1])
+            if module in modules:
+                paths |= {module, f"{module}:{name}"} if {name, f"+{name}"} & modules[module] else {module}
+    return paths
 
 
 def locate(old_module, name, home, present, released, names):
@@ -77,13 +114,14 @@ def locate(old_module, name, home, present, released, names):
         if len(candidates) == 1:
             return candidates.pop()
     candidates = [module for module, known in present.items() if name in known]
-    if len(candidates) > 1:  # Prefer a module that has gained the name.
-        candidates = [module for module in candidates if name not in released.get(module, ())]
+    is_reexport = name not in released[old_module] and any(path.startswith(f"{old_module}.") for path in released)
+    if len(candidates) > 1 or not is_reexport:  # A module that has always had this name defines something else by it.
+        candidates = [module for module in candidates if not {name, f"+{name}"} & released.get(module, set())]
     return f"{candidates[0]}:{name}" if len(candidates) == 1 else None
 
 
 def generate(moves):
-    """Return the text of the table after these moves, and the released paths that cannot be located."""
+    """Return the text of the table after these moves, and the released paths that must be located but cannot."""
     table, present, released = runpy.run_path(str(TABLE)), present_names(), released_names()
 
     def follow(path):
@@ -95,13 +133,16 @@ def generate(moves):
     # A module is merged if it has been before, or if it moves into a module that exists independently of it.
     taken = {home for module, home in homes.items() if known.get(module, module) == home}
     sections = {title: {} for title in SECTIONS}
-    for module, home in homes.items():
+    # Of two paths to one module, the older one is its released name.
+    for module, home in sorted(homes.items(), key=lambda pair: pair[0] not in known):
         is_merged = module in table["MERGED_MODULES"] or (home in taken and known.get(module, module) != home)
-        if home != module:
+        if home != module and home in present:
             sections["MERGED_MODULES" if is_merged else "MOVED_MODULES"][module] = home
             taken |= set() if is_merged else {home}
-    missing = [module for module, home in homes.items() if home not in present]
+    public = public_paths()
+    missing = {module for module, home in homes.items() if home not in present} & public
     names = table["DEFINITIONS"] | table["EXPORTS"]
+    definers = {key: {each for each in value if each[0] != "+"} for key, value in present.items()}
     entries = [(module, name) for module in released for name in released[module]]
     for module, entry in sorted(entries, key=lambda pair: pair[1].startswith("+")):
         name, home = entry.lstrip("+"), homes[module]
@@ -109,12 +150,13 @@ def generate(moves):
         new = follow(names.get(old, f"{known.get(module, module)}:{name}"))
         new_module, _, new_name = new.partition(":")
         if new_name not in present.get(new_module, ()) and entry == name:
-            definers = {key: {each for each in value if each[0] != "+"} for key, value in present.items()}
             new = locate(module, new_name, new_module, definers, released, {})
         elif new_name not in present.get(new_module, ()):
             new = locate(module, new_name, new_module, present, released, sections["DEFINITIONS"])
         if new is None:
-            missing.append(old)
+            missing |= {old} & public
+        elif home not in present:  # The module has moved, unless it only re-exported the name.
+            missing |= {module} if entry == name else set()
         elif new != f"{home}:{name}" or (entry == name and module in sections["MERGED_MODULES"]):
             sections["DEFINITIONS" if entry == name else "EXPORTS"][old] = new
     text = HEADER
@@ -124,11 +166,24 @@ def generate(moves):
     return text + "# fmt: on\n", sorted(missing)
 
 
+def record_release():
+    """Add the names of this tree to the released ones, and those that it documents to the public ones."""
+    released, present = released_names(), present_names()
+    for module, entries in present.items():
+        released.setdefault(module, set())
+        for entry in entries:
+            first_module, first_name = (module, entry) if entry[0] == "+" else released_name(module, entry)
+            released.setdefault(first_module, set()).add(first_name)
+            if (first_module, first_name) != (module, entry):
+                released[module].add(f"+{entry}")
+    RELEASED.write_text("".join(" ".join([module, *sorted(released[module])]) + "\n" for module in sorted(released)))
+    public = public_paths() | documented_paths(ROOT, present)
+    PUBLIC.write_text("".join(sorted(path.replace(":", " ") + "\n" for path in public)))
+
+
 def main(arguments):
     if arguments == ["--release"]:
-        released, present = released_names(), present_names()
-        merged = {module: released.get(module, set()) | present.get(module, set()) for module in released | present}
-        RELEASED.write_text("".join(" ".join([module, *sorted(merged[module])]) + "\n" for module in sorted(merged)))
+        record_release()
         return 0
     text, missing = generate(dict(argument.split("=") for argument in arguments))
     if missing:
