@@ -210,7 +210,7 @@ class Scenario:
 
     def run(self, cluster):
         """Read, write and read again. In a simulation, the messages between the nodes are slow."""
-        if cluster.world == "simulation":
+        if cluster.backend == "simulation":
             cluster.faults.delay_sync(0.5)
         read = (self.reader, self.names[1])
         for node, *request in (read, ("n1", self.names[0], self.written), read):

@@ -164,7 +164,7 @@ def test_waiting_in_vain_names_the_node_and_shows_its_log(cluster: Testbed) -> N
 @pytest.mark.slow
 def test_more_events_are_collected_on_request(cluster: Testbed) -> None:
     async def main() -> None:
-        await cluster.watch("fs", "message", messages_a_s=-1)
+        await cluster.watch("fs", "message", messages_per_s=-1)
         since = cluster.events.position
         await cluster.fs.write("/watched", b"x")
         event = await cluster.events.wait_for("fs_write", since=since)

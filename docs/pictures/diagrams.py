@@ -177,7 +177,7 @@ def count_rounds(seed: int, nodes: int, fanout: int) -> dict[str, int]:
     with gs.simulate({"n": gs.role(Gossip, nodes, fanout=fanout)}, seed=seed) as cluster:
         cluster.ask_sync(next(iter(cluster.nodes)), "tell")
         cluster.eventually_sync(lambda apps: all(app.informed_s is not None for app in apps.values()), within_s=60)
-        return {"rounds": math.floor(max(app.informed_s for app in cluster.apps().values()))}
+        return {"rounds": math.floor(max(app.informed_s for app in cluster.instances().values()))}
 
 
 def draw_sweep(target: Path) -> None:

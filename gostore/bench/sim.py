@@ -236,7 +236,7 @@ def protocol_rate(*, graded: bool = False) -> float:
     """
     with simulate(ASKERS, protocol=PingProtocol, seed=1, hashed=not graded) as cluster:
         if graded:
-            cluster.forgo_notes()
+            cluster.disable_recording()
         before = cluster.sim.trace.messages
         with _core_seconds() as spent:
             cluster.sleep_sync(ASK_RUN_S)

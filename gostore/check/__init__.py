@@ -13,13 +13,13 @@ from gostore.check.history_answers import judge
 from gostore.check.io.formats import FORMATS, read_history
 from gostore.check.linearizability.checker import Linearizability, Verdict, check_linearizable
 from gostore.check.models import REFUSED
-from gostore.check.result import Answer
+from gostore.check.result import CheckResult
 from gostore.check.store_invariants import (
     Invariant,
-    Judgement,
+    InvariantMonitor,
+    JournalResult,
     Violation,
-    Watch,
-    judge_journal,
+    check_journal,
     lost_writes,
     standard_invariants,
     unequal_replicas,
@@ -35,10 +35,11 @@ __all__ = [
     "REFUSED",
     "TRANSACTIONS",
     "Access",
-    "Answer",
+    "CheckResult",
     "History",
     "Invariant",
-    "Judgement",
+    "InvariantMonitor",
+    "JournalResult",
     "Linearizability",
     "Operation",
     "Outcome",
@@ -47,13 +48,12 @@ __all__ = [
     "Transaction",
     "Verdict",
     "Violation",
-    "Watch",
     "check",
+    "check_journal",
     "check_linearizable",
     "check_serializable",
     "delivered",
     "judge",
-    "judge_journal",
     "lost_writes",
     "read_history",
     "replied",

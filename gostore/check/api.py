@@ -15,14 +15,14 @@ from gostore.check.inconclusive_reasons import why_nodes_failed, why_nothing_com
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.linearizability.search import STEPS_MAX
 from gostore.check.predicates import Predicate, invariant_violation, name_of, open_predicate, satisfies
-from gostore.check.result import Answer, inconclusive
+from gostore.check.result import CheckResult, inconclusive
 from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied, as_calls, delivered, replied
 from gostore.core.errors import BadRequest
 from gostore.core.verdict import INCONCLUSIVE, VIOLATED, CheckCoverage
 from gostore.system.files.input_limits import deep_values
 
-__all__ = ["Answer", "check", "invariant_violation"]
+__all__ = ["CheckResult", "check", "invariant_violation"]
 
 
 @deep_values
@@ -35,7 +35,7 @@ def check(
     kinds: Mapping[str, str | None] | None = None,
     steps_max: int = STEPS_MAX,
     initial: Any = FROM_HISTORY,
-) -> Answer:
+) -> CheckResult:
     """Check a history, the deliveries of a protocol, or a cluster: ``gs.check(cluster.history, "register")``.
 
     The meaning of ``model`` depends on ``what``:
@@ -114,7 +114,7 @@ def _failures(source: Any, run: Any) -> Sequence[str]:
     return source.node_failures() if isinstance(source, History) and source.run is run else failures_of(run)
 
 
-def _combined(answers: Sequence[Answer]) -> Answer:
+def _combined(answers: Sequence[CheckResult]) -> CheckResult:
     """Merge the results for several properties. A violation takes precedence, and then an inconclusive result."""
     checked = CheckCoverage(
         tuple(name for answer in answers for name in answer.checked.properties),
@@ -128,7 +128,7 @@ def _combined(answers: Sequence[Answer]) -> Answer:
     return replace(answers[0], sentence="; ".join(answer.sentence for answer in answers), checked=checked)
 
 
-def _check_observations(source: Any, run: Any, spec: Specification, strict: bool, steps_max: int) -> Answer:
+def _check_observations(source: Any, run: Any, spec: Specification, strict: bool, steps_max: int) -> CheckResult:
     """Check a client history or a list of delivered values against the property ``spec.check``; return the result."""
     if not isinstance(source, History):
         return check_deliveries(source, run, spec if spec.check is not None else spec.replace(check="order"))
@@ -146,28 +146,28 @@ def _check_observations(source: Any, run: Any, spec: Specification, strict: bool
     )
 
 
-def _check_function(history: History, spec: Specification) -> Answer:
+def _check_function(history: History, spec: Specification) -> CheckResult:
     """Evaluate a user's function over a history."""
     seen = {"operations": len(history), "completed": sum(operation.known for operation in history)}
     violation, checked = spec.check(history), CheckCoverage((spec.check_name,), seen=seen)
     if violation:
-        return Answer("not", violation, checked=checked)
+        return CheckResult("not", violation, checked=checked)
     if reason := why_nothing_completed(history):
         return inconclusive(reason, seen)
-    return Answer("fine", f"the history passes the check {spec.check_name!r}", checked=checked)
+    return CheckResult("fine", f"the history passes the check {spec.check_name!r}", checked=checked)
 
 
-def _check_predicate(run: Any, argument: str, predicate: Predicate, names: Sequence[str]) -> Answer:
+def _check_predicate(run: Any, argument: str, predicate: Predicate, names: Sequence[str]) -> CheckResult:
     """Evaluate ``sometimes`` or ``eventually`` on a cluster's present state, which cannot violate it."""
-    apps = getattr(run, "running_apps", run.apps)()
+    apps = getattr(run, "running_instances", run.instances)()
     checked = CheckCoverage((name_of(predicate),), seen={"nodes": len(apps)})
     if apps and satisfies(argument, predicate, apps, names):
-        return Answer("fine", f"{name_of(predicate)} is true", checked=checked)
+        return CheckResult("fine", f"{name_of(predicate)} is true", checked=checked)
     return replace(inconclusive(open_predicate(argument, predicate)), checked=checked)
 
 
-def _check_invariant(run: Any, function: Callable[[Any], object], name: str) -> Answer:
-    apps = getattr(run, "running_apps", run.apps)()
+def _check_invariant(run: Any, function: Callable[[Any], object], name: str) -> CheckResult:
+    apps = getattr(run, "running_instances", run.instances)()
     seen = {"nodes": len(apps)}
     if not apps:
         return inconclusive("no node is running, so the invariant was not evaluated", seen)
@@ -180,4 +180,4 @@ def _check_invariant(run: Any, function: Callable[[Any], object], name: str) -> 
             raise
         return inconclusive(f"the invariant needs {error.args[0]}, which is not running", seen)
     checked = CheckCoverage((name,), seen=seen)
-    return Answer("not" if violation else "fine", violation or "the invariant holds", checked=checked)
+    return CheckResult("not" if violation else "fine", violation or "the invariant holds", checked=checked)

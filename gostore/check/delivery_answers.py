@@ -20,13 +20,13 @@ from gostore.check.deliveries import (
     is_delivery_check,
 )
 from gostore.check.inconclusive_reasons import correct_nodes, why_unfinished
-from gostore.check.result import Answer, inconclusive
+from gostore.check.result import CheckResult, inconclusive
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest
 from gostore.core.verdict import CheckCoverage
 
 
-def check_deliveries(given: Iterable[Any], run: Any, spec: Specification, *, ended: bool = False) -> Answer:
+def check_deliveries(given: Iterable[Any], run: Any, spec: Specification, *, ended: bool = False) -> CheckResult:
     """Check the deliveries ``given`` of the protocol cluster ``run``, if any, for the property ``spec.check``.
 
     ``ended`` states that no further delivery will happen, even if messages are still in flight. Raises
@@ -60,7 +60,7 @@ def check_deliveries(given: Iterable[Any], run: Any, spec: Specification, *, end
 
 def _check_broadcasts(
     deliveries: Sequence[Any], run: Any, spec: Specification, seen: dict[str, int], *, ended: bool
-) -> Answer:
+) -> CheckResult:
     """Check a property that also depends on the requests that the nodes have received."""
     name = spec.check_name
     broadcasts = BroadcastRun(deliveries, *(() if run is None else run.submissions(spec.kinds)))
@@ -85,8 +85,10 @@ def _check_broadcasts(
     )
 
 
-def _answer(name: str, violation: DeliveryViolation | None, seen: dict[str, int], warning: str = "") -> Answer:
+def _answer(name: str, violation: DeliveryViolation | None, seen: dict[str, int], warning: str = "") -> CheckResult:
     checked = CheckCoverage((name,), seen=seen)
     if violation is not None:
-        return Answer("not", violation.text, time_s=violation.time_s, about=violation.about, checked=checked)
-    return Answer("fine", f"the deliveries pass the check {name!r}{warning and ', but '}{warning}", checked=checked)
+        return CheckResult("not", violation.text, time_s=violation.time_s, about=violation.about, checked=checked)
+    return CheckResult(
+        "fine", f"the deliveries pass the check {name!r}{warning and ', but '}{warning}", checked=checked
+    )

@@ -26,7 +26,7 @@ from gostore.check.linearizability.checker import Linearizability, check_lineari
 from gostore.check.linearizability.search import STEPS_MAX
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.request_mapping import as_model
-from gostore.check.result import Answer, MultilineText, inconclusive
+from gostore.check.result import CheckResult, MultilineText, inconclusive
 from gostore.check.txn.checker import Serializability, check_serializable
 from gostore.check.txn.from_requests import as_transactions, has_steps
 from gostore.check.txn.isolation import check_isolation
@@ -113,7 +113,7 @@ def judge_consistency(
 @deep_values
 def check_history(
     history: History, model: Any, consistency: str | None, *, strict: bool, steps_max: int, initial: Any
-) -> Answer:
+) -> CheckResult:
     """Check a prepared history. ``consistency`` is a model, ``strongest``, or None for the default of its kind.
 
     Raises :class:`BadRequest` if ``strict`` contradicts ``consistency``.
@@ -129,8 +129,8 @@ def check_history(
     return answer_for(history, result, strict, steps_max)
 
 
-def answer_for(history: History, result: HistoryResult, strict: bool, steps_max: int) -> Answer:
-    """Convert the result of a checker of histories into the :class:`Answer` of ``gs.check``.
+def answer_for(history: History, result: HistoryResult, strict: bool, steps_max: int) -> CheckResult:
+    """Convert the result of a checker of histories into the :class:`CheckResult` of ``gs.check``.
 
     A checker accepts a history in which nothing happened; the answer for such a history is inconclusive.
     """
@@ -150,19 +150,19 @@ def answer_for(history: History, result: HistoryResult, strict: bool, steps_max:
     if is_violated:
         sentence, time_s, about = summarize_violation(history, result)
         links = links_of(result, about)
-        return Answer("not", sentence, MultilineText(result.text()), time_s, about=about, links=links, **common)
+        return CheckResult("not", sentence, MultilineText(result.text()), time_s, about=about, links=links, **common)
     if reason := why_history_inconclusive(history, result):
         return replace(inconclusive(reason), details="" if result.fine else MultilineText(result.text()), **common)
     is_lock = isinstance(result, Linearizability) and result.model == "lock"
-    return Answer(verdict, "fine: never two inside" if is_lock else result.text(), **common)
+    return CheckResult(verdict, "fine: never two inside" if is_lock else result.text(), **common)
 
 
-def _strongest(history: History, model: Any, steps_max: int, initial: Any) -> Answer:
+def _strongest(history: History, model: Any, steps_max: int, initial: Any) -> CheckResult:
     """Check the models from the strongest down, and return a result that holds if any of them does."""
     names: tuple[str, ...] = ISOLATION_LEVELS
     if history.model not in _OF_TRANSACTIONS:
         names = tuple(name for name in OBJECT_MODELS if is_defined_for(name, resolve_model(history, model)))
-    models: dict[str, Answer] = {}
+    models: dict[str, CheckResult] = {}
     best: list[str] = []
     for name in names:
         if (stronger := next((one for one in best if implies(one, name)), None)) is not None:
@@ -178,7 +178,7 @@ def _strongest(history: History, model: Any, steps_max: int, initial: Any) -> An
     return _summary(models, best)
 
 
-def _summary(models: Mapping[str, Answer], best: list[str]) -> Answer:
+def _summary(models: Mapping[str, CheckResult], best: list[str]) -> CheckResult:
     """Combine the results for all models. ``best`` names those that hold and are not implied by another that does."""
     violated = [name for name, answer in models.items() if answer.outcome == VIOLATED]
     undecided = [name for name, answer in models.items() if answer.outcome == INCONCLUSIVE]

@@ -81,7 +81,7 @@ def correct_nodes(run: Any, deliveries: Iterable[Delivery]) -> list[str]:
     A node that restarted or joined during the run was absent for a part of it. It counts only if it delivered anything.
     """
     exempt = run.late_nodes - {delivery.node for delivery in deliveries}
-    return [name for name in run.nodes if name not in exempt and run.life_of(name) not in ("killed", "crashed")]
+    return [name for name in run.nodes if name not in exempt and run.process_state(name) not in ("killed", "crashed")]
 
 
 def why_unfinished(run: Any) -> str:
@@ -89,6 +89,6 @@ def why_unfinished(run: Any) -> str:
 
     Messages in flight are known only in a simulation.
     """
-    if paused := [name for name in run.nodes if run.life_of(name) == "paused"]:
+    if paused := [name for name in run.nodes if run.process_state(name) == "paused"]:
         return f"{paused[0]} is paused"
     return "messages are still in flight" if hasattr(run, "under_way") and run.under_way() else ""

@@ -21,7 +21,7 @@ from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, C
 from gostore.lazy_views import load_view
 
 _OUTCOMES: Final[Mapping[str, CheckOutcome]] = {"not": VIOLATED, "unknown": INCONCLUSIVE}
-"""The outcome for each value of :attr:`Answer.verdict` that does not mean that the property holds."""
+"""The outcome for each value of :attr:`CheckResult.verdict` that does not mean that the property holds."""
 
 
 class MultilineText(str):
@@ -34,7 +34,7 @@ class MultilineText(str):
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Answer(Verdict):
+class CheckResult(Verdict):
     """The result of ``gs.check``. It is true if the property holds, and false if it is violated or was not decided.
 
     ``outcome`` is "holds", "violated" or "inconclusive". ``verdict`` gives the same in the checker's terms:
@@ -62,7 +62,7 @@ class Answer(Verdict):
     """Why the outcome is inconclusive, or "" if it is not."""
     consistency: str = ""
     """The consistency model that was checked. For ``consistency="strongest"``, the strongest that holds, if any."""
-    models: Mapping[str, Answer] = field(default_factory=dict)
+    models: Mapping[str, CheckResult] = field(default_factory=dict)
     """For ``consistency="strongest"``, the result for each consistency model, from the strongest to the weakest."""
     links: tuple[Link, ...] = ()
     """The dependencies among the operations in ``about``, such as a write and a read that returned its value."""
@@ -136,6 +136,6 @@ class Answer(Verdict):
         return self.run.explain(self.sentence, self.time_s, about=self.about, **options)
 
 
-def inconclusive(reason: str, seen: Mapping[str, int] | None = None) -> Answer:
+def inconclusive(reason: str, seen: Mapping[str, int] | None = None) -> CheckResult:
     """Return the result of a check that cannot tell, with its reason and the counts of what it has seen."""
-    return Answer("unknown", f"inconclusive: {reason}", reason=reason, checked=CheckCoverage(seen=seen or {}))
+    return CheckResult("unknown", f"inconclusive: {reason}", reason=reason, checked=CheckCoverage(seen=seen or {}))

@@ -1,10 +1,10 @@
 """Invariants of the store, and a monitor that checks them after every event.
 
 An invariant is a small class with a ``name``, the ``kinds`` of events that it needs, and a method ``look(event)``. That
-method updates the invariant's state and returns a message if the invariant is violated. :class:`Watch` feeds events to
-invariants::
+method updates the invariant's state and returns a message if the invariant is violated. An
+:class:`InvariantMonitor` feeds events to invariants::
 
-    watch = Watch(standard_invariants())
+    watch = InvariantMonitor(standard_invariants())
     for event in journal:
         watch.feed(event)
     watch.judge()
@@ -75,7 +75,7 @@ class Invariant(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Judgement:
+class JournalResult:
     """The result of monitoring invariants: the verdict, the violations and the number of events checked.
 
     ``gaps`` describes missing events, which prevent the verdict "fine".
@@ -95,7 +95,7 @@ class Judgement:
     __str__ = text
 
 
-class Watch:
+class InvariantMonitor:
     """An invariant monitor: it feeds events to invariants and collects their violations.
 
     With ``consecutive``, the caller feeds every event of every node, so a skipped sequence number counts as a gap.
@@ -140,7 +140,7 @@ class Watch:
         if len(self._gaps) < GAPS_MAX:
             self._gaps[reason] = None
 
-    def judge(self) -> Judgement:
+    def judge(self) -> JournalResult:
         verdict = (
             InvariantVerdict.VIOLATED
             if self.violations
@@ -148,7 +148,7 @@ class Watch:
             if self._gaps
             else InvariantVerdict.FINE
         )
-        return Judgement(verdict, tuple(self.violations), tuple(self._gaps), self.events)
+        return JournalResult(verdict, tuple(self.violations), tuple(self._gaps), self.events)
 
 
 @dataclass(slots=True)
@@ -226,12 +226,12 @@ def standard_invariants() -> list[Invariant]:
     ]  # fmt: skip
 
 
-def judge_journal(journal: Journal, invariants: Iterable[Invariant] | None = None) -> Judgement:
+def check_journal(journal: Journal, invariants: Iterable[Invariant] | None = None) -> JournalResult:
     """Check a run's event journal against invariants, by default the standard ones, and return the result.
 
     If events are missing and no invariant is violated, the verdict is "unknown".
     """
-    watch = Watch(standard_invariants() if invariants is None else invariants, consecutive=False)
+    watch = InvariantMonitor(standard_invariants() if invariants is None else invariants, consecutive=False)
     for event in journal:
         watch.feed(event)
     for gap in journal.gaps:

@@ -120,7 +120,7 @@ async def _report_crashes(cluster: Any, stop: asyncio.Event) -> None:
     reported: dict[str, None] = {}
     while not stop.is_set():
         for name in cluster.nodes:
-            if str(cluster.life_of(name)) != "crashed":
+            if str(cluster.process_state(name)) != "crashed":
                 reported.pop(name, None)
             elif name not in reported:
                 reported[name] = None

@@ -365,7 +365,7 @@ def run_files(
                 group.create_task(_fill_a_disk(cluster, rng, seconds, schedule))
                 group.create_task(_damage_chunks(cluster, rng, seconds, workload.done))
         for name in names:  # a node whose log hit a full disk has shut down, or is about to
-            if not cluster.life_of(name).alive or cluster.sim.node(name).env.on_fatal is None:
+            if not cluster.process_state(name).alive or cluster.sim.node(name).env.on_fatal is None:
                 await cluster.faults.restart(name)
         await cluster.wait_settled(SETTLE_S)
         workload.done["found damaged"] = (await cluster.fs.scrub())["damaged"]

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from gostore.check import History, Linearizability, Operation, Outcome, Verdict, check_linearizable
+from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import CATEGORIES, Event
 from gostore.faults import Nemesis, Step
@@ -38,6 +39,7 @@ PAUSE_S: Final = (0.05, 0.2)
 """The range, in seconds, of the random pause between two operations of a client."""
 
 
+@renamed_members(broken="is_violated", mistake="stale_read_diagram")
 @dataclass(frozen=True, slots=True)
 class Lesson:
     """The result of a small simulated run that tests whether a replication policy keeps registers linearizable.
@@ -51,7 +53,7 @@ class Lesson:
     journal: Journal
 
     @property
-    def broken(self) -> bool:
+    def is_violated(self) -> bool:
         return self.verdict.verdict is Verdict.NOT
 
     @property
@@ -84,7 +86,9 @@ class Lesson:
         """
         return space_time(self.journal, self.focus if operation is None else self.told(operation), **options)
 
-    def mistake(self, other: Lesson | None = None, *, title: str = "this run", other_title: str = "") -> Mistake:
+    def stale_read_diagram(
+        self, other: Lesson | None = None, *, title: str = "this run", other_title: str = ""
+    ) -> Mistake:
         """Return a small figure of this run's stale read and the write that it missed.
 
         :meth:`diagram` shows the messages.
@@ -104,9 +108,9 @@ class Lesson:
 
     @property
     def drawable(self) -> bool:
-        """Whether this run has a stale read that :meth:`mistake` can draw, with the write that the read missed."""
+        """Whether :meth:`stale_read_diagram` can draw a stale read of this run, with the write that it missed."""
         try:
-            return self.broken and bool(self.mistake())
+            return self.is_violated and bool(self.stale_read_diagram())
         except BadRequest:
             return False
 
@@ -118,7 +122,9 @@ class Lesson:
         return f"<Lesson of seed {self.seed}: {len(self.history)} operations, {self.verdict.verdict}>"
 
 
-def teach(seed: int, schedule: Sequence[Step], *, nodes: int = 5, seconds: float = 6.0, **settings: Any) -> Lesson:
+def run_scenario(
+    seed: int, schedule: Sequence[Step], *, nodes: int = 5, seconds: float = 6.0, **settings: Any
+) -> Lesson:
     """Simulate clients that write and read registers under the faults in ``schedule``, and check linearizability.
 
     The run lasts ``seconds`` of virtual time. Returns its history, verdict and events as a :class:`Lesson`.
@@ -128,7 +134,7 @@ def teach(seed: int, schedule: Sequence[Step], *, nodes: int = 5, seconds: float
     """
     cluster = simulate(nodes, seed=seed, **settings)
     try:
-        cluster.run(cluster.watch(*CATEGORIES, messages_a_s=-1.0))
+        cluster.run(cluster.watch(*CATEGORIES, messages_per_s=-1.0))
         cluster.watch_client()
         cluster.start_sync()
         history = cluster.run(_load(cluster, schedule, seconds, random.Random(f"lesson {seed}")))
@@ -142,14 +148,14 @@ def find(
 ) -> Lesson | None:
     """Simulate a register workload under the faults in ``schedule`` with successive seeds, until a read is stale.
 
-    Returns the first run with a stale read that :meth:`Lesson.mistake` can draw, or None if none of the ``seeds`` seeds
-    from ``first`` on has one. ``db`` holds database settings, such as ``replication="quorum"``. Progress and the result
-    are reported to ``say``, which by default prints them on one line.
+    Returns the first run with a stale read that :meth:`Lesson.stale_read_diagram` can draw, or None if none of the
+    ``seeds`` seeds from ``first`` on has one. ``db`` holds database settings, such as ``replication="quorum"``.
+    Progress and the result are reported to ``say``, which by default prints them on one line.
     """
     say = say or (lambda text: print(f"\r{text:<72}", end="", flush=True))
     for seed in range(first, first + seeds):
         say(f"seed {seed}: looking, {seed - first} of {seeds} runs done")
-        lesson = teach(seed, schedule, db=db)
+        lesson = run_scenario(seed, schedule, db=db)
         if lesson.drawable:
             say(f"seed {seed}: a client got a wrong answer\n")
             return lesson
@@ -157,12 +163,12 @@ def find(
     return None
 
 
-def first_broken(seeds: Iterable[int], schedule: Sequence[Step], **options: Any) -> Lesson | None:
+def first_violation(seeds: Iterable[int], schedule: Sequence[Step], **options: Any) -> Lesson | None:
     """Simulate a register workload under ``schedule`` with each seed, and return the first non-linearizable run.
 
-    Returns None if there is none. ``options`` are passed to :func:`teach`.
+    Returns None if there is none. ``options`` are passed to :func:`run_scenario`.
     """
-    return next((lesson for seed in seeds if (lesson := teach(seed, schedule, **options)).broken), None)
+    return next((lesson for seed in seeds if (lesson := run_scenario(seed, schedule, **options)).is_violated), None)
 
 
 async def _load(cluster: SimCluster, schedule: Sequence[Step], seconds: float, rng: random.Random) -> History:

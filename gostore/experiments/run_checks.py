@@ -19,9 +19,9 @@ from gostore.check import (
     Linearizability,
     Serializable,
     Verdict,
+    check_journal,
     check_linearizable,
     check_serializable,
-    judge_journal,
     unequal_replicas,
 )
 from gostore.client.nodes import ProcessState
@@ -58,7 +58,7 @@ def judge(cluster: SimCluster, run: Run, workload: Workload | None) -> None:
 
     Violated properties are added to ``run.violations``, and inconclusive checks to ``run.unknown``.
     """
-    judgement = judge_journal(cluster.events)
+    judgement = check_journal(cluster.events)
     run.violations.extend(str(violation) for violation in judgement.violations)
     run.unknown.extend(judgement.gaps)
     if judgement.violations:
@@ -79,7 +79,7 @@ def defects(cluster: SimCluster) -> Iterator[str]:
     """Yield each crash or internal error of a node that no injected fault explains, even if no client noticed it."""
     yield from published_defects(cluster.events)
     for name in cluster.nodes:
-        if cluster.life_of(name) is ProcessState.CRASHED:
+        if cluster.process_state(name) is ProcessState.CRASHED:
             yield f"{name} {cluster.why_ended(name)}"
     for loop in cluster.sim.scheduler.loops:
         yield from (f"{loop.name}: {error}" for error in loop.errors)

@@ -212,7 +212,7 @@ def _perform(cluster: SimCluster, run: Run, categories: Sequence[str]) -> None:
         await workload.read_all()
 
     try:
-        cluster.run(cluster.watch(*categories, messages_a_s=-1.0))
+        cluster.run(cluster.watch(*categories, messages_per_s=-1.0))
         cluster.start_sync()
         cluster.run(main())
     except BreakpointReached:

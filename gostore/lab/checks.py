@@ -23,7 +23,7 @@ from gostore.core.verdict import VIOLATED
 from gostore.protocol.values import pack
 
 if TYPE_CHECKING:
-    from gostore.check.api import Answer
+    from gostore.check.api import CheckResult
 
 T = TypeVar("T")
 
@@ -73,7 +73,7 @@ class Inconclusive(Wrong):
     """
 
 
-def require(found: Answer, hint: str = "") -> None:
+def require(found: CheckResult, hint: str = "") -> None:
     """Fail the check unless ``found``, a result of ``gs.check``, holds.
 
     Raises :class:`Wrong` with ``hint`` for a violation, and :class:`Inconclusive` if nothing was judged.

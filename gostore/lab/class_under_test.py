@@ -291,7 +291,7 @@ class ProtocolSubject(Subject):
         options.setdefault("callbacks_max", CALLBACKS_MAX)
         cluster = simulate(**scenario, seed=seed, hashed=self.hashed, **options)
         if not self.shown:
-            cluster.forgo_notes()
+            cluster.disable_recording()
         cluster.step_within(partial(_pin_to_one_cpu, self._students))
         self.clusters.append(cluster)
         return cluster

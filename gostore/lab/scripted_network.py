@@ -74,7 +74,7 @@ class ScriptedNetwork:
         that is down is lost.
         """
         for message in messages:
-            if self._cluster.life_of(message.receiver).alive:
+            if self._cluster.process_state(message.receiver).alive:
                 self._manual.deliver(message.sender, message.number)
             else:
                 self._lose(message, "down")

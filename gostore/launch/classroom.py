@@ -82,7 +82,7 @@ class Classroom(AttachedCluster):
     while this classroom runs, or empty if there is none.
     """
 
-    world = "classroom"
+    backend = "classroom"
 
     def __init__(self, here: ProcessCluster, connection: Connection) -> None:
         super().__init__(CLUSTER, client_thread(), connection)
@@ -146,10 +146,10 @@ class Classroom(AttachedCluster):
     # the testbed interface
 
     def _answers(self, name: str) -> bool:
-        return self.life_of(name).answers
+        return self.process_state(name).answers
 
-    def life_of(self, name: str) -> ProcessState:
-        return self._here.life_of(name) if name in self._here.nodes else super().life_of(name)
+    def process_state(self, name: str) -> ProcessState:
+        return self._here.process_state(name) if name in self._here.nodes else super().process_state(name)
 
     def why_ended(self, name: str) -> str:
         return self._here.why_ended(name) if name in self._here.nodes else super().why_ended(name)

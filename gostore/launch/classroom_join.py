@@ -58,7 +58,7 @@ class ClassroomClient(Client):
     @property
     def joined(self) -> bool:
         """Whether the node that this student's notebook adds to the teacher's cluster is running."""
-        return self._own is not None and self._own.life_of(self.name).alive
+        return self._own is not None and self._own.process_state(self.name).alive
 
     async def open(self) -> ClassroomClient:
         """Connect to the teacher's cluster, start the student's node and wait until it is a member.

@@ -38,7 +38,7 @@ class ProcessFaults(TransportFaults):
         return f"a cluster of processes cannot do that{instead}; a simulated cluster can"
 
     def _check(self, word: str, name: str) -> None:
-        life = self._cluster.life_of(name)
+        life = self._cluster.process_state(name)
         fits = {"kill": life.alive, "pause": life is ProcessState.RUNNING, "resume": life is ProcessState.PAUSED}
         if not fits.get(word, True):
             raise BadRequest(f"{word} is not possible: {name} {self._cluster.why_ended(name)}")

@@ -78,7 +78,7 @@ class Process:
 class ProcessClusterBase(Cluster):
     """The base class of clusters of real processes: starts, kills, pauses and restarts nodes, whatever they run."""
 
-    world = "processes"
+    backend = "processes"
     faults: ProcessFaults
 
     def __init__(
@@ -501,7 +501,7 @@ class ProcessClusterBase(Cluster):
         process = self._processes.get(name)
         return process is not None and process.life in (ProcessState.STARTING, ProcessState.RUNNING)
 
-    def life_of(self, name: str) -> ProcessState:
+    def process_state(self, name: str) -> ProcessState:
         return self._processes[name].life
 
     def pid_of(self, name: str) -> int | None:

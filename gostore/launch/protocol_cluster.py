@@ -251,7 +251,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
             data = pack(list(args), self.classes)
         except (TypeError, ValueError) as error:
             raise BadRequest(f"ask({node!r}, {kind!r}): {error}") from None
-        if not self.life_of(node).alive:
+        if not self.process_state(node).alive:
             raise Unavailable(self._failure_of(node) or f"{node} does not run: it {self.why_ended(node)}")
         try:
             answer = await self._connected().call_node(
@@ -268,7 +268,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
     # inspection
 
     def why_ended(self, name: str) -> str:
-        if self.life_of(name) is ProcessState.CRASHED and self._failure_of(name):
+        if self.process_state(name) is ProcessState.CRASHED and self._failure_of(name):
             return "ended by an exception in its class"
         if self._processes[name].status == -SIGVTALRM:
             return "was ended because a callback did not return; its log shows where it was"

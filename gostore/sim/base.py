@@ -61,7 +61,7 @@ class SimulatedCluster(Cluster):
     ``sim`` is the cluster's own simulation (:class:`World`), which holds the virtual clock, the trace and the network.
     """
 
-    world = "simulation"
+    backend = "simulation"
 
     def __init__(self, options: SimOptions, world: World, runner: SimRunner) -> None:
         super().__init__(options.name, runner)
@@ -79,7 +79,7 @@ class SimulatedCluster(Cluster):
     def seed(self) -> int | str:
         return self.sim.seed
 
-    def life_of(self, name: str) -> ProcessState:
+    def process_state(self, name: str) -> ProcessState:
         return self._of(name).life
 
     def pid_of(self, name: str) -> int | None:
@@ -102,7 +102,7 @@ class SimulatedCluster(Cluster):
 
     def check_fault(self, word: str, name: str) -> None:
         """Raise :class:`BadRequest` if the node's state rules out the fault ``word``, e.g. "resume" if not paused."""
-        life = self.life_of(name)
+        life = self.process_state(name)
         match word:
             case "kill" | "power_cut" if not life.alive:
                 problem = "does not run"

@@ -243,8 +243,8 @@ class SimCluster(SimulatedCluster, Testbed):
     async def _follow(self, name: str) -> None:
         """Do nothing, because a simulated node's events are subscribed to at its start, before it publishes any."""
 
-    async def _subscribe(self, name: str, subscription: str, categories: Sequence[str], messages_a_s: float) -> bool:
-        self._listen(self.sim.node(name), categories, messages_a_s)
+    async def _subscribe(self, name: str, subscription: str, categories: Sequence[str], messages_per_s: float) -> bool:
+        self._listen(self.sim.node(name), categories, messages_per_s)
         return True
 
     def _event_buses(self) -> dict[str, Events]:
@@ -254,16 +254,16 @@ class SimCluster(SimulatedCluster, Testbed):
         """Also record the ``send`` and ``recv`` events of the simulated client machine, from which the user calls."""
         self._listen(self.sim.client(), ("message",), -1.0)
 
-    def _listen(self, node: SimNode, categories: Sequence[str], messages_a_s: float) -> None:
+    def _listen(self, node: SimNode, categories: Sequence[str], messages_per_s: float) -> None:
         journal, sim = weakref.ref(self.events), self.sim.scheduler
         next_message_s = 0.0
 
         def hear(event: Event) -> None:
             nonlocal next_message_s
-            if event.category == "message" and messages_a_s >= 0:
-                if sim.now < next_message_s or not messages_a_s:
+            if event.category == "message" and messages_per_s >= 0:
+                if sim.now < next_message_s or not messages_per_s:
                     return
-                next_message_s = sim.now + 1 / messages_a_s
+                next_message_s = sim.now + 1 / messages_per_s
             if (events := journal()) is not None:
                 events.append(_serialized_copy(event))
 

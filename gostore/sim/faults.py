@@ -55,7 +55,7 @@ class SimFaults(Faults):
         self._cluster._kill_node(name, power=True)
 
     async def _lose_disk(self, name: str) -> None:
-        if self._cluster.life_of(name).alive:
+        if self._cluster.process_state(name).alive:
             self._cluster._kill_node(name)
         self._cluster.sim.node(name).disk.lose()
 

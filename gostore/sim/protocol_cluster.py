@@ -18,6 +18,7 @@ from typing import Any, Final, cast
 
 from gostore.check.api import invariant_violation
 from gostore.client.nodes import NodeHandle, ProcessState
+from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, PolicyError, Unavailable
 from gostore.core.sync_wrappers import sync_twin
 from gostore.faults.injector import cover_new_nodes
@@ -90,6 +91,7 @@ class _Runner(SimRunner):
             super()._drive(*args)
 
 
+@renamed_members(forgo_notes="disable_recording", running_apps="running_instances")
 class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     """A simulated cluster that runs the user's protocol. :func:`gostore.sim.simulate` creates it."""
 
@@ -124,9 +126,9 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._asked: dict[int, InFlightSimRequest] = {}
         self._last_request = 0
         self._shown = True
-        """Whether this run keeps the data for diagrams and recordings. :meth:`forgo_notes` turns that off."""
+        """Whether this run keeps the data for diagrams and recordings. :meth:`disable_recording` turns that off."""
         self.misses_notes = False
-        """Whether a recording was requested even though :meth:`forgo_notes` had disabled it."""
+        """Whether a recording was requested even though :meth:`disable_recording` had disabled it."""
         self._notes: list[InputLog] = []
         self.events.states = partial(history_of_logs, self._notes)
         self._noting = nodes <= NOTED_NODES_MAX
@@ -353,7 +355,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             self._notes.append((place.name, notes, place.program))
         return RecordingProtocol(place.program, notes, partial(getattr, self.sim.scheduler, "now"))
 
-    def forgo_notes(self) -> None:
+    def disable_recording(self) -> None:
         """Stop logging the nodes' inputs, from which a run is replayed and the debugger computes their states.
 
         The run stays the same, but is faster.
@@ -379,17 +381,17 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     async def recording(self) -> Recording:
         """Return a recording of this run; see :meth:`~gostore.testbed.protocol_cluster.ProtocolCluster.recording`.
 
-        Raises :class:`NotSupported` if the run is too large or too long, or after :meth:`forgo_notes`.
+        Raises :class:`NotSupported` if the run is too large or too long, or after :meth:`disable_recording`.
         """
         if not self._shown:
             self.misses_notes = True
-            raise NotSupported("this simulation keeps no input log; run it again without forgo_notes()")
+            raise NotSupported("this simulation keeps no input log; run it again without disable_recording()")
         if not self._noting:
             raise NotSupported(
                 f"a simulation is recorded up to {NOTED_NODES_MAX} nodes and {NOTED_MAX:,} callbacks, and this one has "
                 f"more: reproduce it from its seed, gs.simulate(..., seed={self.seed!r})"
             )
-        attributes = {name: dict(attributes_of(app)) for name, app in self.apps().items()}
+        attributes = {name: dict(attributes_of(app)) for name, app in self.instances().items()}
         sources = {name: program.source for name, program in self.original_programs().items()}
         notes = [remembered.file(name) for name, remembered, _ in self._notes]
         return recording_of(self, notes, self.sim.now, sources, attributes)
@@ -410,16 +412,16 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
                 self._learn(name, status)
         return replies
 
-    def apps(self) -> dict[str, Any]:
+    def instances(self) -> dict[str, Any]:
         """Return the instances of the user's protocol class, by node name. Read them, but do not modify them.
 
         The result covers the running nodes, and the nodes that crashed with an exception in the class.
         """
         failed = {name: record.failed_app for name, record in self._places.items() if record.failed_app is not None}
-        running = self.running_apps()
+        running = self.running_instances()
         return {name: running.get(name, failed.get(name)) for name in self._places if name in running or name in failed}
 
-    def running_apps(self) -> dict[str, Any]:
+    def running_instances(self) -> dict[str, Any]:
         """Return the running nodes' instances of the user's protocol class, by name.
 
         Invariants are checked on these.
@@ -473,7 +475,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
                 record.wire.watch()
 
     async def _node_objects(self) -> dict[str, Any]:
-        return self.running_apps()
+        return self.running_instances()
 
     @contextmanager
     def _after_callbacks(self, observer: Callable[[Mapping[str, Any]], None]) -> Iterator[None]:
@@ -490,7 +492,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def check_invariants(self) -> None:
         """Stop the run if the nodes' current states violate an invariant that was passed to :meth:`always`."""
-        apps = self.running_apps()
+        apps = self.running_instances()
         for watcher in self._watchers:
             try:
                 if violation := invariant_violation(watcher, apps):
@@ -510,7 +512,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     # queries of the testbed
 
     def why_ended(self, name: str) -> str:
-        if self.life_of(name) is ProcessState.CRASHED:
+        if self.process_state(name) is ProcessState.CRASHED:
             return "ended by an exception in its class"
         return super().why_ended(name)
 

@@ -47,7 +47,7 @@ class AttachedCluster(Testbed):
     ``start`` connects to the cluster. ``stop`` disconnects, and the nodes keep running.
     """
 
-    world = "hosts"
+    backend = "hosts"
     faults: AttachedFaults
 
     def __init__(self, name: str, runner: Runner, connection: Connection) -> None:
@@ -64,7 +64,7 @@ class AttachedCluster(Testbed):
         """New members whose addresses are being requested from the node that reported them."""
         self._record_faults(connection.env, lambda: asyncio.get_running_loop().time(), "client")
         self.events.origin_s = asyncio.get_running_loop().time() - self._time()[0]
-        self.faults = AttachedFaults(self, lambda name: self.life_of(name).answers)
+        self.faults = AttachedFaults(self, lambda name: self.process_state(name).answers)
         connection.endpoint.register(JournalReceiver(self.events.deliver))
 
     async def start(self) -> AttachedCluster:
@@ -196,7 +196,7 @@ class AttachedCluster(Testbed):
 
     # methods that the base class requires
 
-    def life_of(self, name: str) -> ProcessState:
+    def process_state(self, name: str) -> ProcessState:
         return ProcessState.STOPPED if self._opinions.state_of(name) in _GONE else ProcessState.RUNNING
 
     def state_of(self, name: str) -> str:
@@ -208,7 +208,7 @@ class AttachedCluster(Testbed):
     def rest_url_of(self, name: str) -> str | None:
         address = self._connection.address(name) if self._connection is not None else None
         port = self._rest_ports.get(name, 0)
-        if address is None or port <= 0 or not self.life_of(name).alive:
+        if address is None or port <= 0 or not self.process_state(name).alive:
             return None
         return f"http://{address.shown_host}:{port}"
 

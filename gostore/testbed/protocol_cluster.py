@@ -21,6 +21,7 @@ from gostore.check.predicates import satisfies
 from gostore.client.nodes import ProcessState
 from gostore.client.status.snapshot import SCHEMA_VERSION
 from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
+from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest, ConfigError, NotSupported, RequestFailed, Timeout, Unavailable
 from gostore.core.events import Event
 from gostore.core.sync_wrappers import Runner, sync_twin
@@ -110,6 +111,7 @@ class Failure:
         return f"{self.node} failed in {self.callback} at {self.time_s:.3f} s{run}: {self.error}{where}"
 
 
+@renamed_members(apps="instances")
 class ProtocolCluster(Cluster):
     """A cluster that runs the user's protocol. ``gs.simulate`` and ``gs.launch`` create it if ``protocol=`` is given.
 
@@ -186,7 +188,7 @@ class ProtocolCluster(Cluster):
             if isinstance(client, str) and client.partition("/")[0] == node:
                 argument["named"] = True  # a check could take this name for an automatic one
             operation = self.history.invoke(process, kind, None, argument)
-            if self.world != "simulation":  # a process reports its events late, or not at all if it is killed
+            if self.backend != "simulation":  # a process reports its events late, or not at all if it is killed
                 self._unconfirmed[operation.id] = self._delivered_total
             try:
                 result = await self._ask(node, operation.id, kind, args, timeout_s)
@@ -202,7 +204,9 @@ class ProtocolCluster(Cluster):
 
     def _unanswered(self, node: str, kind: str, timeout_s: float) -> Timeout:
         why = self._trouble()
-        healthy = not self.faults.active and all(self.life_of(name) is ProcessState.RUNNING for name in self.nodes)
+        healthy = not self.faults.active and all(
+            self.process_state(name) is ProcessState.RUNNING for name in self.nodes
+        )
         if not why and healthy and not self.events.of_kind("send", node=node):
             why = "`return None` in on_request does not send a reply; call request.reply() to reply with None"
         return Timeout("\n".join(filter(None, (f"{node} has not answered {kind} after {timeout_s:g} s", why))))
@@ -305,7 +309,7 @@ class ProtocolCluster(Cluster):
         """
         return load_view("situations_of", "situations")(self, check)
 
-    def apps(self) -> dict[str, Any]:
+    def instances(self) -> dict[str, Any]:
         """Return the user's protocol objects, by node. Only a simulation supports this."""
         raise NotSupported("the objects are in the nodes' processes: use attributes(), or gs.simulate(...)")
 
@@ -338,7 +342,7 @@ class ProtocolCluster(Cluster):
             except (RequestFailed, Timeout, Unavailable):
                 return None
 
-        names = [name for name in self.nodes if self.life_of(name).alive]
+        names = [name for name in self.nodes if self.process_state(name).alive]
         return dict(zip(names, await asyncio.gather(*map(reply_of, names)), strict=True))
 
     @abstractmethod
@@ -395,7 +399,7 @@ class ProtocolCluster(Cluster):
         return [*map(str, self.failures), *self._unreported_failures()]
 
     def _unreported_failures(self) -> list[str]:
-        crashed = (name for name in self.nodes if self.life_of(name) is ProcessState.CRASHED)
+        crashed = (name for name in self.nodes if self.process_state(name) is ProcessState.CRASHED)
         return [f"{name} {self.why_ended(name)}" for name in crashed if not self._failure_of(name)]
 
     def _trouble(self) -> str:
@@ -425,7 +429,7 @@ class ProtocolCluster(Cluster):
             "protocol": self.protocol,
             "channels": self.channels,
             "name": self.name,
-            "world": self.world,
+            "world": self.backend,
             "time_s": round(time_s, 3),
             "started_ms": started_ms,
             "running": self._running,
@@ -438,7 +442,7 @@ class ProtocolCluster(Cluster):
         }
 
     def _describe(self, name: str, fresh: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
-        life, status = self.life_of(name), self._statuses.get(name, {})
+        life, status = self.process_state(name), self._statuses.get(name, {})
         counters = status.get("figures", {})
         return {
             "name": name,

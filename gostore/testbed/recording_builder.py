@@ -39,7 +39,7 @@ def recording_of(
     notes = tuple(notes)
     logged_nodes = {file.node for file in notes}
     names = tuple(dict.fromkeys([*cluster.nodes, *sorted(logged_nodes)]))
-    ended = {name: cluster.why_ended(name) for name in cluster.nodes if cluster.life_of(name) in _ENDED}
+    ended = {name: cluster.why_ended(name) for name in cluster.nodes if cluster.process_state(name) in _ENDED}
     happened = [
         ExternalEvent(event.time_s, event.node, event.kind, _plain({**event.data, **_cause(event)}))
         for event in cluster.events.recent(len(cluster.events), kinds=HAPPENED)

@@ -84,14 +84,14 @@ class Testbed(Cluster):
 
         Membership states are ``online``, ``offline`` and so on.
         """
-        life = self.life_of(name)
+        life = self.process_state(name)
         if life.answers:
             return self._opinions.state_of(name)
         return str(life)
 
     def _trouble(self) -> str:
         """Describe the exception in a policy class (such as placement) that blocks progress; "" if there is none."""
-        failing = [name for name in self.nodes if name in self._policy_failures and self.life_of(name).answers]
+        failing = [name for name in self.nodes if name in self._policy_failures and self.process_state(name).answers]
         return f"a policy fails at {', '.join(failing)}: {self._policy_failures[failing[0]][1]}" if failing else ""
 
     # nodes
@@ -175,7 +175,7 @@ class Testbed(Cluster):
         """
         last: GoStoreError = Unavailable(f"no owner of {key!r} is running")
         for owner in (await self.locate(key))["owners"]:
-            if not self.life_of(owner).answers:
+            if not self.process_state(owner).answers:
                 continue
             try:
                 return await self.call(owner, service, function, *args, timeout_s=timeout_s)
@@ -226,7 +226,11 @@ class Testbed(Cluster):
         try:
             await self.call(node, "fs", "write", path, data=CONTENT, timeout_s=timeout_s)
         except GoStoreError as error:
-            if node not in self.nodes or not self.life_of(node).answers or not isinstance(error, Unavailable | Timeout):
+            if (
+                node not in self.nodes
+                or not self.process_state(node).answers
+                or not isinstance(error, Unavailable | Timeout)
+            ):
                 raise
             return describe_failed_write(node, error, await self.snapshot())
         return WriteOutcome(True, f"{node} has written the file.")
@@ -267,7 +271,7 @@ class Testbed(Cluster):
     @property
     def shares_clock(self) -> bool:
         """Whether all nodes run on this machine, so that the ``time_s`` of their events can be compared."""
-        return self.world in ("processes", "simulation")
+        return self.backend in ("processes", "simulation")
 
     def _event_buses(self) -> Mapping[str, Events] | None:
         """Return the event bus of each running node if the nodes are in this process, otherwise None."""
@@ -277,7 +281,7 @@ class Testbed(Cluster):
         """Return the URL of a running node's REST interface. Raises :class:`Unavailable` if there is none."""
         for name in self.nodes:
             url = self.rest_url_of(name)
-            if url is not None and self.life_of(name) is ProcessState.RUNNING:
+            if url is not None and self.process_state(name) is ProcessState.RUNNING:
                 return url
         raise Unavailable("no running node has a REST interface")
 
@@ -303,7 +307,7 @@ class Testbed(Cluster):
     def _take(self, fresh: Mapping[str, Any]) -> dict[str, Any]:
         facts = []
         for name in self.nodes:
-            life, address = self.life_of(name), self._connection.address(name) if self._connection else None
+            life, address = self.process_state(name), self._connection.address(name) if self._connection else None
             shown = f"{address.host}:{address.tcp_port}" if address else None
             status, stale = self._statuses.get(name, {}), name not in fresh
             facts.append(
@@ -319,11 +323,11 @@ class Testbed(Cluster):
                 )
             )
         time_s, started_ms = self._time()
-        alive = [name for name in self.nodes if self.life_of(name).answers]
+        alive = [name for name in self.nodes if self.process_state(name).answers]
         groups = merged_groups(self._groups, fresh=[n for n in self._groups_fresh if n in alive], alive=alive)
         replication = next((answer["replication"] for answer in self._groups.values()), None)
         return snapshot(
-            facts, name=self.name, world=self.world, time_s=time_s, started_ms=started_ms, running=self._running,
+            facts, name=self.name, world=self.backend, time_s=time_s, started_ms=started_ms, running=self._running,
             arcs=self._arcs[1], links=self._links(), groups=groups, replication=replication,
         )  # fmt: skip
 

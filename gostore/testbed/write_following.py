@@ -75,7 +75,7 @@ async def follow_write(
         plan = await _plan_file(cluster, target, value, via)
     else:
         plan = await _plan_key(cluster, target, value, container, via, timeout_s)
-    running = [name for name in cluster.nodes if cluster.life_of(name).answers]
+    running = [name for name in cluster.nodes if cluster.process_state(name).answers]
     capture = EventCapture(connection, cluster.events, Journal(cluster._runner), running, cluster._event_buses())
     origin: EventId = ("followed write", id(capture))
     loop = asyncio.get_running_loop()
@@ -93,7 +93,9 @@ async def follow_write(
     if plan.temporary:
         notes += await _delete_copy(cluster, plan.temporary, error)
     notes += [f"Steps at {node} may be missing: it {why}." for node, why in capture.unobserved.items()]
-    states = {name: str(cluster.life_of(name)) for name in cluster.nodes if not cluster.life_of(name).answers}
+    states = {
+        name: str(cluster.process_state(name)) for name in cluster.nodes if not cluster.process_state(name).answers
+    }
     hops = hops_of(events, plan.subject, error, duration_s, states, shared_clock=cluster.shares_clock)
     return FollowedWrite(plan.subject, hops, error, tuple(notes))
 

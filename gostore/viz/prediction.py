@@ -1,6 +1,6 @@
 """A notebook widget that asks the reader to predict the result of an experiment before running it.
 
-    gs.predict("Who answers reads wrongly?", ["nobody", "n1", "everybody"], run)
+    gs.predict("Who serves stale reads?", ["nobody", "n1", "everybody"], run)
 
 The experiment runs after the reader has chosen an answer, and then both are shown together. Readers who have committed
 to an answer learn more from the result. The choice is stored in the output of the cell, and therefore handed in with
@@ -120,7 +120,7 @@ def predict(
 ) -> Prediction:
     """Ask a question, then run an experiment and show its result next to the chosen answer::
 
-        gs.predict("n1 is cut off. Who answers reads wrongly?", ["nobody", "n1", "everybody"], lambda: lesson.mistake())
+        gs.predict("n1 is cut off. Who serves stale reads?", ["nobody", "n1", "everybody"], lesson.stale_read_diagram)
 
     ``choices``: the possible answers, at least two. ``run``: a function or coroutine function; its result is displayed
     like that of a cell. ``answer``: the correct choice, or a function that determines it from the result; nothing is

@@ -35,7 +35,7 @@ class NodeMonitor:
 
     def is_running(self, node: str) -> bool:
         """Return whether the node is a member whose process exists and is not paused."""
-        return node in self._cluster.nodes and self._cluster.life_of(node) is ProcessState.RUNNING
+        return node in self._cluster.nodes and self._cluster.process_state(node) is ProcessState.RUNNING
 
     def is_serving(self, node: str) -> bool:
         """Return whether the node is running and has answered ``init``."""

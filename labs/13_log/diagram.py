@@ -10,7 +10,7 @@ def draw(solution):
     """Draw the replication of one command, up to the heartbeat that reports its commit."""
     with gs.simulate(3, protocol=solution, seed=1) as cluster:
         cluster.sleep_sync(2.0)
-        leader = cluster.apps()["n1"].leader
+        leader = cluster.instances()["n1"].leader
         begin_s = cluster.sim.now
         cluster.ask_sync(leader, "append", "red")
         cluster.sleep_sync(0.15)

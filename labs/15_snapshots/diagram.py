@@ -10,7 +10,7 @@ def draw(solution):
     """Draw a follower that restarts after the leader has compacted its log."""
     with gs.simulate(3, protocol=solution, seed=1) as cluster:
         cluster.sleep_sync(2.0)
-        leader = cluster.apps()["n1"].leader
+        leader = cluster.instances()["n1"].leader
         late = next(node for node in cluster.nodes if node != leader)
         cluster.faults.power_cut_sync(late)
         for number in range(1, 50):

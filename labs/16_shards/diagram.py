@@ -10,7 +10,7 @@ def draw(solution):
     """Draw the leaders of both groups while a shard migrates between two requests."""
     with gs.simulate(6, protocol=solution, seed=1) as cluster:
         cluster.sleep_sync(2.0)
-        old, new = (cluster.apps()[node].leader for node in ("n1", "n4"))
+        old, new = (cluster.instances()[node].leader for node in ("n1", "n4"))
         cluster.ask_sync(old, "add", "ann", 1, "apples", 5)
         cluster.ask_sync(old, "move", 1, "a", 2)
         cluster.ask_sync(new, "add", "ann", 2, "apples", 1)

@@ -251,7 +251,7 @@ def test_a_student_solves_lab_07(tools: ModuleType, chromium: Any, address: str,
 
 
 def test_every_control_of_the_debugger_works(tools: ModuleType, chromium: Any, address: str, tmp_path: Path) -> None:
-    page = Notebook(tools, chromium, address, "04_your_first_node.ipynb")
+    page = Notebook(tools, chromium, address, "04_your_first_protocol.ipynb")
     page.run(0, f"{STALE_READ}\nanswer.space_time()")
     debugger = DebuggerPage(tools, chromium)
     debugger.operate_run()
@@ -276,7 +276,7 @@ def test_python_that_does_not_answer_is_started_again(tools: ModuleType, chromiu
 
 @pytest.mark.parametrize("sample", [True, pytest.param(False, marks=pytest.mark.slow)], ids=["sample", "others"])
 def test_solutions_have_the_marks_of_a_computer(tools: ModuleType, chromium: Any, address: str, sample: bool) -> None:
-    page = Notebook(tools, chromium, address, "04_your_first_node.ipynb")
+    page = Notebook(tools, chromium, address, "04_your_first_protocol.ipynb")
     labs = [lab for lab in find_labs(ROOT / "labs") if (lab.name[:2] in SAMPLE) == sample]
     solutions = json.dumps({lab.name: lab.reference.read_text(encoding="utf-8") for lab in labs})
     outputs = page.run(0, MARKS.format(solutions=solutions))
@@ -293,7 +293,7 @@ def test_solutions_have_the_marks_of_a_computer(tools: ModuleType, chromium: Any
 
 def test_the_simulated_store_and_completion_work(tools: ModuleType, chromium: Any, address: str) -> None:
     """They need the compiled packages, and thousands of files that Python opens by their names."""
-    page = Notebook(tools, chromium, address, "04_your_first_node.ipynb")
+    page = Notebook(tools, chromium, address, "04_your_first_protocol.ipynb")
     store = "import gostore as gs\n\nwith gs.simulate(3) as cluster:\n    cluster.fs.write_sync('/a', b'x')\n    print("
     assert text(page.run(0, f"{store}cluster.fs.read_sync('/a'))")) == "b'x'\n"
     complete = "get_ipython().kernel.complete('import json\\njson.JSONDecoder().raw', 33)['matches']"

@@ -145,7 +145,7 @@ def test_links_file_names_and_corrections(tools: ModuleType, chromium: Any, cour
 
     task = (SITE / "files/07_turns/README.md").read_text(encoding="utf-8")
     opens(".jp-MarkdownOutput a[href*='README.md']", "\n" + re.findall(r"^## (.+)", task, re.M)[0])
-    opens("a[href*='/tree']", "04_your_first_node.ipynb")
+    opens("a[href*='/tree']", "04_your_first_protocol.ipynb")
     assert "corrected" not in page_text(chromium)
     page.script(f"{CELLS} cells[0].model.sharedModel.setSource('# my work')")
     page.script(CORRECT)
@@ -155,7 +155,7 @@ def test_links_file_names_and_corrections(tools: ModuleType, chromium: Any, cour
     assert page.script(f"{CELLS} return cells[0].model.sharedModel.getSource()") == "# my work"
 
 
-@pytest.mark.parametrize("page", ["index.html", "notebooks/index.html?path=04_your_first_node.ipynb"])
+@pytest.mark.parametrize("page", ["index.html", "notebooks/index.html?path=04_your_first_protocol.ipynb"])
 def test_a_failed_start_says_why(tools: ModuleType, chromium: Any, own_host: str, page: str) -> None:
     PlainHost.missing.add("packages.bin")
     try:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from gostore.check import History, Watch, judge_journal, lost_writes, standard_invariants, unequal_replicas
+from gostore.check import History, InvariantMonitor, check_journal, lost_writes, standard_invariants, unequal_replicas
 from gostore.core.events import KINDS, Event
 
 
@@ -23,7 +23,7 @@ class Feed:
 
 
 def judge(*events: Event) -> tuple[str, list[str]]:
-    watch = Watch(standard_invariants())
+    watch = InvariantMonitor(standard_invariants())
     for event in events:
         watch.feed(event)
     judgement = watch.judge()
@@ -52,7 +52,7 @@ def test_equal_views() -> None:
     e = Feed()
     fine = [e("n1", "view", epoch=4, online=["n1", "n2"]), e("n2", "view", epoch=4, online=["n2", "n1"])]
     assert judge(*fine) == ("fine", [])
-    watch = Watch(standard_invariants())
+    watch = InvariantMonitor(standard_invariants())
     assert [watch.feed(event) for event in fine] == [None, None]
     broken = e("n3", "view", epoch=4, online=["n3"])
     violation = watch.feed(broken)
@@ -123,10 +123,10 @@ def test_a_journal() -> None:
 
     e = Feed()
     _, event = e("n1", "node_started", incarnation=1), e("n1", "view", epoch=1, online=["n1"])
-    assert judge_journal(Journal(event)).verdict.value == "fine", "a subscription to some categories skips numbers"
-    judged = judge_journal(Journal(event, gaps=(Gap(),)))
+    assert check_journal(Journal(event)).verdict.value == "fine", "a subscription to some categories skips numbers"
+    judged = check_journal(Journal(event, gaps=(Gap(),)))
     assert (judged.verdict.value, judged.gaps) == ("unknown", ("n2: events are missing: the node's buffer was full",))
-    assert judge_journal(Journal(event, complete=False)).verdict.value == "unknown"
+    assert check_journal(Journal(event, complete=False)).verdict.value == "unknown"
     assert "unknown after 1 events" in judged.text()
 
 
@@ -139,7 +139,7 @@ def test_an_invariant_of_ones_own() -> None:
             return f"{event.node} suspects {event.data['member']}"
 
     e = Feed()
-    watch = Watch([NoSuspicion()])
+    watch = InvariantMonitor([NoSuspicion()])
     for _ in range(150):
         watch.feed(e("n1", "suspect", member="n2", incarnation=1))
     judgement = watch.judge()

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 import pytest
 
+import gostore as gs
 from gostore.compat.renames import renamed_keywords, renamed_members
 
 
@@ -63,3 +64,20 @@ def test_a_coroutine_function_stays_one():
 
     assert inspect.iscoroutinefunction(wait)
     assert asyncio.run(wait(old=1)) == 1
+
+
+class Silent:
+    def on_request(self, request):
+        return True
+
+
+def test_a_cluster_keeps_its_released_names():
+    cluster = gs.simulate(2, protocol=Silent)
+    cluster.forgo_notes()
+    with cluster:
+        cluster.watch_sync("message", messages_a_s=-1)
+        cluster.faults.kill_sync("n1")
+        assert (cluster.world, str(cluster.life_of("n1"))) == ("simulation", "killed")
+        assert list(cluster.running_apps()) == ["n2"]
+        assert list(cluster.apps()) == ["n1", "n2"]
+        assert isinstance(gs.check(cluster, lambda nodes: None), gs.check.Answer)

@@ -8,7 +8,7 @@ import pytest
 
 from gostore.check import Outcome, Verdict
 from gostore.core.errors import BadRequest, ConfigError
-from gostore.experiments.lessons import KEYS, teach
+from gostore.experiments.lessons import KEYS, run_scenario
 from gostore.experiments.replay import Token, replay
 from gostore.experiments.simulation import run_seed
 from gostore.faults import Step
@@ -33,7 +33,7 @@ LESSONS: dict[str, tuple[dict[str, Any], list[Step]]] = {
 )
 def test_the_checker_finds_what_a_policy_does_not_promise_and_raft_survives_it(lesson: str) -> None:
     db, schedule = LESSONS[lesson]
-    found = next((lesson for seed in range(1, 41) if (lesson := teach(seed, schedule, db=db)).broken), None)
+    found = next((lesson for seed in range(1, 41) if (lesson := run_scenario(seed, schedule, db=db)).is_violated), None)
     assert found is not None
     assert "no order of" in found.text()
     assert found.focus is not None
@@ -47,7 +47,7 @@ def test_the_checker_finds_what_a_policy_does_not_promise_and_raft_survives_it(l
     assert {event.seq for event in rows if event.node == CLIENT and event != found.focus} <= {
         event.seq for event in past if event.node == CLIENT
     }
-    again = teach(found.seed, schedule, db={"replication": "raft"})
+    again = run_scenario(found.seed, schedule, db={"replication": "raft"})
     assert again.verdict.verdict is Verdict.LINEARIZABLE, again.text()
     assert (again.focus, again.guilty) == (None, ())
     done = [operation for operation in again.history if operation.outcome is Outcome.OK]
@@ -62,22 +62,22 @@ def test_the_checker_finds_what_a_policy_does_not_promise_and_raft_survives_it(l
 @pytest.mark.slow
 def test_without_faults_all_is_well() -> None:
     for db in ({"replication": "quorum"}, {"replication": "primary_backup"}, {}):
-        lesson = teach(1, [], seconds=2.0, db=db)
+        lesson = run_scenario(1, [], seconds=2.0, db=db)
         assert lesson.verdict.verdict is Verdict.LINEARIZABLE, lesson.text()
         assert all(operation.outcome is Outcome.OK for operation in lesson.history if operation.returned_s < 1.9)
 
 
 def test_a_lesson_is_a_function_of_its_seed() -> None:
-    one, other = (teach(3, SPLIT, seconds=2.0, db={"replication": "quorum"}) for _ in range(2))
+    one, other = (run_scenario(3, SPLIT, seconds=2.0, db={"replication": "quorum"}) for _ in range(2))
     assert list(one.history) == list(other.history)
     assert list(one.journal) == list(other.journal)
 
 
 def test_bad_input() -> None:
     with pytest.raises(BadRequest, match="no node 'n9'"):
-        teach(1, [Step(1.0, 2.0, "kill", {"node": "n9"})])
+        run_scenario(1, [Step(1.0, 2.0, "kill", {"node": "n9"})])
     with pytest.raises(ConfigError, match="db.write_quorum = 5"):
-        teach(1, [], db={"replication": "quorum", "write_quorum": 5})
+        run_scenario(1, [], db={"replication": "quorum", "write_quorum": 5})
 
 
 @pytest.mark.slow

@@ -323,7 +323,7 @@ async def figure_8(cluster):
     rest = [node for node in NODES if node != first]
     await cluster.faults.partition([first], rest)
     await append(cluster, first, "a", 0.1)
-    while not (second := [node for node in rest if leads(cluster.apps()[node])]):
+    while not (second := [node for node in rest if leads(cluster.instances()[node])]):
         await cluster.sleep(0.01)
     third = [node for node in rest if node not in second]
     await cluster.faults.partition([first], second, third)
@@ -331,7 +331,7 @@ async def figure_8(cluster):
     await cluster.faults.heal()
     await cluster.faults.partition(second, [first, *third])
     for _ in range(500):  # not every solution lets it lead again
-        apps = cluster.apps()
+        apps = cluster.instances()
         if leads(apps[first]) and term_of(apps[first]) > term_of(apps[second[0]]):
             break
         await cluster.sleep(0.01)

@@ -436,7 +436,7 @@ def test_messages_that_wait_for_a_save_are_under_way_at_the_start():
 
         async def ask():
             asked = asyncio.create_task(cluster.ask("n1", "add"))
-            while cluster.apps()["n1"].count == 0:
+            while cluster.instances()["n1"].count == 0:
                 await cluster.sleep(1e-5)
             return asked
 

@@ -41,7 +41,7 @@ def test_the_token_shows_the_same_in_a_simulation(unsaved):
     again = gs.replay(unsaved.token, FORGETS, always=one_leader)
     assert again.same
     assert again.violation == unsaved.found
-    assert {app.leader for app in again.cluster.apps().values()} >= {"n1", "n2"}
+    assert {app.leader for app in again.cluster.instances().values()} >= {"n1", "n2"}
     text = again.space_time().text()
     assert text.index("n3 loses its power") < text.index("n3 starts again (life 2)")
     assert "<img" in unsaved._repr_html_()

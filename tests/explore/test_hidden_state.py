@@ -133,7 +133,7 @@ def test_a_search_from_a_running_cluster_starts_with_its_variables_and_leaves_th
         ask = {"n1": ASK["n1"][:2]}
         assert gs.explore(source, 2, ask=ask, always=forbids([7, 2, 1]), start=cluster).found == "reached"
         assert gs.explore(source, 2, ask=ask, always=forbids([2, 1]), start=cluster).found is None
-        assert list(cluster.apps()["n2"].log()) == [7]
+        assert list(cluster.instances()["n2"].log()) == [7]
 
 
 def test_a_constant_that_depends_on_the_disk_tells_incarnations_apart():

@@ -176,12 +176,12 @@ def test_a_search_continues_the_suspended_callbacks_of_a_simulation(seed):
             Draws, 2, start=cluster, timers=2, always=lambda nodes: secrets.append(vars(nodes["n1"]).get("secret"))
         )
         cluster.sleep_sync(9)
-        assert {tuple(secret) for secret in secrets if secret} == {tuple(cluster.apps()["n1"].secret)}
+        assert {tuple(secret) for secret in secrets if secret} == {tuple(cluster.instances()["n1"].secret)}
 
 
 def test_a_search_refuses_a_simulation_whose_callbacks_it_cannot_rebuild(monkeypatch):
     with gs.simulate(1, protocol=Draws) as cluster:
-        cluster.apps()["n1"].steps = 100
+        cluster.instances()["n1"].steps = 100
         with pytest.raises(PolicyError, match="changed from outside"):
             gs.explore(Draws, 1, start=cluster, always=lambda nodes: None)
         monkeypatch.setattr(suspending_core, "ENTRIES_MAX", 2)

@@ -48,7 +48,7 @@ def test_a_seed_determines_the_trouble_and_nothing_is_left_of_it() -> None:
                     assert len(adversary.dead) <= ALL.off
                 await adversary.end()
                 assert not cluster.faults.active
-                assert all(cluster.life_of(node).alive for node in cluster.nodes)
+                assert all(cluster.process_state(node).alive for node in cluster.nodes)
                 return began
 
             began = cluster.run(play())

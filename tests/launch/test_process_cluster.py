@@ -129,14 +129,14 @@ def test_a_node_that_ends_just_before_it_is_killed_can_be_restarted(
 
         monkeypatch.setattr(cluster._control, "request", too_late)
         cluster.nodes["n2"].restart_sync()
-        assert cluster.life_of("n2") is ProcessState.RUNNING
+        assert cluster.process_state("n2") is ProcessState.RUNNING
         assert cluster.pid_of("n2") != pid
 
 
 def test_the_late_end_of_a_removed_node_disturbs_nobody(little: Little) -> None:
     with little(1) as cluster:
         cluster._on_supervisor({"event": "exit", "node": "gone", "status": 0})
-        assert cluster.life_of("n1") is ProcessState.RUNNING
+        assert cluster.process_state("n1") is ProcessState.RUNNING
 
 
 def test_restart_of_a_running_node_kills_it_first(little: Little) -> None:

@@ -84,7 +84,7 @@ def a_first_node_that_is_back_first(seed: int) -> list[str]:
                 await cluster.sleep(0.1)
             await cluster.faults.restart("n2")
             await cluster.faults.restart("n3")
-            while cluster.life_of("n1") is not ProcessState.CRASHED:
+            while cluster.process_state("n1") is not ProcessState.CRASHED:
                 await cluster.sleep(0.1)
             return [f"{key} is {found}" for key in KEYS if (found := await cluster.db.get("x", key)) != "acknowledged"]
 
@@ -122,7 +122,9 @@ def a_replaced_disk(seed: int) -> list[str]:
 
 def crashed(cluster: SimCluster) -> list[str]:
     return [
-        f"{name} {cluster.why_ended(name)}" for name in cluster.nodes if cluster.life_of(name) is ProcessState.CRASHED
+        f"{name} {cluster.why_ended(name)}"
+        for name in cluster.nodes
+        if cluster.process_state(name) is ProcessState.CRASHED
     ]
 
 

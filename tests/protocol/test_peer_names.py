@@ -54,7 +54,7 @@ def test_a_thousand_nodes_share_names_and_tables():
     with gs.simulate(SHARED_FROM, protocol=Tells) as cluster:
         assert cluster.ask_sync("n2", "peers") == [SHARED_FROM - 1, f"n{SHARED_FROM}", 4, False]
         assert cluster.ask_sync("n3", "peers")[2] == 4, "a list is each node's own"
-        apps = cluster.apps().values()
+        apps = cluster.instances().values()
         assert len({id(type(app).TABLE) for app in apps}) == 1
         assert len({id(type(app).OWN) for app in apps}) == SHARED_FROM
         cluster.remove_node_sync("n5")

@@ -213,16 +213,16 @@ def test_none_is_no_answer_and_the_timeout_says_so() -> None:
 def test_what_a_node_can_do() -> None:
     with gs.simulate(3, protocol=Chatty, seed=1) as cluster:
         cluster.sleep_sync(1)
-        assert cluster.apps()["n1"].heard["n2"] == ("hello", {"from": "n2", 7: b"\x00"})
+        assert cluster.instances()["n1"].heard["n2"] == ("hello", {"from": "n2", 7: b"\x00"})
         assert sorted(cluster.delivered("n1")) == [["n2", "hello"], ["n3", "hello"]]
         notes = [event.data["text"] for event in cluster.events.of_kind("note", node="n2")]
         assert notes == ["life 1 ['n2']"]
         cluster.faults.restart_sync("n2")
         assert cluster.events.of_kind("note", node="n2")[-1].data["text"] == "life 2 ['n2']"
         added = cluster.add_node_sync()
-        assert cluster.apps()["n1"].me.peers == ("n2", "n3", added.name)
+        assert cluster.instances()["n1"].me.peers == ("n2", "n3", added.name)
         cluster.remove_node_sync("n2")
-        assert cluster.apps()["n1"].me.peers == ("n3", "n4")
+        assert cluster.instances()["n1"].me.peers == ("n3", "n4")
         statistics = cluster.statistics_sync()["n1"]["messages"]["hello"]
         assert statistics["sent"] == 2
         shown = cluster.snapshot_sync()
@@ -323,7 +323,7 @@ def heard(channels: str, seed: int) -> list[int]:
         cluster.ask_sync("n1", "send", "n2", 100, 100)
         cluster.faults.heal_sync(cut)
         cluster.sleep_sync(60)
-        found: list[int] = cluster.apps()["n2"].heard
+        found: list[int] = cluster.instances()["n2"].heard
         return found
 
 

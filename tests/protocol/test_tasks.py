@@ -90,7 +90,7 @@ def test_a_lost_call_is_not_retried_and_a_duplicated_one_runs_twice() -> None:
         cluster.faults.duplicate_sync(1.0)
         cluster.ask_sync("n1", "add", "n2", 10)
         cluster.sleep_sync(5)
-        assert (cluster.apps()["n2"].total, cluster.failures) == (20, [])
+        assert (cluster.instances()["n2"].total, cluster.failures) == (20, [])
 
 
 @pytest.mark.parametrize("restarts", [False, True])
@@ -242,7 +242,7 @@ def test_a_crash_ends_suspended_callbacks_without_running_them(monkeypatch: pyte
                 await self.me.call("n2", "finally")
     """)
     with gs.simulate(2, protocol=source) as cluster:
-        calls = cluster.apps()["n1"].calls
+        calls = cluster.instances()["n1"].calls
         with pytest.raises(Timeout):
             cluster.ask_sync("n1", "go", timeout_s=1)
         cluster.faults.kill_sync("n1")

@@ -39,7 +39,7 @@ async def trouble(cluster: Any, rng: random.Random) -> None:
     for _ in range(rng.randint(1, 4)):
         node = rng.choice(names)
         match rng.choice(["kill", "lose_disk", "cut", "loss", "duplicate", "restart", "pause"]):
-            case "kill" | "lose_disk" as word if cluster.life_of(node).alive:
+            case "kill" | "lose_disk" as word if cluster.process_state(node).alive:
                 await getattr(cluster.faults, word)(node)
             case "restart":
                 with contextlib.suppress(GoStoreError):  # its class may fail at once
@@ -50,7 +50,7 @@ async def trouble(cluster: Any, rng: random.Random) -> None:
                 await cluster.faults.loss(0.3)
             case "duplicate":
                 await cluster.faults.duplicate(0.3)
-            case "pause" if cluster.life_of(node) == "running":
+            case "pause" if cluster.process_state(node) == "running":
                 await cluster.faults.pause(node)
                 await asyncio.sleep(0.05)
                 await cluster.faults.resume(node)
@@ -61,7 +61,7 @@ async def trouble(cluster: Any, rng: random.Random) -> None:
 async def at_rest(cluster: Any) -> dict[str, dict[str, str]]:
     """The attributes, once no node does anything any more."""
     for node in cluster.nodes:
-        if cluster.life_of(node).alive:
+        if cluster.process_state(node).alive:
             with contextlib.suppress(GoStoreError):
                 await cluster.ask(node, "rest", timeout_s=5)
     before: Any = None

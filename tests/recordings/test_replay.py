@@ -187,7 +187,7 @@ def test_a_node_without_notes_is_named_and_the_others_are_repeated(both_inside: 
     recording = replace(both_inside, notes=notes_left, missing={"n3": "its release takes no notes"})
     again = gs.replay(recording, Always)
     assert (again.violation, again.parted) == ("n1 and n2 are both inside", None)
-    assert list(again.cluster.apps()) == ["n1", "n2"]
+    assert list(again.cluster.instances()) == ["n1", "n2"]
     assert "nothing of n3" in repr(recording)
     with pytest.raises(BadRequest, match="not played, as the inputs of n3 are missing: its release takes no notes"):
         gs.play(recording, Always)

@@ -13,7 +13,7 @@ from gostore.sim import simulate
 from gostore.trace import Journal
 
 
-def run(categories: Sequence[str], messages_a_s: float, seed: int = 5) -> tuple[list[str], Journal]:
+def run(categories: Sequence[str], messages_per_s: float, seed: int = 5) -> tuple[list[str], Journal]:
     """A little of everything; what happened in the world, line by line, and the journal of it."""
     lines: list[str] = []
     cluster = simulate(3, seed=seed, trace_sink=lines.append)
@@ -33,7 +33,7 @@ def run(categories: Sequence[str], messages_a_s: float, seed: int = 5) -> tuple[
         assert await cluster.fs.read("/file") == b"x" * 100_000
 
     try:
-        cluster.run(cluster.watch(*categories, messages_a_s=messages_a_s))
+        cluster.run(cluster.watch(*categories, messages_per_s=messages_per_s))
         cluster.start_sync()
         cluster.run(work())
         cluster.stop_sync()
@@ -48,12 +48,14 @@ def all_of_it() -> tuple[list[str], Journal]:
 
 
 @pytest.mark.parametrize(
-    ("categories", "messages_a_s"), [((), 0), (("message",), 5), (("db", "storage"), 0)], ids=["least", "some", "state"]
+    ("categories", "messages_per_s"),
+    [((), 0), (("message",), 5), (("db", "storage"), 0)],
+    ids=["least", "some", "state"],
 )
 def test_listening_changes_no_packet_and_no_callback(
-    categories: tuple[str, ...], messages_a_s: float, all_of_it: tuple[list[str], Journal]
+    categories: tuple[str, ...], messages_per_s: float, all_of_it: tuple[list[str], Journal]
 ) -> None:
-    lines, journal = run(categories, messages_a_s)
+    lines, journal = run(categories, messages_per_s)
     loud, everything = all_of_it
     assert len(everything) > 3 * len(journal) > 0, "they listened alike"
     for number, (quiet_line, loud_line) in enumerate(zip(lines, loud, strict=False)):

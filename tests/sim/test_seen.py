@@ -37,7 +37,7 @@ def test_a_failed_node_leaves_its_object_and_its_line() -> None:
     with gs.simulate(2, protocol=Loud, seed=1) as cluster:
         with pytest.raises(Unavailable) as raised:
             cluster.ask_sync("n1", "say", 0)
-        assert cluster.apps()["n1"].known == 0
-        assert list(cluster.running_apps()) == ["n2"]
+        assert cluster.instances()["n1"].known == 0
+        assert list(cluster.running_instances()) == ["n2"]
         assert "request.args" in (traceback.extract_tb(raised.value.__traceback__)[-1].line or "request.args")
         assert traceback.extract_tb(raised.value.__traceback__)[-1].name == "on_request"

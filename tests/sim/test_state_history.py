@@ -61,7 +61,7 @@ def test_every_step_has_the_state_that_the_run_had(seed: int) -> None:
 def test_a_state_that_the_run_did_not_have_is_not_shown() -> None:
     with gs.simulate(2, protocol=Gossip, seed=1) as cluster:
         cluster.sleep_sync(0.5)
-        cluster.apps()["n1"].heard.append("put there from outside")
+        cluster.instances()["n1"].heard.append("put there from outside")
         cluster.sleep_sync(0.5)
     history = cluster.events.states()
     history.advance(len(history.inputs))

@@ -120,7 +120,7 @@ def wrong_after(
         patch.object(state_machine, "SESSIONS_MAX", 4 if forgotten else state_machine.SESSIONS_MAX),
         gs.simulate(3, seed=seed, db={"shards": 4 if forgotten else 8}) as cluster,
     ):
-        cluster.run(cluster.watch("fs", messages_a_s=-1.0))
+        cluster.run(cluster.watch("fs", messages_per_s=-1.0))
         cluster.wait_settled_sync()
         cluster.fs.to_fsspec()  # the first one starts a thread, which nothing simulated may do
         found: list[str] = cluster.run(_scenario(cluster, request, fault, change, moment, busy, forgotten))

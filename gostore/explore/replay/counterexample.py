@@ -31,7 +31,7 @@ SEEDS_MAX: Final = 32
 class CounterexampleReplay(ReplayResult):
     """The result of replaying a counterexample in a simulated cluster.
 
-    ``cluster`` is paused after the last step; you can read its ``apps()``, ``history``, ``events`` and ``failures``.
+    ``cluster`` is paused after the last step; it has ``instances()``, ``history``, ``events`` and ``failures``.
     ``violation`` describes the violation, and ``about`` holds the operations, deliveries or events that show it.
     ``step`` is the number of steps that were replayed, and ``spec`` is the specification.
     """

@@ -266,7 +266,7 @@ class Director:
         with suppress(ViolationFound):
             nodes = (world if step is None else rules.after(world, step)).nodes
             if not rules.is_restarting(nodes):
-                self.checks.observe(rules.apps(nodes) if rules.peeks else self.cluster.running_apps())
+                self.checks.observe(rules.apps(nodes) if rules.peeks else self.cluster.running_instances())
 
     def _judge_stall(self) -> None:
         """Record the violation of ``eventually`` if the cluster has taken all steps of its counterexample."""
@@ -315,7 +315,7 @@ class Director:
                 coroutine = cluster.ask(name, ask.kind, *ask.args, client=ask.client, timeout_s=ASK_TIMEOUT_S)
                 self._asked.append(asyncio.create_task(coroutine, name=ask.client))
             case "crash" | "restart":
-                if cluster.life_of(name).alive:
+                if cluster.process_state(name).alive:
                     await cluster.faults.power_cut(name)
                     await asyncio.sleep(MOMENT_S)  # so that the diagram shows the crash before the restart
                 if step.kind == "restart":
@@ -373,15 +373,17 @@ class Director:
                 self.violation, self.about = answer.sentence, answer.about
             elif self.found.check == "agreement" and kind == "waits":
                 self._judge_silent_nodes()
-        is_restarting = self.token.network != "fifo" and not all(cluster.life_of(name).alive for name in self.names)
+        is_restarting = self.token.network != "fifo" and not all(
+            cluster.process_state(name).alive for name in self.names
+        )
         if self.violation or self.always is None or is_restarting:
             return
         if self.found.peek is None:
-            self._judge_nodes(self.always, cluster.apps(), {})
+            self._judge_nodes(self.always, cluster.instances(), {})
         elif last:
             answers, facts = {}, {}
             for name in self.names:
-                if cluster.life_of(name).alive:
+                if cluster.process_state(name).alive:
                     answers[name], facts[name] = await self._ask(name), cluster.history.latest
             self._judge_nodes(self.always, answers, facts)
 

@@ -40,7 +40,7 @@ class RecordedInvariant:
         """Return the violation in the present state of ``cluster``, or "". Exceptions of the invariant propagate."""
         if cluster.membership.starting:
             return ""
-        nodes = cluster.running_apps()
+        nodes = cluster.running_instances()
         if self._config.peek is not None:
             drivers = cluster.drivers()
             nodes = {name: self._reply(name, drivers[name], cluster.latest_step[name]) for name in nodes}

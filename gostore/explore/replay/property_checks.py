@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from gostore.check.api import Answer
+from gostore.check.api import CheckResult
 from gostore.check.api import check as check_run
 from gostore.check.deliveries import RELIABLE_BROADCAST, Delivered
 from gostore.check.delivery_answers import check_deliveries
@@ -26,12 +26,12 @@ class PropertyChecks:
 
     def __init__(self, spec: Specification) -> None:
         self.spec = spec
-        self._latest: Answer | None = None
+        self._latest: CheckResult | None = None
         self._invariant_states = 0
         self.satisfied: dict[str, bool] = {}
         """Whether ``sometimes`` was true in any state so far, and ``eventually`` in the latest, by argument."""
 
-    def find_violation(self, cluster: SimProtocolCluster, *, ended: bool = False) -> Answer | None:
+    def find_violation(self, cluster: SimProtocolCluster, *, ended: bool = False) -> CheckResult | None:
         """Apply the specification's ``check`` to ``cluster``. Return its result if that is a violation, or None.
 
         ``ended`` states that no further delivery will happen, even if messages are still in flight.

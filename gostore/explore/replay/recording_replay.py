@@ -32,7 +32,7 @@ from gostore.recordings.recording import RecordedStep, Recording, as_recording
 class RecordingReplay(ReplayResult):
     """The result of replaying a recorded run in a simulated cluster; see :func:`gostore.replay`.
 
-    ``cluster`` is paused after the last replayed step; you can read its ``history``, ``deliveries``, ``apps()``,
+    ``cluster`` is paused after the last replayed step; you can read its ``history``, ``deliveries``, ``instances()``,
     ``events`` and ``failures``. ``steps`` lists all steps of the recording, and ``step`` is the number that were
     replayed. ``parted`` is the point at which the class diverged from the recording, or None if it never did. ``spec``
     is the specification, with the recording's nodes and channels.

@@ -276,12 +276,12 @@ class LiveViewController(Following):
     def _take_snapshot(self) -> dict[str, Any]:
         """Return a cluster snapshot with each node's process state (stopped, killed, ...) from the testbed."""
         snapshot = self._source.snapshot_sync()
-        life_of = getattr(self._source, "life_of", None)
-        if life_of is None:
+        process_state = getattr(self._source, "process_state", None)
+        if process_state is None:
             return snapshot
         nodes = []
         for node in snapshot["nodes"]:
-            life = str(life_of(node["name"]))
+            life = str(process_state(node["name"]))
             if life == "stopped" and node["state"] == "offline":
                 # A node that was shut down cleanly has the state "left". This one is only missing, for example because
                 # a laptop was closed. All that is known is whether it responds.

@@ -60,7 +60,7 @@ class HundredTokens(HashRing):
 
 def own_nodes(cluster: Any) -> list[str]:
     """Return the nodes that this process may kill and restart. In a classroom cluster, these are the teacher's."""
-    return [name for name in cluster.nodes if cluster.world != "classroom" or is_anchor(name)]
+    return [name for name in cluster.nodes if cluster.backend != "classroom" or is_anchor(name)]
 
 
 def repair(cluster: Any) -> None:
@@ -340,7 +340,7 @@ class DemoRunner:
 
         Demos need real nodes that this process controls.
         """
-        world = getattr(cluster, "world", "")
+        world = getattr(cluster, "backend", "")
         if world not in ("processes", "classroom") or not hasattr(cluster, "fs"):
             return []
         fitting = [scene for scene in SCENES if scene.in_class or world == "processes"]

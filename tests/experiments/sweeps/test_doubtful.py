@@ -58,7 +58,7 @@ def reached(seed, n):
     with gs.simulate(3, protocol=Careless, seed=seed) as cluster:
         cluster.ask_sync("n1", "tell")
         cluster.sleep_sync(1)
-        return sum(cluster.life_of(name).alive for name in cluster.nodes)
+        return sum(cluster.process_state(name).alive for name in cluster.nodes)
 
 
 def test_an_error():

@@ -54,7 +54,7 @@ def test_the_command_lists_them_and_names_a_mistake():
 
 def test_the_notebook_of_experiments_opens_with_the_first_study():
     classes = []
-    for name in ("05_experiments.ipynb", "13_raft_elections.ipynb"):
+    for name in ("05_parameter_sweeps.ipynb", "13_raft_elections.ipynb"):
         cells = json.loads((NOTEBOOKS / name).read_text())["cells"]
         classes.append(next(cell["source"] for cell in cells if cell["source"][0].startswith("class ")))
     assert classes[0] == classes[1]

@@ -87,7 +87,7 @@ def test_a_paused_or_unreproduced_counterexample_is_inconclusive():
     again = found.replay()
     paused = again.at(again.step - 1)
     assert (paused.outcome, paused.reason) == ("inconclusive", "only 3 of the 4 steps were replayed")
-    assert len(paused.cluster.apps()["n3"].guests) == 1
+    assert len(paused.cluster.instances()["n3"].guests) == 1
     assert paused.diagram().too_late is None
     assert again.at(again.step).violation == again.violation
     with pytest.raises(BadRequest, match="the steps 1 to 4"):
@@ -142,7 +142,7 @@ def test_a_replay_says_if_no_seed_gives_the_disks_of_the_search(monkeypatch):
     again = gs.replay(found.token, Promise, always=is_kept)
     assert not again
     assert "none of 2 seeds reproduces the disk contents" in repr(again)
-    assert set(again.cluster.apps()) == {"n1", "n2"}
+    assert set(again.cluster.instances()) == {"n1", "n2"}
 
 
 def test_malformed_properties_are_reported_as_damage():

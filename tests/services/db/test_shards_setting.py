@@ -36,7 +36,7 @@ def test_a_newcomer_with_another_number_ends_before_it_answers(shards: int) -> N
             await cluster._add_node("n4", {"db": {"shards": shards}})
             answers = await asyncio.gather(*map(read, KEYS))  # from the moment at which it takes calls
             assert set(answers) <= {"Unavailable", "Unreachable", "Timeout", "Forgotten"}
-            assert cluster.life_of("n4") is ProcessState.CRASHED
+            assert cluster.process_state("n4") is ProcessState.CRASHED
             said = f"db.shards = {shards}: this cluster was created with 8, which cannot change: set 8"
             assert said in cluster.nodes["n4"].logs()
             assert dict(await cluster.db.scan("x")) == KEYS

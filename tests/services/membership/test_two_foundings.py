@@ -57,11 +57,11 @@ async def start_with_an_empty_disk(cluster: SimCluster) -> None:
     await cluster.faults.lose_disk("n1")
     start_as_first(cluster)
     await cluster.wait_settled()
-    assert cluster.life_of("n1") is ProcessState.RUNNING, cluster.log_of("n1", 5)
+    assert cluster.process_state("n1") is ProcessState.RUNNING, cluster.log_of("n1", 5)
 
 
 async def wait_for_its_end(cluster: SimCluster) -> None:
-    while cluster.life_of("n1") is not ProcessState.CRASHED:
+    while cluster.process_state("n1") is not ProcessState.CRASHED:
         await cluster.sleep(0.1)
     assert "Start n1 again with an empty data directory" in "".join(cluster.log_of("n1", 5))
 
@@ -125,7 +125,7 @@ def test_who_was_offline_before_the_others_restarted_is_called_as_well(master: b
                     await cluster.faults.kill(name)
                 await cluster.sleep(60.0)  # the periods of its failure detector have grown
             start_as_first(cluster)
-            while cluster.life_of("n1") is ProcessState.STARTING:
+            while cluster.process_state("n1") is ProcessState.STARTING:
                 await cluster.sleep(0.1)
             assert "does not found a new cluster" in "".join(cluster.log_of("n1", 5))
             if not master:
@@ -168,7 +168,7 @@ def test_a_cluster_in_which_nobody_was_online_yet_is_another_one_as_well(adopted
             with patch.object(MembershipService, "_is_foreign", lambda *_: False) if adopted else nullcontext():
                 for name in ("n2", "n3"):
                     await cluster.faults.restart(name)
-                while cluster.life_of("n1") is not ProcessState.CRASHED:
+                while cluster.process_state("n1") is not ProcessState.CRASHED:
                     await cluster.sleep(0.1)
             start_as_first(cluster)
             await wait_for_its_end(cluster)

@@ -152,7 +152,7 @@ def test_clocks_and_chance_are_the_nodes_own_and_equal_for_the_grader(simulated:
 def test_after_a_run_the_objects_keep_their_clocks(simulated: Any) -> None:
     with simulated(1) as cluster:
         cluster.sleep_sync(1000)
-        assert cluster.apps()["n1"].clocks()[0] == EPOCH_S + 1000
+        assert cluster.instances()["n1"].clocks()[0] == EPOCH_S + 1000
 
 
 TYPES: Final = """

@@ -107,7 +107,7 @@ def load(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Import]:
 def run(protocol: type, seed: int = 1) -> dict[str, Any]:
     with gs.simulate(2, protocol=protocol, seed=seed) as cluster:
         assert cluster.ask_sync("n1", "next") == 4
-        return cluster.apps()
+        return cluster.instances()
 
 
 def test_nodes_and_runs_share_no_state_of_the_users_modules(load: Import) -> None:
@@ -190,7 +190,7 @@ def test_classes_that_use_constants_and_functions_stay_the_same(load: Import) ->
     node = load({"states.py": STATES})
     with gs.simulate(2, protocol=node.Node) as cluster:
         assert cluster.ask_sync("n1", "color") == "red"
-        for app in cluster.apps().values():
+        for app in cluster.instances().values():
             assert app.role is node.Role.LEADER
             assert app.entry == node.Entry(2)
 

@@ -109,7 +109,7 @@ def test_a_users_protocol_has_a_clock_but_no_writes() -> None:
 
 
 def test_only_frames_with_log_entries_are_drawn_as_copies(cluster: Any) -> None:
-    cluster.watch_sync("message", messages_a_s=-1)
+    cluster.watch_sync("message", messages_per_s=-1)
     cluster.db.create_container_sync("c")
     sampler = Sampler()
     cluster.events.subscribe(sampler.add)

@@ -254,7 +254,7 @@ def test_every_picture_brings_its_answers(view: ClusterView, cluster: Cluster, f
 
 def test_a_member_that_is_missed_elsewhere_did_not_say_goodbye(cluster: Cluster, feed: ModuleType) -> None:
     cluster.found = feed.snapshot(5, gone=("n4",))
-    cluster.life_of = lambda name: "stopped" if name == "n4" else "running"  # type: ignore[attr-defined]
+    cluster.process_state = lambda name: "stopped" if name == "n4" else "running"  # type: ignore[attr-defined]
     view = ClusterView(cluster)
     assert view.picture["story"]["head"] == "n4 is down."
     view.close()
