@@ -333,7 +333,7 @@ class _SearchSession:
             return True
         checker = self.searches[0].checker.without_invariant()
         self._exact = ExactlyOnceSearch(rules.again("once", Budget(self.budget.timers)), checker=checker)
-        return self._visit(self._exact, min(SLICE_WORLDS, self.worlds_max))
+        return self._visit(self._exact, min(GLANCE_WORLDS, self.worlds_max))
 
     def _visit(self, search: AnySearch, end: int) -> bool:
         """Advance ``search`` until it has ``end`` states or ends. Return False if time or memory runs out first."""
@@ -438,7 +438,7 @@ class _SearchSession:
         below = len(failure.steps)
         checker = self.searches[0].checker
         again = (FifoSearch if rules.network == "fifo" else Search)(rules, below=below, checker=checker)
-        most = SHORTER_MAX * (max(search.worlds, worlds_saved(self.searches, search, self.worlds_max)) + SLICE_WORLDS)
+        most = SHORTER_MAX * (max(search.worlds, worlds_saved(self.searches, search, self.worlds_max)) + GLANCE_WORLDS)
         try:
             while again.failure is None and not again.complete and again.worlds < most:
                 again.advance(SLICE_WORLDS)

@@ -26,12 +26,10 @@ from gostore.explore.search.deadlock import cyclic_deliveries
 from gostore.explore.search.duplicating_search import DuplicatingSearch
 from gostore.explore.search.fifo_search import FifoSearch
 from gostore.explore.search.subsumption_search import Failure, Search
+from gostore.explore.search.turns import Race
 
 SLICE_WORLDS: Final = 200
-"""The number of states that the search of each network model visits per turn."""
-
-BEHIND_FACTOR: Final = 4
-"""The turns of a search that is behind are this many times shorter."""
+"""The number of states that each search visits per turn. Each may start a search for cycles."""
 
 SLICE_CALLBACKS: Final = 20_000
 """The callbacks per turn after which the search with unlimited duplicates is given up: its responses never end."""
@@ -65,6 +63,7 @@ class LivenessSearch:
             self._checked[Search(rules.again("once", rules.budget._replace(doubles=DOUBLES)))] = 0
             if rules.steering.prune is None:
                 self._checked[DuplicatingSearch(rules.again("growing", rules.budget))] = 0
+        self._race = Race(SLICE_WORLDS)
         self._circulates = False
         self._seen: set[tuple[object, ...]] = set()
 
@@ -126,17 +125,12 @@ class LivenessSearch:
         if isinstance(search, DuplicatingSearch):
             transitions.callbacks_max = transitions.callbacks + SLICE_CALLBACKS
         try:
-            search.advance(SLICE_WORLDS // BEHIND_FACTOR if self._is_behind(search) else SLICE_WORLDS)
+            search.advance(self._race.turn_of(search, self.searches[-1]))
         except CallbackLimitReached:
             del self._checked[search]
         finally:
             transitions.callbacks_max = math.inf
         self._limits.count(search.worlds - before)
-
-    def _is_behind(self, search: AnySearch) -> bool:
-        """Return whether ``search`` counts copies of messages, and needs more states for the same node states."""
-        exact, other = self.searches[0], self.searches[-1]
-        return search is exact is not other and exact.worlds * other.states > other.worlds * exact.states
 
     def _look_for_circulation(self) -> None:
         """If messages may circulate, check all states again with their messages, which needs them counted."""

@@ -13,7 +13,7 @@ from typing import Any
 from gostore.explore.model.global_state import Step, bits
 from gostore.explore.model.transitions import Event
 from gostore.explore.search.packed_transitions import NODE_BITS, NODE_MASK, NodeMoves, is_externally_visible
-from gostore.explore.search.subsumption_search import COVERS_MAX, Search, Visits
+from gostore.explore.search.subsumption_search import Search, Visits
 
 
 class DuplicatingSearch(Search):
@@ -33,8 +33,8 @@ class DuplicatingSearch(Search):
     def _expand(self, waiting: MutableSequence[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls are slow
         """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""
         keys, masks, parents, seen, states = self._keys, self._masks, self._parents, self._seen, self._states
-        top, inbox, nodes_only, passed = self._top, self._inbox, self._nodes_only, self._passed
-        asks, told, reduce, everyone = self._asks, self._told, self._reduce, self._everyone
+        top, inbox, nodes_only = self._top, self._inbox, self._nodes_only
+        asks, told, enqueue, everyone = self._asks, self._told, self._enqueue, self._everyone
         position, commutes, prunes, touched_by = self._position, self._commutes, self._prunes, self._touched
         while position < len(waiting) and len(keys) < end and self.failure is None:
             index = waiting[position]
@@ -86,36 +86,8 @@ class DuplicatingSearch(Search):
                                 if change is None:
                                     break
                             after += change
-                        if reduce is not None:
-                            after, now, _ = reduce(after, now)
-                        known_masks = seen.get(after)
-                        if known_masks is None:
-                            seen[after] = now
-                        elif known_masks.__class__ is int:
-                            if now | known_masks == known_masks:
-                                continue
-                            seen[after] = now if now | known_masks == now else [known_masks, now]
-                        elif known_masks.__class__ is set:
-                            if now in known_masks:
-                                continue
-                            known_masks.add(now)
-                        else:
-                            for other in known_masks:
-                                if now | other == other:
-                                    break
-                            else:
-                                known_masks[:] = [other for other in known_masks if now | other != now]
-                                known_masks.append(now)
-                                other = -1
-                                if len(known_masks) > COVERS_MAX:
-                                    seen[after] = set(known_masks)
-                            if other != -1:
-                                continue
-                        waiting.append(len(keys))
-                        keys.append(after)
-                        masks.append(now)
-                        parents.append(index)
-                        if known_masks is None and passed is not None and self._judge(after):
+                        enqueue(after, now, index)
+                        if self.failure is not None:
                             break
                     if costly:
                         self._apply_budgeted(key, mask, index, node, costly)

@@ -210,8 +210,8 @@ class Search(PackedTransitions):
         This is the innermost loop, which takes more than a million steps per second.
         """
         keys, masks, parents, seen, states = self._keys, self._masks, self._parents, self._seen, self._states
-        top, inbox, again, nodes_only, passed = self._top, self._inbox, self._again, self._nodes_only, self._passed
-        asks, told, reduce, everyone = self._asks, self._told, self._reduce, self._everyone
+        top, inbox, again, nodes_only = self._top, self._inbox, self._again, self._nodes_only
+        asks, told, enqueue, everyone = self._asks, self._told, self._enqueue, self._everyone
         position, shortest, commutes, prunes = self._position, self._below is not None, self._commutes, self._prunes
         while position < len(waiting) and len(keys) < end and self.failure is None:
             index = waiting[position]
@@ -258,38 +258,8 @@ class Search(PackedTransitions):
                                 if change is None:
                                     break
                             after += change
-                        if reduce is not None:
-                            after, now, _ = reduce(after, now)
-                        if self._ends and (passed is None or after & nodes_only in passed):
-                            continue
-                        known_masks = seen.get(after)
-                        if known_masks is None:
-                            seen[after] = now
-                        elif known_masks.__class__ is int:
-                            if now | known_masks == known_masks:
-                                continue
-                            seen[after] = now if now | known_masks == now else [known_masks, now]
-                        elif known_masks.__class__ is set:
-                            if now in known_masks:
-                                continue
-                            known_masks.add(now)
-                        else:
-                            for other in known_masks:
-                                if now | other == other:
-                                    break
-                            else:
-                                known_masks[:] = [other for other in known_masks if now | other != now]
-                                known_masks.append(now)
-                                other = -1
-                                if len(known_masks) > COVERS_MAX:
-                                    seen[after] = set(known_masks)
-                            if other != -1:
-                                continue
-                        waiting.append(len(keys))
-                        keys.append(after)
-                        masks.append(now)
-                        parents.append(index)
-                        if known_masks is None and passed is not None and self._judge(after):
+                        enqueue(after, now, index)
+                        if self.failure is not None:
                             break
                     if costly:
                         self._apply_budgeted(key, mask, index, node, costly)
@@ -337,7 +307,7 @@ class Search(PackedTransitions):
         return Failure(violation, "waits", self.path_at(index) + arrivals)
 
     def _enqueue(self, key: int, mask: int, index: int) -> None:
-        """Queue a global state unless it is known or subsumed. :meth:`_expand` inlines the same logic for speed."""
+        """Queue a global state unless it is known or subsumed, and check the invariant in it."""
         if self._reduce is not None and index >= 0:
             key, mask, _ = self._reduce(key, mask)
         if self._ends and (self._passed is None or key & self._nodes_only in self._passed):

@@ -53,8 +53,10 @@ def reduced_searches(monkeypatch):
         return searches[-1]
 
     monkeypatch.setattr(run, "LiveMessageSearch", record)
-    monkeypatch.setattr(turns, "EARLY_LIMIT_MIN", 0)
-    monkeypatch.setattr(turns, "EARLY_WORLDS", 0)
+    monkeypatch.setattr(turns, "SMALL_LIMIT", 0)
+    monkeypatch.setattr(
+        turns.Race, "turn_of", lambda _, search, other: 2_000 if search.rules.network == "growing" else 1
+    )
     return searches
 
 

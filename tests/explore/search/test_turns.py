@@ -5,7 +5,6 @@ from __future__ import annotations
 import gostore as gs
 from gostore.bench.explore import TWO_PHASE, Instance
 from gostore.explore.search import turns
-from gostore.explore.search.turns import EARLY_WORLDS, GLANCE_WORLDS
 
 
 class Tally:
@@ -23,7 +22,7 @@ class Tally:
 def test_the_search_that_is_behind_takes_a_small_share():
     result = gs.explore(Instance(TWO_PHASE, 5).specification())
     assert result.distinct_states == 8_832
-    assert result.worlds <= 8_832 + EARLY_WORLDS + 100
+    assert result.worlds <= 1.5 * 8_832
 
 
 def test_a_small_limit_is_left_to_the_first_search():
@@ -34,11 +33,11 @@ def test_a_small_limit_is_left_to_the_first_search():
 
 
 def test_a_search_that_cannot_end_is_not_favoured(monkeypatch):
-    monkeypatch.setattr(turns, "EARLY_WORLDS", 30)
+    monkeypatch.setattr(turns, "SLICE_WORLDS", 30)
     spec = gs.Specification(Tally, 3, always=lambda nodes: None)
     alone, raced = gs.explore(spec, worlds_max=50_000), gs.explore(spec)
     assert alone.outcome == raced.outcome == "holds"
-    assert 30 < alone.worlds < raced.worlds <= alone.worlds + GLANCE_WORLDS + 100
+    assert 30 < alone.worlds < raced.worlds <= 2.5 * alone.worlds
 
 
 def test_late_replies_do_not_exhaust_the_search_for_deadlocks():
