@@ -78,6 +78,5 @@ def test_a_cluster_keeps_its_released_names():
         cluster.watch_sync("message", messages_a_s=-1)
         cluster.faults.kill_sync("n1")
         assert (cluster.world, str(cluster.life_of("n1"))) == ("simulation", "killed")
-        assert list(cluster.running_apps()) == ["n2"]
-        assert list(cluster.apps()) == ["n1", "n2"]
+        assert list(cluster.running_apps()) == list(cluster.apps()) == ["n2"]
         assert isinstance(gs.check(cluster, lambda nodes: None), gs.check.Answer)
