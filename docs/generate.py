@@ -60,7 +60,7 @@ GROUPS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     ),
     "Check": (
         "Consistency checkers, the model checker, and the game that is built on it.",
-        ("check", "explore", "play"),
+        ("check", "explore", "replay", "play"),
     ),
     "Visualize": ("The events of a run, as tables and diagrams.", ("trace", "viz")),
     "Teach and measure": (

@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from gostore.check.specification import Specification
     from gostore.cluster import HashRing
     from gostore.core.errors import GoStoreError
-    from gostore.experiments.replay import replay
     from gostore.experiments.sweeps.compare import compare
     from gostore.experiments.sweeps.plot import plot
     from gostore.experiments.sweeps.run import rerun, sweep
@@ -34,6 +33,7 @@ if TYPE_CHECKING:
     from gostore.programs.program import program
     from gostore.protocol.node import Me, Request
     from gostore.protocol.roles import role
+    from gostore.replay import replay
     from gostore.services.user.decorators import remote, service
     from gostore.sim import simulate
     from gostore.testbed.connect import connect
@@ -85,7 +85,7 @@ _HOMES = {
     "Request": "gostore.protocol.node",
     "role": "gostore.protocol.roles",
     "lab": "gostore.lab",
-    "replay": "gostore.experiments.replay",
+    "replay": "gostore.replay",
     "sweep": "gostore.experiments.sweeps.run",
     "rerun": "gostore.experiments.sweeps.run",
     "compare": "gostore.experiments.sweeps.compare",

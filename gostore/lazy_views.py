@@ -23,7 +23,7 @@ HOMES: Final = {
     "graph_of": "gostore.viz.cluster.networkx_graph",
     "open_failure": "gostore.play.player",
     "plot": "gostore.viz.figures",
-    "repeat_run": "gostore.explore.replay.recording_replay",
+    "repeat_run": "gostore.replay.recording_replay",
     "situations_of": "gostore.play.situation_table",
     "situations_of_search": "gostore.play.situation_table",
     "space_time": "gostore.viz.spacetime.model",

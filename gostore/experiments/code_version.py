@@ -12,7 +12,9 @@ from typing import Any, Final
 
 import gostore
 
-NOT_SIMULATED: Final = frozenset({"bench", "cli", "explore", "lab", "launch", "play", "programs", "viz", "workloads"})
+NOT_SIMULATED: Final = frozenset(
+    {"bench", "cli", "explore", "lab", "launch", "play", "programs", "replay", "viz", "workloads"}
+)
 """The packages that a simulated run of the store never loads, and that :func:`code_hash` therefore does not hash."""
 
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict, outcome_of
 from gostore.experiments.failure_report import Explanation, explain
-from gostore.experiments.replay import Token, replay
+from gostore.experiments.replay import Token, replay_simulation
 from gostore.experiments.resumable import total_of
 from gostore.experiments.simulation import coverage_of_runs
 from gostore.experiments.soak import SoakPlan, soak, tallies
@@ -90,7 +90,7 @@ def replay_run(token: str, moment: int | None, save: Path | None, say: Say) -> d
     It prints an explanation of the whole run or, with ``moment``, the cluster's state at the simulator step with that
     number.
     """
-    again = replay(token)
+    again = replay_simulation(token)
     for difference in again.differences:
         say(f"not the same: {difference}; the trace may differ")
     if moment is not None:

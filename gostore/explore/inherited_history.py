@@ -12,11 +12,11 @@ from gostore.check.history import History, Operation, Outcome
 from gostore.check.request_mapping import as_model, client_of
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
-from gostore.explore.counterexample_token import Walk
 from gostore.explore.model.broadcast_monitor import BroadcastMonitor
 from gostore.explore.model.clients import REQUESTS_MAX, InitialHistory
 from gostore.explore.model.global_state import Rules, Step
 from gostore.explore.model.monitors import AgreementMonitor, PlannedRequest, PropertyMonitor, Rejection
+from gostore.explore.walk import Walk
 from gostore.protocol.node import Deliver, Reply
 from gostore.protocol.values import pack, unpack
 

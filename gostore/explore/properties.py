@@ -14,6 +14,7 @@ from typing import Any, Final
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.predicates import Predicate, name_of, satisfies, subject_of
 from gostore.check.specification import Specification
+from gostore.core.plural import plural
 from gostore.core.verdict import CheckCoverage
 from gostore.explore.limits import SearchLimits
 from gostore.explore.liveness.fair_model import FairModel
@@ -28,7 +29,6 @@ from gostore.explore.search_config import Setup
 from gostore.explore.token_properties import TokenProperties
 from gostore.explore.vacuity import NO_EXCEPTION
 from gostore.explore.witness import Witness
-from gostore.viz.cluster.view_model import plural
 
 TIME_SHARE: Final = 2 / 3
 """The share of the remaining time that a search may use while other properties wait for theirs."""

@@ -9,11 +9,10 @@ from typing import Any, Final
 from gostore.check.api import check as judged_history
 from gostore.check.predicates import name_of, subject_of
 from gostore.core.errors import PolicyError
+from gostore.core.plural import plural
 from gostore.core.verdict import VIOLATED, CheckCoverage
-from gostore.explore.counterexample_token import (
-    Token,
-    describe_steps,
-)
+from gostore.explore.counterexample_token import Token
+from gostore.explore.diagnosis.step_text import describe_steps
 from gostore.explore.diagnosis.trace_events import JournalContinuation
 from gostore.explore.inherited_history import history_after
 from gostore.explore.model.fixed_random import KINDS
@@ -28,7 +27,6 @@ from gostore.explore.search_config import Setup
 from gostore.explore.vacuity import NO_EXCEPTION, SearchCoverage
 from gostore.explore.witness import Witness
 from gostore.usercode.runtime.resource_limits import lift
-from gostore.viz.cluster.view_model import plural
 
 DOUBLES: Final = 1
 """The number of duplicates allowed in the ``once`` network. The ``growing`` network allows any number."""

@@ -17,10 +17,8 @@ from gostore.check.deliveries import RELIABLE_BROADCAST
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
-from gostore.explore.counterexample_token import (
-    budget_of,
-    shrink_counterexample,
-)
+from gostore.explore.counterexample_token import budget_of
+from gostore.explore.diagnosis.shortening import shrink_counterexample
 from gostore.explore.limits import TIME_IS_OVER, taken_bytes, too_large
 from gostore.explore.model.broadcast_monitor import BroadcastMonitor
 from gostore.explore.model.fixed_random import KINDS

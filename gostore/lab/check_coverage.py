@@ -7,8 +7,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeVar
 
+from gostore.core.plural import plural
 from gostore.core.verdict import CheckCoverage
-from gostore.viz.cluster.view_model import plural
 
 T = TypeVar("T")
 

@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 from gostore.check.history import Outcome
 from gostore.check.specification import Specification
 from gostore.core.errors import GoStoreError
+from gostore.core.plural import plural
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.check_coverage import CheckEvidence
 from gostore.lab.checks import UNANSWERED, Draws, Inconclusive, Wrong
@@ -23,7 +24,6 @@ from gostore.protocol.roles import roles_in, with_protocol
 from gostore.system.browser import IN_TAB
 from gostore.system.cpu_affinity import pin_to_one_cpu
 from gostore.usercode.runtime.error_reports import line_below
-from gostore.viz.cluster.view_model import plural
 
 CALLBACKS_MAX: Final = 100_000
 """The limit on callbacks in one run, which stops message floods. The largest lab's solution needs a fraction of it."""
@@ -453,7 +453,7 @@ def _replay_in_simulation(cluster: Any, program: Any) -> list[Any]:
 
     Return ``[cluster]``, or ``[]`` if that fails.
     """
-    from gostore.explore.replay.recording_replay import replay_recording
+    from gostore.replay.recording_replay import replay_recording
 
     try:
         return [replay_recording(cluster.recording_sync(), program).cluster]

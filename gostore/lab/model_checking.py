@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied
 from gostore.core.errors import BadRequest, GoStoreError, PolicyError
+from gostore.core.plural import plural
 from gostore.explore.diagnosis.turning_point import TurningPoint
 from gostore.explore.model.monitors import WAITS
 from gostore.explore.report import INTERRUPTED
@@ -30,7 +31,6 @@ from gostore.explore.search_config import parse_client_requests
 from gostore.lab.check_coverage import CheckEvidence, CutOffSearch
 from gostore.lab.checks import UNANSWERED, Inconclusive, Wrong
 from gostore.lab.random_orders import random_orders
-from gostore.viz.cluster.view_model import plural
 
 if TYPE_CHECKING:
     from gostore.lab.class_under_test import ProtocolSubject

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from gostore.check.specification import Specification
 from gostore.core.errors import GoStoreError
+from gostore.core.plural import plural
 from gostore.core.verdict import VIOLATED
 from gostore.lab.checks import Check, Inconclusive
 from gostore.lab.class_under_test import ProtocolSubject
@@ -23,7 +24,6 @@ from gostore.lab.grading.grader import run_check
 from gostore.lab.labs import Lab
 from gostore.lab.results import CheckResult, quiet
 from gostore.lab.submissions import Submission, extract_class_source
-from gostore.viz.cluster.view_model import plural
 
 STATES_MAX: Final = 200_000
 """The ``worlds_max`` of the trial searches, unless four times the lab's own limit is more."""

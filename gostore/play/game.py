@@ -13,8 +13,10 @@ from typing import Any, Final, TypeVar
 
 from gostore.check.predicates import satisfies, subject_of
 from gostore.core.errors import BadRequest, PolicyError
-from gostore.explore.counterexample_token import Token, Walk, cut_text, encode_steps, shrink_counterexample, text_of
+from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
+from gostore.explore.diagnosis.shortening import shrink_counterexample
+from gostore.explore.diagnosis.step_text import cut_text, text_of
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.liveness.trace_verdict import stall_at_end
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
@@ -22,6 +24,7 @@ from gostore.explore.model.object_states import HiddenStateFound
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant, violation_in
 from gostore.explore.search_config import Setup
+from gostore.explore.walk import Walk, encode_steps
 from gostore.protocol.message_labels import text_of as content_text
 from gostore.protocol.values import unpack
 

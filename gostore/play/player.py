@@ -16,9 +16,7 @@ from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.diagnosis.turning_point import TurningPoint, turning_point
 from gostore.explore.liveness.trace_verdict import CYCLE_LANDMARK, REACHED_LANDMARK
 from gostore.explore.model.global_state import Budget
-from gostore.explore.replay.recording_replay import RecordingReplay, repeat_run, replay_recording
 from gostore.explore.replay.to_schedule import schedule_of
-from gostore.explore.replay.turning_point import violating_step
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup, setup_for
 from gostore.explore.token_properties import describe_missing
@@ -33,12 +31,14 @@ from gostore.play.game_specification import (
     with_token,
 )
 from gostore.play.property_status import describe_checked, has_property, lights_of
-from gostore.play.request_discovery import infer_check
 from gostore.play.steps_to_events import GameJournal
 from gostore.play.violation_search import find_violation
 from gostore.protocol.class_loading import Runnable
 from gostore.recordings.recorder import BEGUN, MET, SAVED
 from gostore.recordings.recording import RecordedStep, Recording, as_recording
+from gostore.replay.check_inference import infer_check
+from gostore.replay.recording_replay import RecordingReplay, repeat_run, replay_recording
+from gostore.replay.turning_point import violating_step
 from gostore.viz.debugger.document import packed
 from gostore.viz.debugger.widget import DebuggerWidget
 from gostore.viz.spacetime.labels import state_after

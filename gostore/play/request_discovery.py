@@ -7,7 +7,6 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from gostore.usercode.syntax_trees import parse
-from gostore.viz.spacetime.labels import ENTER, LEAVE
 
 PAIRS: Final = {"enter": "leave", "acquire": "release", "lock": "unlock"}
 ROUNDS: Final = 3
@@ -38,8 +37,3 @@ def _texts_in(parts: Iterable[ast.AST]) -> Iterator[str]:
             match node:
                 case ast.Constant(value=str(text)):
                     yield text
-
-
-def infer_check(kinds: list[str]) -> str | None:
-    """Return the check that evidently fits these kinds of request: "lock" for enter and leave, otherwise None."""
-    return "lock" if kinds and ENTER & set(kinds) and set(kinds) <= ENTER | LEAVE else None

@@ -16,6 +16,7 @@ import traitlets
 
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, GoStoreError
+from gostore.core.plural import plural
 from gostore.explore.model.clients import route_request
 from gostore.explore.model.global_state import Budget
 from gostore.explore.search.subsumption_search import Invariant
@@ -27,7 +28,6 @@ from gostore.play.player import Player, make_player
 from gostore.play.situation_search import count_situations, find_situation_steps, random_game
 from gostore.protocol.class_loading import has_role
 from gostore.viz.assets import build_widget_module
-from gostore.viz.cluster.view_model import plural
 from gostore.viz.static_image import live
 from gostore.viz.widget_base import FallbackWidget
 

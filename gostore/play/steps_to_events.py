@@ -10,6 +10,7 @@ from gostore.check.deliveries import BROADCAST_CHECKS, CHECKS, Delivered
 from gostore.check.history import History, Operation
 from gostore.check.request_mapping import MODEL
 from gostore.core.events import Event
+from gostore.core.plural import plural
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.inherited_history import history_before
 from gostore.explore.model.clients import REQUESTS_MAX
@@ -20,7 +21,6 @@ from gostore.protocol.values import short, unpack
 from gostore.testbed.protocol_cluster import Delivery
 from gostore.testbed.state_history import StateHistory
 from gostore.trace.export import TESTBED
-from gostore.viz.cluster.view_model import plural
 from gostore.viz.spacetime.model import SpaceTime, space_time
 
 ROWS_MAX = 60

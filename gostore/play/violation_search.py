@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from gostore.check.specification import BUDGET_MAX, Specification
+from gostore.core.plural import plural
 from gostore.explore.counterexample_token import Token
 from gostore.explore.limits import SearchLimits
 from gostore.explore.model.global_state import Budget
@@ -21,7 +22,6 @@ from gostore.explore.run import search
 from gostore.explore.sampling.session import RandomSession
 from gostore.explore.search_config import Setup
 from gostore.play.property_status import has_property
-from gostore.viz.cluster.view_model import plural
 
 SEARCHED: Final = 3
 """The maximum number of clients, of requests per client, and of timer expiries in the first stage."""

@@ -9,9 +9,10 @@ import pytest
 from gostore.check import Outcome, Verdict
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.experiments.lessons import KEYS, run_scenario
-from gostore.experiments.replay import Token, replay
+from gostore.experiments.replay import Token
 from gostore.experiments.simulation import run_seed
 from gostore.faults import Step
+from gostore.replay import replay
 from gostore.sim.world import CLIENT
 from gostore.trace import Causality
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from gostore.explore.counterexample_token import TokenStep, Walk
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+from gostore.explore.walk import TokenStep, Walk
 
 
 @dataclass(slots=True)

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+from gostore.explore.search.subsumption_search import Failure, Invariant, violation_in
 
 STEPS_MAX: Final = 150_000
 """The number of steps that all attempts together may execute. That takes a few seconds."""
@@ -23,6 +24,36 @@ def shorten(rules: Rules, steps: Sequence[Step], is_target: Callable[[GlobalStat
     very long execution may keep steps that it does not need.
     """
     return _Shortener(rules, steps, is_target).run()
+
+
+def shrink_counterexample(rules: Rules, failure: Failure, always: Invariant | None) -> Failure:
+    """Shrink a counterexample by removing, one at a time, the steps that the violation does not need."""
+    steps, index = list(failure.steps), 0
+    while index < len(steps):
+        fewer = _still_wrong(rules, [*steps[:index], *steps[index + 1 :]], failure, always)
+        if fewer is None:
+            index += 1
+        else:
+            steps, index = fewer, 0
+    return Failure(failure.what, failure.kind, steps)
+
+
+def _still_wrong(rules: Rules, steps: list[Step], failure: Failure, always: Invariant | None) -> list[Step] | None:
+    """Return ``steps`` up to the first violation if they still cause the same kind of violation as ``failure``.
+
+    Return None if they do not, or if a step is not enabled when its turn comes.
+    """
+    world = rules.first()
+    for index, step in enumerate(steps):
+        if step not in (rules.start_cuts(steps[:index]) if step.kind == "start" else rules.steps(world)):
+            return None
+        try:
+            world = rules.after(world, step)
+        except ViolationFound as error:
+            return steps[: index + 1] if error.kind == failure.kind else None
+        if failure.kind == "always" and always is not None and violation_in(rules, always, world.nodes):
+            return steps[: index + 1]
+    return steps if failure.kind == "waits" and rules.is_stuck(world) else None
 
 
 def is_enabled(rules: Rules, world: GlobalState, step: Step, taken: Sequence[Step]) -> bool:

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from typing import Final
 
-from gostore.explore.counterexample_token import text_of
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.transitions import Outcome
+from gostore.explore.walk import Walk
 from gostore.protocol.message_labels import text_of as content_of
-from gostore.protocol.values import short, unpack
+from gostore.protocol.value_text import stable_repr
+from gostore.protocol.values import pack, short, unpack
 from gostore.usercode.runtime.error_reports import failure_facts
 
 FORGOTTEN_MAX: Final = 3
@@ -16,6 +18,59 @@ FORGOTTEN_MAX: Final = 3
 
 SAID_CHARACTERS: Final = 40
 """The maximum number of characters of a message that the description of a step quotes."""
+
+ARGUMENTS_CHARACTERS: Final = 10_000
+CUT: Final = ", but loses its power before this is saved, and starts again"
+"""The clause for the usual crash during a save; see :func:`cut_text`."""
+
+
+def describe_steps(rules: Rules, steps: Iterable[Step]) -> Iterator[str]:
+    """Yield a one-line description of each step, executing the steps from the initial state."""
+    walk = Walk(rules)
+    for step in walk.along(steps):
+        yield text_of(rules, walk.world, step)
+
+
+def text_of(rules: Rules, world: GlobalState, step: Step) -> str:
+    """Return a one-line description of ``step``, which is taken in the global state ``world``."""
+    names = rules.nodes.names
+    name = names[step.node]
+    match step.kind:
+        case "message" | "double" | "lose":
+            message = rules.nodes.messages[step.what]
+            verb = "never receives" if step.kind == "lose" else "receives"
+            text = f'{name} {verb} "{content_of(unpack(message.data))}" from {names[message.sender]}'
+        case "timer":
+            text = f"{name}: the timer {step.what!r} expires"
+        case "request":
+            client = rules.clients.asks[step.what]
+            ask = client[rules.clients.fronts[world.clients].at[step.what] // 2]
+            text = (
+                f"{ask.client} asks {name} to {ask.kind}" if ask.client != name else f"a client asks {name}: {ask.kind}"
+            )
+            text += f"({stable_repr(unpack(pack(list(ask.args))), ARGUMENTS_CHARACTERS)[1:-1]})" if ask.args else ""
+        case "crash":
+            text = f"{name} loses its power"
+        case "start":
+            text = f"{name} starts"
+        case _:
+            running = rules.nodes.states[world.nodes[step.node]].app >= 0
+            text = f"{name} loses its power and starts again" if running else f"{name} starts again"
+    return text + cut_text(rules.outcome(world, step), step.cut)
+
+
+def cut_text(outcome: Outcome, cut: int) -> str:
+    """Return a clause such as ", but loses its power before this is saved" for a step that a crash interrupts.
+
+    ``cut`` selects one of the crash points of ``outcome``, as :attr:`Step.cut` does. If it is 0, the result is "".
+    """
+    if not cut:
+        return ""
+    is_saved = outcome.cuts[abs(cut) - 1].withheld
+    if cut > 0 and not is_saved:
+        return CUT
+    moment = "when this is saved, before it can act on it" if is_saved else "before this is saved"
+    return f", but loses its power {moment}{', and starts again' if cut > 0 else ''}"
 
 
 def is_power_cut(step: Step) -> bool:

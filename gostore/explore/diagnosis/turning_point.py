@@ -28,6 +28,7 @@ from typing import Any, Final
 
 from gostore.core.confidence_intervals import proportion_interval
 from gostore.core.errors import BadRequest
+from gostore.core.plural import plural
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.failure_trace import FailureTrace, resolve_token_step
 from gostore.explore.diagnosis.recoverability import DRAWN, RecoverabilitySearch
@@ -45,7 +46,6 @@ from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack
-from gostore.viz.cluster.view_model import plural
 
 NETWORKS_OF: Final = {"lossy": "once", "fifo": "fifo"}
 """Maps a kind of channel to the network model for continuations, in which a delivered message is consumed."""

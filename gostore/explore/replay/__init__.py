@@ -1,1 +1,1 @@
-"""Replays a counterexample or a recorded run in a simulated cluster."""
+"""Replays a counterexample in a simulated cluster."""

@@ -17,7 +17,7 @@ from gostore.check.deliveries import RELIABLE_BROADCAST, agreement
 from gostore.check.inconclusive_reasons import correct_nodes
 from gostore.check.predicates import subject_of
 from gostore.core.errors import GoStoreError
-from gostore.explore.counterexample_token import Token, Walk, budget_of, follow
+from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.liveness.trace_verdict import Stall, stall_of
 from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
@@ -26,6 +26,7 @@ from gostore.explore.model.transitions import Outcome
 from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search.subsumption_search import Invariant, evaluate_invariant, violation_in
 from gostore.explore.search_config import Setup
+from gostore.explore.walk import Walk, follow
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.node import Action, CancelTimer, Core, SetTimer, Write
 from gostore.protocol.state_observer import Observation

@@ -13,11 +13,12 @@ from typing import Any, Final
 
 from gostore.check.specification import Specification
 from gostore.core.errors import GoStoreError
-from gostore.explore.counterexample_token import Token, Walk, budget_of
+from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.model.global_state import Step
 from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
+from gostore.explore.walk import Walk
 from gostore.faults.scripted_scenario import STEPS_MAX
 from gostore.sim import simulate
 from gostore.usercode.runtime.error_reports import collecting

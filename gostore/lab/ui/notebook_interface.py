@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from gostore.core.errors import BadRequest, ErrorWithGlossary, NotFound
+from gostore.core.plural import plural
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import subject_of
@@ -23,7 +24,6 @@ from gostore.lab.sandbox.client import ALONE
 from gostore.lab.submissions import extract_class_source, file_named
 from gostore.system.progress_line import StatusLine, is_notebook
 from gostore.usercode.module_bundle import read
-from gostore.viz.cluster.view_model import plural
 
 if TYPE_CHECKING:
     from gostore.lab.ui.grade_table import NotebookGrade

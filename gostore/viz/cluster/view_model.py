@@ -15,6 +15,7 @@ from collections import Counter
 from collections.abc import Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.core.plural import plural
 from gostore.viz.cluster.explanations import build_explanations
 from gostore.viz.cluster.headline import news_of, story_of
 from gostore.viz.cluster.networkx_graph import circle, turn_of, width_of
@@ -164,10 +165,6 @@ def walls_of(moment: DisplayState, nodes: Sequence[Mapping[str, Any]]) -> list[l
 
 def _turn(node: Mapping[str, Any]) -> float:
     return math.atan2(node["x"], -node["y"]) / (2 * math.pi) % 1.0
-
-
-def plural(count: int, word: str) -> str:
-    return f"{count:,} {word}" if count == 1 else f"{count:,} {word}s"
 
 
 def format_bytes(count: float) -> str:

@@ -9,12 +9,12 @@ from typing import Any, Final
 
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
+from gostore.core.plural import plural
 from gostore.system.gc_tuning import collection_paused
 from gostore.testbed.attribute_history import AttributeChange
 from gostore.testbed.state_history import StateHistory
 from gostore.trace import Causality, Journal
 from gostore.trace.export import TESTBED
-from gostore.viz.cluster.view_model import plural
 from gostore.viz.debugger.widget import Debugger
 from gostore.viz.spacetime.labels import describe_diagram_event, label_of, state_after
 from gostore.viz.spacetime.model import natural_sort_key, space_time

@@ -16,11 +16,12 @@ import traitlets
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.hlc import stamp_wall_ms
+from gostore.core.plural import plural
 from gostore.viz.cluster.animation import AnimationFrames
 from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, is_healed
 from gostore.viz.cluster.svg import svg_of
-from gostore.viz.cluster.view_model import cluster_picture, plural
+from gostore.viz.cluster.view_model import cluster_picture
 from gostore.viz.live.event_downsampling import Sampler, apply_states
 from gostore.viz.live.event_ticker import LINES_MAX, Ticker
 from gostore.viz.live.widget import PictureView

@@ -16,11 +16,12 @@ from typing import TYPE_CHECKING, Any
 
 import traitlets
 
+from gostore.core.plural import plural
 from gostore.viz.assets import script, style
 from gostore.viz.cluster.animation import AnimationFrames
 from gostore.viz.cluster.networkx_graph import graph_of
 from gostore.viz.cluster.svg import picture_alt_text, svg_of
-from gostore.viz.cluster.view_model import graph_picture, node_ids, plural, ring_of
+from gostore.viz.cluster.view_model import graph_picture, node_ids, ring_of
 from gostore.viz.live.controller import UPDATE_S, LiveViewController
 from gostore.viz.saving import save
 from gostore.viz.static_image import live_image

@@ -20,13 +20,13 @@ from typing import Any, Final
 from gostore import viz
 from gostore.core.errors import BadRequest
 from gostore.core.events import CATEGORIES, Event
+from gostore.core.plural import plural
 from gostore.system.gc_tuning import collection_paused
 from gostore.testbed.state_history import StateHistory
 from gostore.trace import Causality, Journal
 from gostore.trace.export import TESTBED
 from gostore.trace.journal import select_indexes
 from gostore.viz import static_image
-from gostore.viz.cluster.view_model import plural
 from gostore.viz.spacetime.bands import BOTH, Band, bands_of
 from gostore.viz.spacetime.event_selection import select_explanation
 from gostore.viz.spacetime.labels import PROTOCOL, describe_diagram_event

@@ -14,7 +14,7 @@ from gostore.protocol.driver import Driver
 from gostore.protocol.values import unpack
 
 if TYPE_CHECKING:
-    from gostore.explore.replay.replay_cluster import RecordedCluster
+    from gostore.replay.replay_cluster import RecordedCluster
 
 COPIES_MAX: Final = 1_000
 """The number of copied node states after which they are discarded, which bounds the memory of a long replay."""

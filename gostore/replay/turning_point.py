@@ -32,8 +32,8 @@ from gostore.recordings.recorder import BEGUN, MESSAGE, MET, REQUEST
 from gostore.recordings.recording import RecordedStep
 
 if TYPE_CHECKING:
-    from gostore.explore.replay.recording_replay import RecordingReplay
-    from gostore.explore.replay.replay_cluster import RecordedCluster
+    from gostore.replay.recording_replay import RecordingReplay
+    from gostore.replay.replay_cluster import RecordedCluster
 
 NEAR: Final = 40
 """The number of steps before the violation that are examined one by one.

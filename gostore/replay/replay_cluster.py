@@ -6,7 +6,7 @@ recorded step that delivers or fires it. Clock readings and random numbers come 
 
 As long as the class behaves as it did, each callback issues the same actions, which are compared with a recorded
 checksum. The first mismatch is where the replay diverges; see
-:attr:`gostore.explore.replay.recording_replay.RecordingReplay.parted`.
+:attr:`gostore.replay.recording_replay.RecordingReplay.parted`.
 """
 
 from __future__ import annotations
@@ -26,7 +26,6 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from gostore.check.history import Operation
 from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest
-from gostore.explore.replay.recorded_environment import RecordedLosses, RecordedMembership, final_state
 from gostore.protocol import open_programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, Timer
@@ -51,6 +50,7 @@ from gostore.recordings.recorder import (
 )
 from gostore.recordings.recording import ExternalEvent, RecordedRequest, RecordedStep, Recording
 from gostore.recordings.rng_state import restored_state
+from gostore.replay.recorded_environment import RecordedLosses, RecordedMembership, final_state
 from gostore.sim.base import SimOptions
 from gostore.sim.loop import Processor
 from gostore.sim.protocol_cluster import SimProtocolCluster
@@ -61,7 +61,7 @@ from gostore.testbed.state_history import StateHistory
 from gostore.usercode.runtime.virtual_time import Clock
 
 if TYPE_CHECKING:
-    from gostore.explore.replay.invariant_monitor import RecordedInvariant
+    from gostore.replay.invariant_monitor import RecordedInvariant
 
 VIRTUAL_S_MAX: Final = 1e9
 MOMENT_S: Final = 1e-7

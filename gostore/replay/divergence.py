@@ -22,7 +22,7 @@ from gostore.system import interpreter
 
 LIMIT_S: Final = 60.0
 
-_CODE: Final = "import sys; from gostore.explore.replay.divergence import main; main(sys.argv[1])"
+_CODE: Final = "import sys; from gostore.replay.divergence import main; main(sys.argv[1])"
 
 
 def explain_divergence(recording: Recording, programs: Mapping[str, Runnable], facts: Mapping[str, Any]) -> str:
@@ -64,8 +64,8 @@ def main(path: str) -> None:
 
     Running that source is safe, because it is the same as that of the program that started this process.
     """
-    from gostore.explore.replay.recording_replay import replay_recording
     from gostore.protocol import prepare
+    from gostore.replay.recording_replay import replay_recording
 
     recording = Recording.load(path)
     classes = {node: prepare(PolicySource(*source)) for node, source in recording.sources.items()}

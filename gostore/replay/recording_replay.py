@@ -18,15 +18,15 @@ from gostore.core.errors import BadRequest, Corrupt
 from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint
 from gostore.explore.replay.arguments import replay_specification
-from gostore.explore.replay.divergence import explain_divergence
-from gostore.explore.replay.invariant_monitor import RecordedInvariant
 from gostore.explore.replay.property_checks import PropertyChecks
-from gostore.explore.replay.replay_cluster import MOMENT_S, Divergence, RecordedCluster
 from gostore.explore.replay.result import ReplayResult
-from gostore.explore.replay.turning_point import turning_point_of
 from gostore.protocol import auxiliary_programs, prepare_nodes
 from gostore.protocol.class_loading import Runnable
 from gostore.recordings.recording import RecordedStep, Recording, as_recording
+from gostore.replay.divergence import explain_divergence
+from gostore.replay.invariant_monitor import RecordedInvariant
+from gostore.replay.replay_cluster import MOMENT_S, Divergence, RecordedCluster
+from gostore.replay.turning_point import turning_point_of
 
 
 class RecordingReplay(ReplayResult):

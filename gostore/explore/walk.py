@@ -1,0 +1,111 @@
+"""A cursor that executes the steps of one execution, and converts them to and from the form that a token stores."""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from gostore.core.errors import BadRequest
+from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+
+TokenStep = tuple[str, int, Any, int]
+"""A step in the search-independent form that a replay token stores: (kind, node, what, cut)."""
+
+
+class Walk:
+    """A cursor that executes the model checker's steps one at a time, starting from the initial global state.
+
+    It also translates steps to and from the form that a replay token stores.
+    """
+
+    def __init__(self, rules: Rules) -> None:
+        self.rules = rules
+        self.world: GlobalState
+        with contextlib.suppress(ViolationFound):  # the initial state already fails, so there is no state and no step
+            self.world = rules.first()
+        self.sent: list[list[int]] = rules.sent_before(getattr(self, "world", None))
+        """The numbers of the messages that each node has sent so far, in order."""
+        self._arrived: set[tuple[int, int]] = set()
+
+    def copy(self) -> Walk:
+        """Return an independent copy of this cursor into an execution, from which a different step can be taken."""
+        clone = copy.copy(self)
+        clone.sent = [list(sent) for sent in self.sent]
+        clone._arrived = set(self._arrived)
+        return clone
+
+    def told(self, step: Step) -> TokenStep:
+        """Convert an enabled step to the tuple (kind, node, what, cut) that a replay token stores.
+
+        The fields are those of :class:`Step`, except that a message becomes [sender, index among the sender's
+        messages], and a timer becomes its index among the node's pending timers.
+        """
+        what = step.what
+        if step.kind in ("message", "double", "lose"):
+            sender = self.rules.nodes.messages[what].sender
+            indexes = [index for index, number in enumerate(self.sent[sender]) if number == what]
+            undelivered = [index for index in indexes if (sender, index) not in self._arrived]
+            what = [sender, (undelivered or indexes)[0]]
+        elif step.kind == "timer":
+            timers = self.rules.nodes.states[self.world.nodes[step.node]].timers
+            what = next(index for index, (name, _) in enumerate(timers) if name == what)
+        return step.kind, step.node, what, step.cut
+
+    def step_of(self, told: TokenStep) -> Step:
+        """Convert a replay token's step to a :class:`Step` in the current state, and mark its message as delivered.
+
+        Raises :class:`BadRequest` if the message or timer does not exist.
+        """
+        kind, node, what, cut = told
+        try:
+            if kind in ("message", "double", "lose"):
+                sender, index = what
+                self._arrived.add((sender, index))
+                what = self.sent[sender][index]
+            elif kind == "timer":
+                what = self.rules.nodes.states[self.world.nodes[node]].timers[what][0]
+            elif kind == "start":
+                what = tuple(map(tuple, what))
+            return Step(kind, node, what, cut)
+        except (IndexError, TypeError, ValueError):
+            raise BadRequest(
+                "these steps do not fit the class: it is not the one that the token was made for"
+            ) from None
+
+    def take(self, step: Step) -> None:
+        """Execute ``step``. Raises :class:`~gostore.explore.model.global_state.ViolationFound` if it causes a
+        violation.
+        """
+        if step.kind == "start":  # the step replaces the start that the initial state assumes
+            self.sent[step.node] = []
+        for outcome in self.rules.effects(self.world, step):
+            self.sent[step.node] += outcome.sent
+        self.world = self.rules.after(self.world, step)
+
+    def along(self, steps: Iterable[Step]) -> Iterator[Step]:
+        """Yield each of ``steps`` and then execute it, stopping after a step that causes a violation."""
+        for step in steps:
+            yield step
+            try:
+                self.take(step)
+            except ViolationFound:
+                return
+
+
+def encode_steps(rules: Rules, steps: Iterable[Step]) -> tuple[TokenStep, ...]:
+    """Convert a sequence of steps to the form that a token stores. The last step may cause a violation."""
+    walk = Walk(rules)
+    encoded = []
+    for step in walk.along(steps):
+        encoded.append(walk.told(step))
+        walk.step_of(encoded[-1])
+    return tuple(encoded)
+
+
+def follow(rules: Rules, steps: Iterable[TokenStep]) -> None:
+    """Execute the steps of a replay token from the initial global state, stopping at the first violation."""
+    walk = Walk(rules)
+    for _ in walk.along(map(walk.step_of, steps)):
+        pass
