@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
+from gostore.compat.lab_folders import released_lab_name
 from gostore.core.errors import BadRequest, NotFound
 from gostore.system.files.replacement import replace_file
 from gostore.system.package_root import PACKAGE_ROOT
@@ -66,6 +67,8 @@ def copy(target: Path, *, solutions: bool = False) -> MaterialsCopyResult:
             is_page = file.suffix == ".md" and file.parent == source
             if kind == "docs" and not (is_page or relative.parts[0] == _PICTURES):
                 continue
+            if kind == "labs":
+                relative = _in_existing_lab(target / kind, relative)
             destination = target / kind / relative
             content = file.read_bytes()
             if destination.exists() or destination.is_symlink():
@@ -77,3 +80,15 @@ def copy(target: Path, *, solutions: bool = False) -> MaterialsCopyResult:
                 out.write(content)
             copied.new.append(Path(kind) / relative)
     return copied
+
+
+def _in_existing_lab(labs: Path, file: Path) -> Path:
+    """Return the path of a lab's file in ``labs``, where an earlier release may have put the lab under another name.
+
+    That folder holds the user's work, so no second copy of the lab is made beside it.
+    """
+    name = file.parts[0]
+    released = released_lab_name(name)
+    if not (labs / released / "lab.toml").is_file():
+        return file
+    return Path(*(part.replace(name, released) for part in file.parts))

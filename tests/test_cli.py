@@ -281,7 +281,7 @@ def test_the_page_is_served(running: dict[str, Any]) -> None:
         (["fs", "ls", "--at", "/no/such/cluster"], ["/no/such/cluster", "gostore up"]),
         (["node", "--name", "n1"], ["secret"]),
         (["node", "--config", "/no/such.toml"], ["/no/such.toml", "cannot be read"]),
-        (["lab", "grade", "01_ring"], ["FILE", "--reference"]),
+        (["lab", "grade", "01_consistent_hashing"], ["FILE", "--reference"]),
         (["bench", "launch", "--vs", "nobody"], ["nobody", "dask"]),
     ],
 )

@@ -69,7 +69,7 @@ def test_the_command_names_what_it_kept(tmp_path: Path) -> None:
 def test_a_lab_of_the_installed_package_is_opened_as_a_copy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """An upgrade would delete what a student writes there."""
     package = tmp_path / "site-packages" / "gostore" / "_materials"
-    shutil.copytree(ROOT / "labs" / "07_turns", package / "labs" / "07_turns")
+    shutil.copytree(ROOT / "labs" / "07_mutual_exclusion", package / "labs" / "07_mutual_exclusion")
     (package / "notebooks").mkdir()
     for module in ("gostore.materials", "gostore.lab.labs"):
         monkeypatch.setattr(f"{module}.folder", lambda kind: package / kind)
@@ -83,7 +83,7 @@ def test_a_lab_of_the_installed_package_is_opened_as_a_copy(tmp_path: Path, monk
     (tmp_path / "home").mkdir()
     monkeypatch.chdir(tmp_path / "home")
     assert CliRunner().invoke(main, ["lab", "run", "07"]).exit_code == 0
-    assert opened == [Path("gostore-materials/labs/07_turns/07_turns.ipynb")]
+    assert opened == [Path("gostore-materials/labs/07_mutual_exclusion/07_mutual_exclusion.ipynb")]
     opened[0].write_text("what the student wrote")
     assert CliRunner().invoke(main, ["lab", "run", "07"]).exit_code == 0
     assert opened[1].read_text() == "what the student wrote"

@@ -57,7 +57,7 @@ def lab_list(folder: str | None) -> None:
 
     labs = find_labs(labs_folder(folder))
     for entry in labs:
-        click.echo(f"{entry.name:<18} {entry.points_max:>3} points   {entry.title}")
+        click.echo(f"{entry.name:<22} {entry.points_max:>3} points   {entry.title}")
     rows = [
         {"name": e.name, "title": e.title, "names": list(e.names), "slot": e.slot, "points_max": e.points_max}
         for e in labs
@@ -412,7 +412,7 @@ def lab_wheel(target: Path, folder: str | None) -> None:
     own = find_labs(labs_folder(folder)) if folder else []
     if folder and not own:
         raise BadRequest(f"{folder} has no labs; name the folder that contains the folders of your labs")
-    labs = {entry.name: entry for entry in (*find_labs(materials.folder("labs")), *own)}
+    labs = {entry.current_name: entry for entry in (*find_labs(materials.folder("labs")), *own)}
     written = write_student_wheel(labs.values(), target)
     click.echo(f"{written}: {len(labs)} labs without solutions")
     say(f'Students install it with: pip install "{written.name}[notebook]"')

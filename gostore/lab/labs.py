@@ -26,6 +26,7 @@ from types import ModuleType
 from typing import Any, Final
 
 from gostore.check.specification import Specification
+from gostore.compat.lab_folders import current_lab_name, released_lab_name
 from gostore.core.errors import BadRequest, NotFound
 from gostore.lab.checks import Check, checks_of, place_in
 from gostore.materials import folder
@@ -68,8 +69,13 @@ class Lab:
 
     @property
     def name(self) -> str:
-        """The name of the lab's folder, such as ``03_before``."""
+        """The name of the lab's folder, such as ``03_vector_clocks``."""
         return self.folder.name
+
+    @property
+    def current_name(self) -> str:
+        """The lab's name in this version. It differs from ``name`` in a copy of an earlier release's materials."""
+        return current_lab_name(self.name)
 
     @property
     def number(self) -> str:
@@ -89,8 +95,14 @@ class Lab:
     def of_teacher(self, name: str) -> Path:
         """Return the path of a teacher-only file. If the lab's folder lacks it, use the copy installed with GoStore."""
         own = self.folder / name
-        installed = folder("labs") / self.name / name
-        return own if own.exists() or not installed.exists() else installed
+        installed = installed_lab(self.name)
+        return own if own.exists() or installed is None or not (installed / name).exists() else installed / name
+
+
+def installed_lab(name: str) -> Path | None:
+    """Return the folder of the lab that is installed with GoStore and is called ``name`` now or in a release."""
+    names = (name, current_lab_name(name), released_lab_name(name))
+    return next(filter(Path.is_dir, (folder("labs") / one for one in names)), None)
 
 
 def labs_folder(given: str | Path | None = None) -> Path:
@@ -111,7 +123,7 @@ def _labs_at(directory: Path) -> Path | None:
     """Return ``directory/labs`` if it holds labs, the parent if ``directory`` is a teacher's own lab, or None."""
     if any((directory / "labs").glob("*/lab.toml")):
         return directory / "labs"
-    own = (directory / "lab.toml").is_file() and not (folder("labs") / directory.name).is_dir()
+    own = (directory / "lab.toml").is_file() and installed_lab(directory.name) is None
     return directory.parent if own else None
 
 
@@ -135,7 +147,12 @@ def _folder_names(directory: Path) -> list[str]:
 def _named(directory: Path, name: str) -> list[str]:
     """Return the folders of the labs that ``name`` denotes: by folder or number, else by a name, else by its words."""
     entries = _folder_names(directory)
-    exact = [entry for entry in entries if name in (entry, *entry.split("_", 1), entry.split("_")[0].lstrip("0"))]
+    if name in entries:
+        return [name]
+    # A lab's folder from an earlier release holds its user's work, so it goes before a copy under the present name.
+    superseded = {current_lab_name(entry) for entry in entries if entry != current_lab_name(entry)}
+    entries = [entry for entry in entries if entry not in superseded]
+    exact = [entry for entry in entries if name in _short_names(entry)]
     if exact:
         return [entry for entry in exact if entry not in _YIELD_THEIR_NUMBER] or exact
     if not (wanted := _words(name)):
@@ -144,6 +161,13 @@ def _named(directory: Path, name: str) -> list[str]:
     return [entry for entry in entries if wanted in known[entry]] or [
         entry for entry in entries if any(set(wanted) <= set(words) for words in known[entry])
     ]
+
+
+def _short_names(entry: str) -> set[str]:
+    """Return the present and the released name of a lab, each also without its number, and the number alone."""
+    names = {current_lab_name(entry), released_lab_name(entry)}
+    parts = {part for name in names for part in name.split("_", 1)}
+    return {*names, *parts, entry.partition("_")[0].lstrip("0")}
 
 
 def _standard_names(lab: Path) -> list[str]:

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import driver
 
-REFERENCE: Final = Path(__file__).parents[2] / "labs/07_turns/reference.py"
+REFERENCE: Final = Path(__file__).parents[2] / "labs/07_mutual_exclusion/reference.py"
 
 CLICK: Final = """
 const [choice, done] = arguments;

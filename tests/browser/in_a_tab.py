@@ -196,7 +196,7 @@ def test_the_first_page_is_small(tools: ModuleType, address: str, tmp_path: Path
     """Prints what it takes until the first cell has run."""
     Host.asked.clear()
     with tools.chromium(tmp_path / "profile", logs=False) as driver:
-        page = Notebook(tools, driver, address, "07_turns/07_turns.ipynb")
+        page = Notebook(tools, driver, address, "07_mutual_exclusion/07_mutual_exclusion.ipynb")
         page.run(page.code("class Turn"))
         browser = psutil.Process(driver.service.process.pid).children(recursive=True)
         spent_s = sum(times.user + times.system for times in (process.cpu_times() for process in browser))
@@ -208,7 +208,7 @@ def test_the_first_page_is_small(tools: ModuleType, address: str, tmp_path: Path
 def test_a_student_solves_lab_07(tools: ModuleType, chromium: Any, address: str, tmp_path: Path) -> None:
     chromium.set_window_size(1024, 700)
     chromium.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
-    page = Notebook(tools, chromium, address, "07_turns/07_turns.ipynb")
+    page = Notebook(tools, chromium, address, "07_mutual_exclusion/07_mutual_exclusion.ipynb")
     page.run(page.code("class Turn"))
     page.run(page.code("import gostore as gs"))
     assert "hint: Whom has n2 asked?" in text(page.run(page.code("whoever_is_inside_is_alone")))
@@ -259,7 +259,7 @@ def test_every_control_of_the_debugger_works(tools: ModuleType, chromium: Any, a
 
 
 def test_python_that_does_not_answer_is_started_again(tools: ModuleType, chromium: Any, address: str) -> None:
-    page = Notebook(tools, chromium, address, "07_turns/07_turns.ipynb")
+    page = Notebook(tools, chromium, address, "07_mutual_exclusion/07_mutual_exclusion.ipynb")
     loop = "while True:\n    pass  # my work"
     crash = "class Ring:\n    def __repr__(self):\n        return repr([self])\n\n\nRing()  # my work"
     for source in (loop, crash):

@@ -130,10 +130,10 @@ def test_links_file_names_and_corrections(tools: ModuleType, chromium: Any, cour
     chromium.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
     spy = "navigator.storage.persist = async () => (window.askedToPersist = true)"
     chromium.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": spy})
-    page = Notebook(tools, chromium, course, "07_turns/07_turns.ipynb")
+    page = Notebook(tools, chromium, course, "07_mutual_exclusion/07_mutual_exclusion.ipynb")
     assert page.script("return window.askedToPersist")
     page.click("[data-jp-item-name=hand-in] jp-button")
-    assert page.wait("the saved file", lambda: next(tmp_path.glob("*.ipynb"), None)).name == "07_turns.ipynb"
+    assert page.wait("the saved file", lambda: next(tmp_path.glob("*.ipynb"), None)).name == "07_mutual_exclusion.ipynb"
 
     def opens(query: str, words: str) -> None:
         first = chromium.current_window_handle
@@ -143,7 +143,7 @@ def test_links_file_names_and_corrections(tools: ModuleType, chromium: Any, cour
         chromium.close()
         chromium.switch_to.window(first)
 
-    task = (SITE / "files/07_turns/README.md").read_text(encoding="utf-8")
+    task = (SITE / "files/07_mutual_exclusion/README.md").read_text(encoding="utf-8")
     opens(".jp-MarkdownOutput a[href*='README.md']", "\n" + re.findall(r"^## (.+)", task, re.M)[0])
     opens("a[href*='/tree']", "04_your_first_protocol.ipynb")
     assert "corrected" not in page_text(chromium)
@@ -151,7 +151,7 @@ def test_links_file_names_and_corrections(tools: ModuleType, chromium: Any, cour
     page.script(CORRECT)
     chromium.refresh()
     page.wait("the notice", lambda: "has been corrected" in page_text(chromium))
-    opens("#gs-busy span:last-child button", "07_turns_corrected_")
+    opens("#gs-busy span:last-child button", "07_mutual_exclusion_corrected_")
     assert page.script(f"{CELLS} return cells[0].model.sharedModel.getSource()") == "# my work"
 
 

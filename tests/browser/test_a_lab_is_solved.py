@@ -13,7 +13,7 @@ from selenium.webdriver.common.action_chains import ActionChains
 
 pytestmark = pytest.mark.timeout(600)
 
-LAB = Path(__file__).parents[2] / "labs" / "07_turns"
+LAB = Path(__file__).parents[2] / "labs" / "07_mutual_exclusion"
 
 WRITE = """
 const cells = window.jupyterapp.shell.currentWidget.content.widgets.filter((cell) => cell.model.type === "code");
@@ -35,14 +35,16 @@ gs.lab.bars([("Ann", "write", 1, 4, 6), ("Bob", "read", 1, 8, 10)])
 def test_a_lab_is_solved_from_its_stub_to_full_marks(tools: ModuleType, lab: Any, chromium: Any) -> None:
     lab.copy(LAB)
     codes = [
-        cell.source for cell in nbformat.read(LAB / "07_turns.ipynb", as_version=4).cells if cell.cell_type == "code"
+        cell.source
+        for cell in nbformat.read(LAB / "07_mutual_exclusion.ipynb", as_version=4).cells
+        if cell.cell_type == "code"
     ]
     stub, check, marks = (
         next(index for index, code in enumerate(codes) if word in code)
         for word in ("class Turn", "whoever_is_inside_is_alone", ".grade(Turn)")
     )
     shutil.copy(LAB / "README.md", lab.root)
-    page = tools.Page(chromium, lab, "07_turns.ipynb")
+    page = tools.Page(chromium, lab, "07_mutual_exclusion.ipynb")
     try:
         page.click(page.find(".jp-NotebookPanel a[href*='README.md']")[0])
         tools.wait_for("the task as a page, not as its source", lambda: page.find(".jp-MarkdownViewer table"))
@@ -66,7 +68,7 @@ def test_a_lab_is_solved_from_its_stub_to_full_marks(tools: ModuleType, lab: Any
         assert "13 of 13" in page.output(marks)
         assert page.errors() == []
     finally:
-        lab.end_kernel(lab.kernel_of("07_turns.ipynb"))
+        lab.end_kernel(lab.kernel_of("07_mutual_exclusion.ipynb"))
 
 
 @pytest.mark.slow
@@ -97,7 +99,7 @@ def test_an_operation_is_moved_and_the_verdict_follows(tools: ModuleType, lab: A
 
 @pytest.mark.slow
 def test_an_inconclusive_check_has_a_label_and_no_run_to_show(tools: ModuleType, lab: Any, chromium: Any) -> None:
-    source = (LAB.with_name("09_register") / "reference.py").read_text(encoding="utf-8")
+    source = (LAB.with_name("09_abd_register") / "reference.py").read_text(encoding="utf-8")
     cells = [
         f'import gostore as gs\nsource = {source!r}\nlab = gs.lab("09")',
         "lab.grade(source, seeds=1)",

@@ -319,13 +319,13 @@ def test_ordered_channels_exclude_what_overtaking_needs():
 
 
 def test_a_lost_turn_is_a_request_without_an_answer():
-    forgets = reference("07_turns", "Turn", ("for peer, at in self.waiting:", "for peer, at in []:"))
+    forgets = reference("07_mutual_exclusion", "Turn", ("for peer, at in self.waiting:", "for peer, at in []:"))
     found = gs.explore(forgets, 3, ask={"n1": VISIT, "n2": VISIT}, check="lock")
     assert "waits for the answer to enter" in found.found
 
 
 def test_a_search_from_a_moment_of_a_simulation():
-    polite = reference("07_turns", "Turn", ("self.want is not None and self.want < at", "False"))
+    polite = reference("07_mutual_exclusion", "Turn", ("self.want is not None and self.want < at", "False"))
     with gs.simulate(3, protocol=polite, seed=1) as cluster:
 
         async def play():
@@ -352,7 +352,7 @@ def test_a_search_from_a_moment_of_a_simulation():
         assert found.token is None
         assert cluster.run(cluster.attributes()) == before
         with pytest.raises(ConfigError, match="start runs another Turn"):
-            gs.explore(reference("07_turns", "Turn"), 3, start=cluster)
+            gs.explore(reference("07_mutual_exclusion", "Turn"), 3, start=cluster)
 
         async def end():
             await asked
@@ -363,7 +363,7 @@ def test_a_search_from_a_moment_of_a_simulation():
 @pytest.mark.parametrize("changes", [[("self.want is not None and self.want < at", "False")], []])
 def test_answers_to_earlier_requests_count(changes):
     """n1 is inside, n2 has given up, and n3 waits."""
-    turn = reference("07_turns", "Turn", *changes)
+    turn = reference("07_mutual_exclusion", "Turn", *changes)
     with gs.simulate(3, protocol=turn, seed=1) as cluster:
         cluster.ask_sync("n1", "enter")
         cluster.run(cluster.faults.delay(2.0))
@@ -383,7 +383,7 @@ def test_answers_to_earlier_requests_count(changes):
 
 
 def test_a_request_may_wait_for_ever_after_an_earlier_loss():
-    turn = reference("07_turns", "Turn")
+    turn = reference("07_mutual_exclusion", "Turn")
     with gs.simulate(3, protocol=turn, seed=1) as cluster:
         asks = {"ask": {"n3": VISIT}, "check": "lock", "start": cluster}
         assert "But" not in gs.explore(turn, 3, **asks).sentence
@@ -452,7 +452,7 @@ def test_messages_that_wait_for_a_save_are_under_way_at_the_start():
 
 
 def test_nothing_happens_without_requests():
-    assert "name some" in gs.explore(reference("07_turns", "Turn"), 3).sentence
+    assert "name some" in gs.explore(reference("07_mutual_exclusion", "Turn"), 3).sentence
 
 
 def test_messages_without_an_effect_are_mentioned():
@@ -473,7 +473,7 @@ def test_messages_without_an_effect_are_mentioned():
 
 
 def test_wrong_arguments():
-    turn = reference("07_turns", "Turn")
+    turn = reference("07_mutual_exclusion", "Turn")
     for options, message in [
         ({"ask": {"n9": VISIT}}, "no node 'n9'"),
         ({"ask": {"n1": "enter"}}, "expected a list"),
@@ -495,7 +495,7 @@ def test_wrong_arguments():
 
 def test_the_command(tmp_path):
     file = tmp_path / "turn.py"
-    file.write_text((LABS / "07_turns/reference.py").read_text().replace("self.want < at", "False"))
+    file.write_text((LABS / "07_mutual_exclusion/reference.py").read_text().replace("self.want < at", "False"))
     asks = ["--ask", "n1:enter,leave", "--ask", "n2:enter,leave", "--check", "lock"]
     result = CliRunner().invoke(main, ["explore", f"{file}:Turn", *asks, "--json"])
     found = json.loads(result.stdout)

@@ -22,7 +22,7 @@ def one_leader(nodes):
     return None
 
 
-FORGETS = reference("12_leader", "Leader", ("self.me.save([term, voted])", "pass"))
+FORGETS = reference("12_raft_election", "Leader", ("self.me.save([term, voted])", "pass"))
 
 
 @pytest.fixture(scope="module")
@@ -49,7 +49,7 @@ def test_the_token_shows_the_same_in_a_simulation(unsaved):
 
 def test_a_token_is_for_the_class_that_it_was_made_for(unsaved):
     with pytest.raises(BadRequest, match="another Leader"):
-        gs.replay(unsaved.token, reference("12_leader", "Leader"))
+        gs.replay(unsaved.token, reference("12_raft_election", "Leader"))
     with pytest.raises(BadRequest, match="needs the class"):
         gs.replay(unsaved.token)
     with pytest.raises(BadRequest, match="copy the whole token"):

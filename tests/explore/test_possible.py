@@ -128,7 +128,7 @@ def test_a_simulation_shows_no_state_that_is_impossible(table, budget, asked, no
 
 
 def test_a_simulated_lock_shows_no_state_that_is_impossible():
-    turn = reference("07_turns", "Turn")
+    turn = reference("07_mutual_exclusion", "Turn")
     visits = {f"n{n}": ["enter", "leave"] for n in (1, 2, 3)}
     rules = setup(turn, 3, ask=visits, check=None, others=None, channels="lossy").rules("growing", Budget())
     search = DuplicatingSearch(rules)
@@ -160,7 +160,7 @@ def test_a_simulated_lock_shows_no_state_that_is_impossible():
 @pytest.mark.slow
 def test_a_simulated_election_shows_no_state_that_is_impossible():
     leader = reference(
-        "12_leader",
+        "12_raft_election",
         "Leader",
         ("        self.yes = set()\n", "        self.yes = set()\n        self.fired = 0\n"),
         ("    def on_timer(self, name):\n", "    def on_timer(self, name):\n        self.fired += 1\n"),

@@ -67,11 +67,11 @@ def test_where_repeats_change_nothing_a_search_without_them_finds_the_same(table
 
 
 def test_a_right_lock_ignores_repeats():
-    turn = reference("07_turns", "Turn")
+    turn = reference("07_mutual_exclusion", "Turn")
     ask = {"n1": ["enter", "leave"], "n2": ["enter", "leave"]}
     for protocol, ignores in [
         (turn, True),
-        (reference("07_turns", "Turn", ("not in self.waiting", "is not None")), False),
+        (reference("07_mutual_exclusion", "Turn", ("not in self.waiting", "is not None")), False),
     ]:
         once = ExactlyOnceSearch(
             setup(protocol, 3, ask=ask, check="lock", others=None, channels="lossy").rules("once", Budget())

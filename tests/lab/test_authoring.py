@@ -43,13 +43,13 @@ def test_a_name_that_no_class_can_have_creates_nothing(tmp_path, name):
 
 @pytest.mark.parametrize("name", ["vector clocks", "Vector-Clock", " VECTOR  CLOCKS ", "vector", "03", 3, "before"])
 def test_a_lab_is_found_by_its_standard_name(name):
-    assert gs.lab(name, LABS).lab.name == "03_before"
+    assert gs.lab(name, LABS).lab.name == "03_vector_clocks"
 
 
 def test_an_unknown_or_ambiguous_name_is_explained():
-    with pytest.raises(NotFound, match=r"did you mean 'Vector clocks' \(03_before\)"):
+    with pytest.raises(NotFound, match=r"did you mean 'Vector clocks' \(03_vector_clocks\)"):
         load_lab(LABS, "vektor cloks")
-    with pytest.raises(NotFound, match=r"several labs.*13_log.*15_snapshots"):
+    with pytest.raises(NotFound, match=r"several labs.*13_raft_replication.*15_raft_compaction"):
         load_lab(LABS, "raft log")
     with pytest.raises(NotFound, match="there is no lab"):
         load_lab(LABS, "")
@@ -101,7 +101,7 @@ def test_the_wheel_for_students_installs_and_grades_without_solutions(tmp_path):
         environment = {**os.environ, "PYTHONPATH": str(site)}
         return subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
 
-    assert as_student("vector clocks", LABS / "03_before" / "second.py").returncode == 0
+    assert as_student("vector clocks", LABS / "03_vector_clocks" / "second.py").returncode == 0
     assert as_student("30", own / "reference.py").returncode == 0
     assert "has no solutions" in as_student("03", "--reference").stderr
     assert "has no solutions" in as_student("07", "--break-it", own / "reference.py").stderr

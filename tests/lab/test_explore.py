@@ -10,9 +10,9 @@ from tests.support.references import reference
 
 def test_the_shortest_failure_is_shown_and_the_solution_passes():
     check = gs.lab("07").no_order_breaks_it
-    check(reference("07_turns", "Turn").source)
+    check(reference("07_mutual_exclusion", "Turn").source)
     with pytest.raises(AssertionError, match="n1 and n2 are both inside, after 10 steps"):
-        check(reference("07_turns", "Turn", ("self.want is not None and self.want < at", "False")).source)
+        check(reference("07_mutual_exclusion", "Turn", ("self.want is not None and self.want < at", "False")).source)
 
 
 def test_a_class_that_cannot_start_shows_its_line():
@@ -36,7 +36,9 @@ def test_a_class_that_answers_nothing_does_not_pass():
 
 def test_a_class_that_cannot_be_copied_runs_on_the_same_channels():
     """Random orders look for a failure instead, which they would find on lossy channels."""
-    padded = reference("06_picture", "Bank", ("self.count = 0", "self.count, self.spare = 0, memoryview(bytes(9))"))
+    padded = reference(
+        "06_chandy_lamport", "Bank", ("self.count = 0", "self.count, self.spare = 0, memoryview(bytes(9))")
+    )
     with pytest.raises(AssertionError, match="^inconclusive: .*Bank.spare holds a memoryview"):
         gs.lab("06").no_order_breaks_it(padded.source)
 

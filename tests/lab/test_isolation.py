@@ -46,7 +46,7 @@ def test_it_reads_no_hidden_check_no_other_submission_and_no_result(five: Lab, t
     others["ada.py"].parent.mkdir()
     for file in others.values():
         file.write_text("not for you")
-    solutions = [LABS / "07_turns" / name for name in ("reference.py", "second.py", "wrong.py")]
+    solutions = [LABS / "07_mutual_exclusion" / name for name in ("reference.py", "second.py", "wrong.py")]
     closed = [*others.values(), *five.folder.iterdir(), *solutions, tmp_path, five.folder, LABS, Path.home()]
     with closing(client.SandboxProcess(extract_class_source(PRYING, "Five"))) as student:
         assert student.missing == [], "this system closes everything off"

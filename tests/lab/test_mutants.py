@@ -74,7 +74,7 @@ def test_each_survivor_has_a_reason(name: str) -> None:
     assert {*results.caught, *results.survivors} <= {mutant.name for mutant in mutants_in(lab)}
 
 
-QUICK = ("02_exactly_once", "06_picture")
+QUICK = ("02_exactly_once", "06_chandy_lamport")
 
 
 @pytest.mark.parametrize(

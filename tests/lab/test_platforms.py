@@ -197,7 +197,7 @@ def test_labs_of_ones_own_hide_none_that_came_with_gostore(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     assert open_lab("20").lab.folder == five.folder
-    assert open_lab("07").lab.name == "07_turns"
+    assert open_lab("07").lab.name == "07_mutual_exclusion"
     with pytest.raises(NotFound, match="the labs are 20_five"):
         open_lab("07", str(tmp_path / "labs"))
 

@@ -24,8 +24,8 @@ LABS = ("03", "07", "08")
 
 
 WORDS_DIFFER = (
-    "01_ring: built-in hash()",  # it is another in each process
-    "01_ring: a ring without nodes fails",  # Python 3.14 words the error otherwise
+    "01_consistent_hashing: built-in hash()",  # it is another in each process
+    "01_consistent_hashing: a ring without nodes fails",  # Python 3.14 words the error otherwise
 )
 # With ALL_LABS=1: all labs with all their planted mistakes, which takes half an hour.
 ALL = tuple(folder.name[:2] for folder in sorted((ROOT / "labs").glob("[0-9]*")))

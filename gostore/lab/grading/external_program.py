@@ -22,7 +22,7 @@ from gostore.lab.random_orders import ORDERS, random_orders
 from gostore.programs.program import Program
 from gostore.programs.supervisor_client import SUPERVISOR_EXITED
 
-LABS: Final = ("07_turns", "09_register", "11_all_or_nothing", "13_log")
+LABS: Final = ("07_mutual_exclusion", "09_abd_register", "11_two_phase_commit", "13_raft_replication")
 """The labs that a program can solve, because their checks observe only requests, replies, messages and deliveries."""
 
 

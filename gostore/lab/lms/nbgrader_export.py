@@ -20,9 +20,8 @@ from typing import Any
 from gostore.core.errors import BadRequest, NotFound
 from gostore.lab.checks import Check
 from gostore.lab.handout import PUBLIC, notebook_cell, write_notebook
-from gostore.lab.labs import Lab
+from gostore.lab.labs import Lab, installed_lab
 from gostore.lab.submissions import read_submission
-from gostore.materials import folder
 
 
 def write_assignment(lab: Lab, course: Path) -> Path:
@@ -33,7 +32,7 @@ def write_assignment(lab: Lab, course: Path) -> Path:
     target = course / "source" / lab.name / f"{lab.name}.ipynb"
     if target.exists():
         raise BadRequest(f"{target} exists; remove it or choose another name for the course")
-    own = not (folder("labs") / lab.name).is_dir()
+    own = installed_lab(lab.name) is None
     public = [name for name in PUBLIC if own and (lab.folder / name).is_file()]
     if not (target.parent / "lab.toml").exists():  # An earlier export may be replaced.
         for name in public:

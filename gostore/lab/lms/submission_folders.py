@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from gostore.compat.lab_folders import current_lab_name
 from gostore.core.errors import BadRequest, NotFound
 from gostore.lab.lms.submitter_identity import (
     SUBMITTED,
@@ -87,9 +88,10 @@ def _assignment(files: list[Path], lab: str) -> list[Path]:
     names = sorted({location.assignment for location in locations.values() if location is not None})
     if len(names) < 2:
         return files
-    if lab not in names:
+    matching = [name for name in names if current_lab_name(name) == current_lab_name(lab)]
+    if not matching:
         raise BadRequest(
             f"these submissions are for {', '.join(names)}, and none of these assignments is called {lab}: "
             f"name the folders of one, such as {SUBMITTED}/*/{names[0]}"
         )
-    return [file for file, location in locations.items() if location is None or location.assignment == lab]
+    return [file for file, location in locations.items() if location is None or location.assignment in matching]

@@ -27,11 +27,11 @@ def one_name(answers):
 
 
 def turns(*changes, nodes=3, ask=TWICE):
-    return gs.explore(reference("07_turns", "Turn", *changes), nodes, ask=ask, check="lock")
+    return gs.explore(reference("07_mutual_exclusion", "Turn", *changes), nodes, ask=ask, check="lock")
 
 
 def leaders(*changes):
-    found = reference("12_leader", "Leader", *changes)
+    found = reference("12_raft_election", "Leader", *changes)
     return gs.explore(found, 3, always=one_name, peek="leader", timers=2, crashes=1)
 
 
@@ -143,7 +143,7 @@ def test_a_promise_that_is_broken_from_the_start_has_no_step():
 
 
 def test_a_check_of_a_run_says_it_too():
-    careless = reference("07_turns", "Turn", (FIRST, f"{FIRST} and self.request is not None"))
+    careless = reference("07_mutual_exclusion", "Turn", (FIRST, f"{FIRST} and self.request is not None"))
     with gs.simulate(3, protocol=careless, seed=2) as cluster:
         cluster.ask_sync("n1", "enter")
         cluster.ask_sync("n2", "enter")
@@ -156,7 +156,7 @@ def test_a_check_of_a_run_says_it_too():
 
 
 def test_a_search_from_a_moment_says_it_from_there_on():
-    careless = reference("07_turns", "Turn", (FIRST, "False"))
+    careless = reference("07_mutual_exclusion", "Turn", (FIRST, "False"))
     with gs.simulate(3, protocol=careless) as cluster:
         cluster.ask_sync("n1", "enter")
         found = gs.explore(careless, 3, ask={"n2": VISIT}, check="lock", start=cluster)
@@ -164,7 +164,7 @@ def test_a_search_from_a_moment_says_it_from_there_on():
 
 
 def test_a_run_without_a_failure_has_none():
-    with gs.simulate(3, protocol=reference("07_turns", "Turn")) as cluster:
+    with gs.simulate(3, protocol=reference("07_mutual_exclusion", "Turn")) as cluster:
         cluster.ask_sync("n1", "enter")
         with pytest.raises(gs.GoStoreError, match="nothing is wrong in this run"):
             gs.check(cluster, "lock").turning_point()
@@ -173,9 +173,9 @@ def test_a_run_without_a_failure_has_none():
 
 
 def test_steps_that_have_broken_nothing_have_none():
-    player = gs.play(reference("07_turns", "Turn"), 3)
+    player = gs.play(reference("07_mutual_exclusion", "Turn"), 3)
     player.game.act(next(option for option in player.game.options() if option.kind == "request").step)
-    again = gs.replay(player.token, reference("07_turns", "Turn"))
+    again = gs.replay(player.token, reference("07_mutual_exclusion", "Turn"))
     assert again.space_time().too_late is None
     with pytest.raises(gs.GoStoreError, match="nothing is wrong after these steps"):
         again.turning_point()

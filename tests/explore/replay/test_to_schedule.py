@@ -18,7 +18,7 @@ VISIT = ["enter", "leave"]
     ],
 )
 def test_a_schedule_shows_the_failure_in_a_simulation(change):
-    turn = reference("07_turns", "Turn", change)
+    turn = reference("07_mutual_exclusion", "Turn", change)
     found = gs.explore(turn, 3, ask={"n1": VISIT, "n2": VISIT}, check="lock")
     with gs.simulate(3, protocol=turn, seed=7) as cluster:
         cluster.perform_sync(found.schedule)
@@ -27,8 +27,8 @@ def test_a_schedule_shows_the_failure_in_a_simulation(change):
 
 def test_a_schedule_exposes_a_planted_node():
     lab = gs.lab("07")
-    found = gs.explore(reference("07_turns", "Turn", ("self.want is not None and self.want < at", "False")), 3,
-                       ask={"n1": VISIT, "n2": VISIT}, check="lock")  # fmt: skip
+    careless = reference("07_mutual_exclusion", "Turn", ("self.want is not None and self.want < at", "False"))
+    found = gs.explore(careless, 3, ask={"n1": VISIT, "n2": VISIT}, check="lock")
     player = found.play()
     assert player.schedule is None, "nothing is wrong at the start"
     player.game.load(found._token.steps)
@@ -37,7 +37,7 @@ def test_a_schedule_exposes_a_planted_node():
 
 
 def test_what_a_schedule_cannot_express():
-    leader = reference("12_leader", "Leader", ("and self.voted in (None, sender)", ""))
+    leader = reference("12_raft_election", "Leader", ("and self.voted in (None, sender)", ""))
 
     def one_leader(nodes):
         leads = [(app.term, name) for name, app in nodes.items() if app.leader == name]

@@ -196,7 +196,7 @@ def test_the_simplest_run_that_fails_has_the_hint() -> None:
 def test_what_is_no_lab_is_refused(tmp_path: Path, small: Lab) -> None:
     with pytest.raises(NotFound, match="no labs in"):
         labs_folder(tmp_path / "absent")
-    with pytest.raises(NotFound, match="01_ring"):
+    with pytest.raises(NotFound, match="01_consistent_hashing"):
         load_lab(LABS, "no_such_lab")
     toml = small.folder / "lab.toml"
     for text, message in (

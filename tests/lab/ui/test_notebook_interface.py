@@ -126,7 +126,9 @@ class Turn:
 
 
 def test_marks_return_with_a_class_that_could_not_travel(monkeypatch: pytest.MonkeyPatch) -> None:
-    marks = NotebookGrade("07_turns", (), show=lambda check: None, play=lambda check: None, call=lambda check: "")
+    marks = NotebookGrade(
+        "07_mutual_exclusion", (), show=lambda check: None, play=lambda check: None, call=lambda check: ""
+    )
     lab: Any = SimpleNamespace(lab=SimpleNamespace(name="none", seeds=1), grade=lambda cls, seeds: marks)
     following = GradeWatcher(lab, Turn)
     with monkeypatch.context() as patch:
@@ -159,7 +161,7 @@ def test_marks_follow_the_class(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     assert "both inside" in repr(following)
     shell.events.trigger("post_run_cell", None)
     assert shown == []
-    run_cell("reference", (LABS / "07_turns" / "reference.py").read_text())
+    run_cell("reference", (LABS / "07_mutual_exclusion" / "reference.py").read_text())
     assert len(shown) == 1
     assert "13 of 13 points" in shown[0]
     following.close()
