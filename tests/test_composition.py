@@ -206,7 +206,7 @@ class Scenario:
     def start(self, begin, spec):
         if self.has_roles:
             return begin(spec.protocol)
-        return begin(self.first_nodes, protocol=spec.protocol, others=spec.others)
+        return begin(self.first_nodes, protocol=spec.protocol, others=spec.others, channels=spec.channels)
 
     def run(self, cluster):
         """Read, write and read again. In a simulation, the messages between the nodes are slow."""
@@ -237,6 +237,7 @@ SCENARIOS = {
     "calls": Scenario(classes=(Calling, HastyCalling)),
     "suspended": Scenario(classes=(Suspended, HastySuspended)),
     "steered": Scenario({"timers": {"n1": 1}, "partition": [["n2"], ["n3"]]}),
+    "reliable": Scenario({"channels": "reliable"}),
     "17 nodes": Scenario({"nodes": 17}, 17),
 }
 

@@ -61,7 +61,7 @@ class Specification:
     * ``ask`` lists the requests of each client, in order: ``{"n1": ["enter", ("add", 5)], "n1/2": [...]}``. A request
       that begins with the name of a node goes to that node: ``{"alice": [("n1", "write", 5), ("n2", "read")]}``.
     * ``timers`` and ``crashes`` are the fault budget: how many timers may expire, and how many power cuts may occur, on
-      all nodes together. ``channels`` is ``"lossy"`` or ``"fifo"``.
+      all nodes together. ``channels`` is ``"lossy"``, ``"reliable"`` (exactly once, in any order) or ``"fifo"``.
     * ``timers={"n1": 2, "n3": 1}`` gives each node a budget of its own; the timers of the other nodes do not expire.
     * ``partition`` lists groups of nodes between which no message arrives, as for ``cluster.faults.partition``.
     * ``prune`` is a predicate over the nodes. A search checks a state in which it is true, but does not continue there.

@@ -60,7 +60,7 @@ from gostore.core.errors import BadRequest
     "the random mode.",
 )  # fmt: skip
 @click.option("--crashes", default=0, show_default=True, type=click.IntRange(0, 50), help="Power failures per run.")
-@click.option("--channels", default="lossy", show_default=True, type=click.Choice(["lossy", "fifo"]))
+@click.option("--channels", default="lossy", show_default=True, type=click.Choice(["lossy", "reliable", "fifo"]))
 @click.option(
     "--symmetric", multiple=True, metavar="NODE,...",
     help="Interchangeable nodes, such as n2,n3,n4. The search verifies the symmetry, and skips the states that differ "

@@ -836,7 +836,7 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.sim.errors:locate": "gostore.sim.errors:add_seed_and_time",
     "gostore.sim.errors:where": "gostore.sim.errors:seed_time_suffix",
     "gostore.sim.guard:world_of_thread": "gostore.sim.determinism_guard:current_scheduler",
-    "gostore.sim.ordered:Channels": "gostore.sim.fifo_channels:FifoChannels",
+    "gostore.sim.ordered:Channels": "gostore.sim.fifo_channels:ReliableChannels",
     "gostore.sim.packets:Enclosed": "gostore.sim.packet_codec:DatagramWithPacket",
     "gostore.sim.protocol_process:Carrier": "gostore.sim.protocol_process:MessageCarrier",
     "gostore.sim.protocol_process:Letter": "gostore.sim.protocol_process:SimProtocolMessage",
@@ -1014,6 +1014,7 @@ EXPORTS: Final[dict[str, str]] = {
     "gostore.services.cls:ClsService": "gostore.services.membership.service:MembershipService",
     "gostore.services.cls:Patience": "gostore.services.membership.join:JoinTimeouts",
     "gostore.services.fs.directory:Removed": "gostore.services.fs.namespace.removal:RemovalProgress",
+    "gostore.sim.fifo_channels:FifoChannels": "gostore.sim.fifo_channels:ReliableChannels",
     "gostore.viz.cluster.view_model:plural": "gostore.core.plural:plural",
 }
 """The same for names that a module imported and listed in ``__all__``."""

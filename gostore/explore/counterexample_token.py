@@ -21,6 +21,7 @@ from gostore.core.replay_token import TokenKind
 from gostore.explore.model.clients import request_entry
 from gostore.explore.model.global_state import Budget, Rules, Step
 from gostore.explore.model.monitors import PlannedRequest
+from gostore.explore.model.network import Network
 from gostore.explore.token_properties import TokenProperties, describe_missing
 from gostore.explore.walk import TokenStep, encode_steps
 from gostore.protocol.class_loading import Runnable
@@ -133,8 +134,8 @@ class Token:
             if not all(0 <= ask.node < len(classes) for client in requests for ask in client):
                 raise ValueError("a request has no node")
             return cls(
-                int(nodes), channels, network, answers, requests, check, parsed_steps, what, kind, dict(classes),
-                properties,
+                int(nodes), channels, Network(network), answers, requests, check, parsed_steps, what, kind,
+                dict(classes), properties,
             )  # fmt: skip
         except (ValueError, TypeError, msgpack.UnpackException) as error:
             raise BadRequest(f"the token {text[:24]}... is damaged ({error}): copy the whole token again") from None

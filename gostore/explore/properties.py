@@ -21,6 +21,7 @@ from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.liveness.stop_states import LivenessSearch
 from gostore.explore.model.fixed_random import KINDS
 from gostore.explore.model.global_state import Budget
+from gostore.explore.model.network import Network
 from gostore.explore.model.observations import Observations
 from gostore.explore.report import INTERRUPTED, SearchReport
 from gostore.explore.result import Exploration
@@ -195,7 +196,7 @@ def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchL
     found = previous = None
     with limits.applied():
         for answers in KINDS:
-            rules = config.rules("fifo" if config.channels == "fifo" else "once", budget, answers)
+            rules = config.rules(Network.of(config.channels), budget, answers)
             if previous is not None and is_random_independent(previous, rules.nodes, looks_inside=config.peek is None):
                 continue
             searches.append(LivenessSearch(FairModel(rules, predicate), predicate.subject, limits))

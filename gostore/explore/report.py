@@ -38,10 +38,11 @@ RANDOM_ADVICE: Final = 'To look for deeper bugs, try mode="random"; to finish, l
 _NETWORKS: Final = {
     "growing": "messages may get lost and arrive any number of times",
     "once": f"messages may get lost, and {DOUBLES} may arrive twice",
+    "reliable": "messages arrive exactly once, in any order",
     "fifo": "messages arrive in order",
 }
 
-_DUPLICATES: Final = {"growing": "unlimited", "once": DOUBLES, "fifo": 0}
+_DUPLICATES: Final = {"growing": "unlimited", "once": DOUBLES, "reliable": 0, "fifo": 0}
 
 AnySearch = Search | ReferenceSearch
 
@@ -178,7 +179,7 @@ class SearchReport:
         result.spec, result.distinct_states = self.config.spec, self.distinct_states
         result.sentence += f" {self.symmetry}" if self.symmetry else ""
         if self.config.start is None:
-            doubles = 0 if self.config.channels == "fifo" else DOUBLES
+            doubles = DOUBLES if self.config.channels == "lossy" else 0
             result._setup, result._always = self.config, self.config.spec.always
             result._budget = self.budget._replace(doubles=doubles)
         return result

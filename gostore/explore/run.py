@@ -23,6 +23,7 @@ from gostore.explore.limits import TIME_IS_OVER, taken_bytes, too_large
 from gostore.explore.model.broadcast_monitor import BroadcastMonitor
 from gostore.explore.model.fixed_random import KINDS
 from gostore.explore.model.global_state import Budget, Rules
+from gostore.explore.model.network import Network
 from gostore.explore.model.transitions import CallbackLimitReached
 from gostore.explore.progress import WATCHED_WORLDS, SearchProgress
 from gostore.explore.properties import check_properties
@@ -33,11 +34,11 @@ from gostore.explore.search.crash_stop import find_lost_broadcast
 from gostore.explore.search.deadlock import always_retries, cyclic_deliveries, early_messages, find_livelock
 from gostore.explore.search.duplicating_search import DuplicatingSearch
 from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
-from gostore.explore.search.fifo_search import FifoSearch
 from gostore.explore.search.live_messages import LiveMessageSearch
 from gostore.explore.search.message_idempotence import is_duplicate_independent
 from gostore.explore.search.random_independence import is_random_independent
 from gostore.explore.search.reference import ReferenceSearch
+from gostore.explore.search.selection import can_pack, safety_search, unpacked_search
 from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.search.subsumption_search import Failure, Invariant, Search
 from gostore.explore.search.turns import FIRST_WORLDS, GLANCE_WORLDS, SLICE_WORLDS, turns, worlds_saved
@@ -216,20 +217,22 @@ class _SearchSession:
     def _begin(self, answers: str) -> list[AnySearch]:
         """Create one search for each applicable network model, with the one that is likely to finish first in front."""
         config, always, budget = self.config, self.always, self._safety_budget
-        rules = config.rules("fifo" if config.channels == "fifo" else "growing", budget, answers)
+        rules = config.rules(Network.of(config.channels), budget, answers)
         symmetry = None
         if groups := config.spec.symmetric_groups:
             symmetry = Symmetry(rules, groups, config.parts)
             rules = symmetry.rules
         checker = StateChecker(rules, always, symmetry)
         rules.rescue.end_s, self._exact = self.end_s, None
-        if config.channels == "fifo":
-            return [FifoSearch(rules, checker=checker)]
-        growing = DuplicatingSearch(rules, checker=checker)
+        if not can_pack(rules):
+            return [unpacked_search(rules, checker=checker)]
         # Without crashes, one search without subsumption finds both safety violations and deadlocks.
         if config.check is not None and not budget.crashes and rules.steering.groups is None:
-            self._exact = ExactlyOnceSearch(rules.again("once", budget), checker=checker)
-        once = self._exact or Search(rules.again("once", budget), checker=checker)
+            self._exact = ExactlyOnceSearch(rules, checker=checker)
+        once = self._exact or Search(rules, checker=checker)
+        if not rules.network.is_lossy:
+            return [once]
+        growing = DuplicatingSearch(rules.again(Network.GROWING, budget), checker=checker)
         # Timers resend the same messages. The ``once`` network tracks each copy, which multiplies its states.
         repeats = budget.timers and any(state.timers for state in growing.rules.nodes.states)
         return [growing, once] if repeats else [once, growing]
@@ -257,8 +260,8 @@ class _SearchSession:
         rules, crashes = ended.rules, self.budget.crashes
         if not (crashes and rules.judges_end and isinstance(rules.clients.judge, BroadcastMonitor)):
             return None
-        calm = rules.again("fifo" if rules.network == "fifo" else "once", Budget(self.budget.timers))
-        search = FifoSearch(calm) if calm.network == "fifo" else ExactlyOnceSearch(calm)
+        calm = rules.again(rules.network.counted, Budget(self.budget.timers))
+        search = ExactlyOnceSearch(calm) if can_pack(calm) else unpacked_search(calm)
         with self._within_limits():
             while self._visit(search, self.worlds_max) and search.complete:
                 if isinstance(search, ExactlyOnceSearch) and (early := early_messages(search)):
@@ -278,7 +281,7 @@ class _SearchSession:
         """
         if isinstance(ended, ReferenceSearch):
             return ended
-        rules = ended.rules.again("once", Budget(self.budget.timers))
+        rules = ended.rules.again(ended.rules.network.counted, Budget(self.budget.timers))
         search = self._exact or ExactlyOnceSearch(rules, checker=ended.checker.without_invariant())
         search.stop_at_deadlock()
         if search.failure is None and not search.complete and always_retries(ended):
@@ -327,10 +330,10 @@ class _SearchSession:
         A short deadlock is then found even if the search with crashes is too large to finish.
         """
         rules = self.searches[0].rules
-        if self._exact is not None or rules.network == "fifo" or not rules.judges_end:
+        if self._exact is not None or not can_pack(rules) or not rules.judges_end:
             return True
         checker = self.searches[0].checker.without_invariant()
-        self._exact = ExactlyOnceSearch(rules.again("once", Budget(self.budget.timers)), checker=checker)
+        self._exact = ExactlyOnceSearch(rules.again(rules.network.counted, Budget(self.budget.timers)), checker=checker)
         return self._visit(self._exact, min(GLANCE_WORLDS, self.worlds_max))
 
     def _visit(self, search: AnySearch, end: int) -> bool:
@@ -397,7 +400,7 @@ class _SearchSession:
         It is conclusive if it already covers duplicates, if duplicates have no effect, or if it found a deadlock.
         """
         rules = search.rules
-        if rules.network != "once" or rules.budget.doubles:
+        if rules.network is not Network.ONCE or rules.budget.doubles:
             return True
         if isinstance(search, ExactlyOnceSearch) and search.waits is not None:
             search.failure = search.waits
@@ -406,7 +409,7 @@ class _SearchSession:
             self.repeats = False
             return True
         self.worlds += search.worlds
-        again = rules.again("once", self._safety_budget._replace(doubles=DOUBLES))
+        again = rules.again(Network.ONCE, self._safety_budget._replace(doubles=DOUBLES))
         self.searches[self.searches.index(search)] = Search(again, checker=search.checker)
         return False
 
@@ -435,7 +438,7 @@ class _SearchSession:
         rules = search.rules.again(search.rules.network, budget)
         below = len(failure.steps)
         checker = self.searches[0].checker
-        again = (FifoSearch if rules.network == "fifo" else Search)(rules, below=below, checker=checker)
+        again = safety_search(rules, below=below, checker=checker)
         most = SHORTER_MAX * (max(search.worlds, worlds_saved(self.searches, search, self.worlds_max)) + GLANCE_WORLDS)
         try:
             while again.failure is None and not again.complete and again.worlds < most:

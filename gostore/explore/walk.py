@@ -47,7 +47,7 @@ class Walk:
             sender = self.rules.nodes.messages[what].sender
             indexes = [index for index, number in enumerate(self.sent[sender]) if number == what]
             undelivered = [index for index in indexes if (sender, index) not in self._arrived]
-            what = [sender, (undelivered or indexes)[0]]
+            what = [sender, (undelivered or indexes)[-1 if self.rules.loses_last(self.world, step) else 0]]
         elif step.kind == "timer":
             timers = self.rules.nodes.states[self.world.nodes[step.node]].timers
             what = next(index for index, (name, _) in enumerate(timers) if name == what)

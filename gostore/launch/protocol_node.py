@@ -258,7 +258,7 @@ class ProtocolNode(StoppableNode):
         sent_s = self.env.clock.wall_s()
         if to == self.env.name:
             asyncio.get_running_loop().call_soon(self.take, (to, number, stamp, sent_s, label, data))
-        elif self._channels == "fifo":
+        elif self._channels != "lossy":
             self.ordered.send(to, (number, stamp, sent_s, label, data))
         else:
             self.endpoint.cast(to, SERVICE, "take", number, stamp, sent_s, label, data=data)

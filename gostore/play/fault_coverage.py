@@ -131,14 +131,14 @@ class Facts:
     def possible(self, channels: str) -> list[str]:
         """Return the situations, such as "a message arrived twice", that can occur at all with this protocol.
 
-        FIFO ``channels`` rule out reordering and duplicates. Situations that need requests, a lock or saves are omitted
-        if the run showed none.
+        Reliable ``channels`` rule out duplicates, and FIFO ones reordering too. Situations that need requests, a lock
+        or saves are omitted if the run showed none.
         """
         never = {
             OVERLAP: not self.asked,
             INSIDE: not self.locks,
             UNSAVED: not self.saves,
             OVERTAKEN: channels == "fifo",
-            TWICE: channels == "fifo",
+            TWICE: channels != "lossy",
         }
         return [situation for situation in SITUATIONS if not never.get(situation)]

@@ -20,6 +20,7 @@ from gostore.explore.diagnosis.step_text import cut_text, text_of
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.liveness.trace_verdict import stall_at_end
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.network import Network
 from gostore.explore.model.object_states import HiddenStateFound
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant, violation_in
@@ -28,7 +29,6 @@ from gostore.explore.walk import Walk, encode_steps
 from gostore.protocol.message_labels import text_of as content_text
 from gostore.protocol.values import unpack
 
-NETWORKS: Final = {"lossy": "once", "fifo": "fifo"}
 POSITIONS_MAX: Final = 2_000
 ORDER: Final = ("request", "message", "timer", "double", "lose", "crash", "restart", "cut", "cut_copy", "start")
 """The order in which a node's options are listed. Duplication, loss and crash variants appear next to their step."""
@@ -241,7 +241,7 @@ class Game:
         return self.found.settled(again)
 
     def _rebuild(self) -> None:
-        rules = self.found.rules(NETWORKS[self.found.channels], self._budget, self.answers)
+        rules = self.found.rules(Network.of(self.found.channels), self._budget, self.answers)
         try:
             rules.first()
         except ViolationFound as error:
@@ -296,7 +296,10 @@ class Game:
                 kind = "cut_copy" if step.kind == "double" else "cut"
                 yield Option(step.node, kind, words, step, hint=self._sentence(rules, world, step))
             elif step.kind == "lose":
-                yield Option(step.node, "message", words, step._replace(kind="message"), "this node is down")
+                if (delivery := step._replace(kind="message")) not in steps:
+                    is_up = rules.nodes.states[world.nodes[step.node]].is_up
+                    off = "an earlier message arrives first" if is_up else "this node is down"
+                    yield Option(step.node, "message", words, delivery, off)
                 yield Option(step.node, "lose", words, step)
             elif step.kind == "message":
                 yield Option(step.node, "message", words, step)
@@ -305,23 +308,25 @@ class Game:
                     ""
                     if double in steps
                     else "messages arrive once here"
-                    if rules.network == "fifo"
+                    if not rules.network.is_lossy
                     else "no more copies"
                 )
                 yield Option(step.node, "double", words, double, off)
-                if rules.network != "fifo":
+                if rules.network.is_lossy:
                     yield Option(step.node, "lose", words, step._replace(kind="lose"))
             elif step.kind != "double":
                 yield Option(step.node, step.kind, words, step)
+        yield from self._spent_options(rules, world, steps)
+
+    def _spent_options(self, rules: Rules, world: GlobalState, steps: list[Step]) -> Iterator[Option]:
+        """Yield the timer expiries and crashes that are not among ``steps`` because their budget is spent."""
         for node, number in enumerate(world.nodes):
             state = rules.nodes.states[number]
             is_spent = not world.left.timers or bool(world.node_timers and not world.node_timers[node])
             if state.app >= 0 and is_spent:
                 for index in state.due():
-                    name = state.timers[index][0]
-                    yield Option(
-                        node, "timer", f"timer {name}", Step("timer", node, name), "no more timers in this game"
-                    )
+                    if (step := Step("timer", node, name := state.timers[index][0])) not in steps:
+                        yield Option(node, "timer", f"timer {name}", step, "no more timers in this game")
             if state.app >= 0 and not world.left.crashes:
                 yield Option(
                     node, "restart", "lose power, start again", Step("restart", node), "nodes do not fail in this game"
@@ -371,11 +376,11 @@ class Game:
     def steps(self) -> list[Step]:
         """Return the steps of the execution that the user has chosen so far.
 
-        Message drops are omitted unless channels are FIFO: in a lossy network, such a message just never arrives. A
+        Message drops are omitted unless channels are reliable: in a lossy network, such a message just never arrives. A
         violation of ``eventually`` keeps them, because it would otherwise deliver these messages.
         """
         steps = [position.step for position in self.path() if position.step is not None]
-        keeps_drops = self.found.channels == "fifo" or self.now.kind == "eventually"
+        keeps_drops = self.found.channels != "lossy" or self.now.kind == "eventually"
         return steps if keeps_drops else [step for step in steps if step.kind != "lose"]
 
     def fewest(self) -> tuple[GameTokenStep, ...]:

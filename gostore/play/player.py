@@ -213,7 +213,7 @@ class Player(DebuggerWidget):
         game = self.game
         numbers = [
             number for position, number in zip(game.path(), game.step_numbers(), strict=True)
-            if position.step is None or position.step.kind != "lose" or game.found.channels == "fifo"
+            if position.step is None or position.step.kind != "lose" or game.found.channels != "lossy"
         ]  # fmt: skip
         if numbers == list(range(len(numbers))):
             return point.step, point.sentence
@@ -351,10 +351,10 @@ def make_player(
 ) -> Player:  # fmt: skip
     """Return the widget for a new game with the nodes, clients and properties of ``found.spec``.
 
-    The player may use ``timers`` timer expiries and ``crashes`` crashes, and may duplicate messages unless channels are
-    FIFO. ``always`` replaces the invariant, and ``answers`` selects the random numbers that the nodes draw.
+    The player may use ``timers`` timer expiries and ``crashes`` crashes, and may duplicate messages if channels are
+    lossy. ``always`` replaces the invariant, and ``answers`` selects the random numbers that the nodes draw.
     """
-    budget = Budget(timers, crashes, 0 if found.channels == "fifo" else DOUBLES)
+    budget = Budget(timers, crashes, DOUBLES if found.channels == "lossy" else 0)
     title = f"You are the network of {found.programs[0].name}"
     return Player(found, budget, always, title, answers, not_checked=not_checked)
 

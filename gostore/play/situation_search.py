@@ -48,7 +48,7 @@ def _play_randomly(game: Game, seed: int, length: int) -> list[Position]:
             kinds.setdefault("cut" if step.cut else step.kind, []).append(step)
         # Choose the kind of step first. Otherwise the many messages would crowd out the few crashes.
         step = rng.choice(kinds[rng.choice(sorted(kinds))])
-        if step.kind == "message" and not step.cut and game.found.channels != "fifo" and rng.random() < LOSS:
+        if step.kind == "message" and not step.cut and game.found.channels == "lossy" and rng.random() < LOSS:
             step = step._replace(kind="lose")
         game.act(step)
     return game.path()[1:]

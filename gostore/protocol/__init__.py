@@ -19,8 +19,9 @@ if TYPE_CHECKING:
 
     ProtocolArgument = type | Role | Mapping[str, type | Role] | PolicySource | Runnable
 
-CHANNELS: Final = ("lossy", "fifo")
-"""The supported kinds of channel: ``lossy`` sends datagrams; ``fifo`` is ordered and reliable while both nodes are up.
+CHANNELS: Final = ("lossy", "fifo", "reliable")
+"""The supported kinds of channel: ``lossy`` sends datagrams. The others deliver each message exactly once while both
+nodes are up: ``fifo`` in order, and ``reliable`` in any order.
 """
 
 

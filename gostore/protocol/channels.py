@@ -1,5 +1,8 @@
 """Reliable FIFO channels between real processes, for protocols that assume them (``channels="fifo"``).
 
+They also serve ``channels="reliable"``, which allows any order. The queues are in the sender's memory, so its crash
+loses the messages that have not left yet.
+
 One RPC at a time carries a batch of the messages queued for a peer; the next batch is sent when the previous one is
 acknowledged. After a timeout the sender cannot know whether the batch arrived, so each message has a sequence number
 and the receiver skips duplicates.

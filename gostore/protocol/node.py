@@ -168,7 +168,7 @@ class Me:
     def send(self, to: str, message: Any) -> None:
         """Send a copy of a serializable value to the node ``to``, whose ``on_message`` receives it.
 
-        Unless the cluster has ``channels="fifo"``, the message may be lost, duplicated or overtaken without notice.
+        With the default ``channels="lossy"``, the message may be lost, duplicated or overtaken without notice.
         """
         core = self._core
         if to not in core.known:

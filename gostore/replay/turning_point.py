@@ -20,10 +20,11 @@ from gostore.check.history import Operation
 from gostore.core.confidence_intervals import proportion_interval
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.explore.diagnosis.recoverability import DRAWN, RecoverabilitySearch
-from gostore.explore.diagnosis.turning_point import NETWORKS_OF, TurningPoint
+from gostore.explore.diagnosis.turning_point import TurningPoint
 from gostore.explore.inherited_history import HeldBackViolation
 from gostore.explore.model.clients import request_entry
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step
+from gostore.explore.model.network import Network
 from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search_config import Setup, setup_for
 from gostore.protocol.message_labels import text_of
@@ -84,7 +85,7 @@ class RecordedTurningPointSearch:
             return given is None
 
         def look() -> bool:
-            rules = config.rules(NETWORKS_OF[config.channels], Budget())
+            rules = config.rules(Network.of(config.channels), Budget())
             world = rules.first()
             futures = RecoverabilitySearch(rules, config.spec.always, False, self._worlds_max, self._end_s)
 

@@ -1,30 +1,44 @@
-"""Reliable FIFO channels between simulated hosts, for protocols that assume them.
+"""Reliable channels between simulated hosts, for protocols that assume them: FIFO, or in any order.
 
 Link faults only delay these messages: a lost message is retransmitted after ``NetConfig.retransmit_s``, and a cut link
-holds up the whole queue. A message is lost only if its receiver is down when it arrives, as with a broken connection.
+holds up the whole queue. As with a broken connection, a message is lost if its receiver is down when it arrives, and
+may be lost if its sender dies first.
 """
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from dataclasses import dataclass, field
 
 from gostore.sim.net import Host, Network
 from gostore.sim.tie_breaking import TieBreaker
 
 
-class FifoChannels:
-    """Reliable FIFO channels, with one queue per ordered pair of hosts.
+@dataclass(slots=True, eq=False)
+class _Queue:
+    """Messages from ``source`` to ``target`` that arrive in order, each with the time at which it is due."""
+
+    source: Host
+    target: Host
+    messages: deque[tuple[float, bytes]] = field(default_factory=deque)
+
+
+class ReliableChannels:
+    """Delivers each message exactly once, with one queue for each pair of hosts if the channels are ``ordered``.
 
     ``deliver(target, source, data)`` is called for each message that arrives.
     """
 
     own = False
 
-    def __init__(self, net: Network, deliver: Callable[[Host, Host, bytes], None]) -> None:
+    def __init__(self, net: Network, deliver: Callable[[Host, Host, bytes], None], *, ordered: bool = True) -> None:
         self._net = net
         self._deliver = deliver
-        self._queues: dict[tuple[str, str], deque[tuple[float, bytes]]] = {}
+        self._is_ordered = ordered
+        self._queues: dict[_Queue, None] = {}
+        """The queues that hold a message. Without order, each message has its own."""
+        self._latest: dict[tuple[Host, Host], _Queue] = {}
         self._ties = TieBreaker(net.scheduler, self._arrive)
 
     def send(self, source: Host, target: Host, data: bytes) -> None:
@@ -34,30 +48,47 @@ class FifoChannels:
         if link.loss < 1:
             while link.loss and rng.random() < link.loss:
                 arrives += net.config.retransmit_s
-        queue = self._queues.setdefault((source.name, target.name), deque())
-        if queue:
-            arrives = max(arrives, queue[-1][0])
-        queue.append((arrives, data))
-        if len(queue) == 1:
-            self._ties.add(arrives, arrives, (source, target))
+        queue = self._latest.get((source, target))
+        if queue is not None and queue.messages and self._is_ordered:
+            arrives = max(arrives, queue.messages[-1][0])
+        else:
+            queue = self._latest[source, target] = _Queue(source, target)
+            self._queues[queue] = None
+            self._ties.add(arrives, arrives, queue)
+        queue.messages.append((arrives, data))
 
     def waiting(self) -> list[tuple[Host, Host, bytes]]:
         """Return (source, target, data) for each message in flight, in sending order within each channel."""
-        hosts = self._net.hosts
-        return [(hosts[a], hosts[b], data) for (a, b), queue in self._queues.items() for _, data in queue]
+        return [(queue.source, queue.target, data) for queue in self._queues for _, data in queue.messages]
 
-    def _arrive(self, pair: tuple[Host, Host]) -> None:
-        """Deliver the first message of a channel, which is now due. If the link is cut, try again later."""
-        source, target = pair
+    def sender_died(self, source: Host) -> None:
+        """Lose the messages that were still in the memory of the process on ``source``.
+
+        These are all messages behind a cut link, and a random suffix of each other queue.
+        """
+        for queue in [queue for queue in self._queues if queue.source is source]:
+            kept = 0 if self._is_cut(queue) else source.rng.randint(0, len(queue.messages))
+            while len(queue.messages) > kept:
+                queue.messages.pop()
+
+    def _is_cut(self, queue: _Queue) -> bool:
+        return bool(self._net.links.get(queue.source.name, queue.target.name).cut)
+
+    def _arrive(self, queue: _Queue) -> None:
+        """Deliver the first message of a queue, which is now due. If the link is cut, try again later."""
         net, now = self._net, self._net.scheduler.now
-        queue = self._queues[source.name, target.name]
-        if net.links.get(source.name, target.name).cut:
-            due = now + net.config.retransmit_s
-            self._ties.add(due, due, pair)
+        if not queue.messages:  # they were lost with their sender
+            del self._queues[queue]
             return
-        _, data = queue.popleft()
-        if queue:
-            due = max(now, queue[0][0])
-            self._ties.add(due, due, pair)
-        net.scheduler.trace.message(now, b"O", source.index, target.index, data)
-        self._deliver(target, source, data)
+        if self._is_cut(queue):
+            due = now + net.config.retransmit_s
+            self._ties.add(due, due, queue)
+            return
+        _, data = queue.messages.popleft()
+        if queue.messages:
+            due = max(now, queue.messages[0][0])
+            self._ties.add(due, due, queue)
+        else:
+            del self._queues[queue]
+        net.scheduler.trace.message(now, b"O", queue.source.index, queue.target.index, data)
+        self._deliver(queue.target, queue.source, data)

@@ -1,7 +1,7 @@
 """Simulated protocol clusters, in which every machine runs only the user's protocol class.
 
 There is no RPC endpoint and no store, so a run takes milliseconds. A message is either one datagram of the simulated
-network (``channels="lossy"``) or one entry in a FIFO queue (``"fifo"``). Client requests are delayed by the link's
+network (``channels="lossy"``) or one entry in a reliable queue. Client requests are delayed by the link's
 latency but never lost, because the clients of a real cluster retransmit them until they arrive.
 """
 
@@ -38,7 +38,7 @@ from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
 from gostore.sim.client_runner import SimRunner
 from gostore.sim.errors import BrokenInvariant
 from gostore.sim.faults import ProtocolFaults
-from gostore.sim.fifo_channels import FifoChannels
+from gostore.sim.fifo_channels import ReliableChannels
 from gostore.sim.handles import SimHandle
 from gostore.sim.protocol_process import (
     PORT,
@@ -138,7 +138,9 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         """The number of times that a node was killed while it was still saving a value."""
         self._watchers: list[Callable[[Mapping[str, Any]], object]] = []
         self.faults = ProtocolFaults(cast(Any, self))
-        self.mail = MessageRouting(FifoChannels(world.net, deliver) if channels == "fifo" else None)
+        is_reliable = channels != "lossy"
+        self._reliable = ReliableChannels(world.net, deliver, ordered=channels == "fifo") if is_reliable else None
+        self.mail = MessageRouting(self._reliable)
         for name in names:
             self._add_place(name, others.get(name, program))
         # A program's services run on separate machines. They do not count as nodes, so no faults are injected into
@@ -249,6 +251,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         """
         if record.driver is not None:
             record.driver.end()
+            if self._reliable is not None:
+                self._reliable.sender_died(self.sim.net.hosts[record.name])
             record.failed_app = record.driver.core.app if error is not None and hasattr(record.driver, "core") else None
         record.life, record.driver = life, None
         # its frames would retain memory that the other nodes need

@@ -11,8 +11,8 @@ import pytest
 
 from gostore.explore.diagnosis.failure_trace import FailureTrace
 from gostore.explore.diagnosis.step_text import is_power_cut
-from gostore.explore.diagnosis.turning_point import NETWORKS_OF
 from gostore.explore.model.global_state import Budget
+from gostore.explore.model.network import Network
 from gostore.lab.labs import find_lab
 from gostore.lab.proof import mistakes_of
 from gostore.lab.submissions import extract_class_source
@@ -72,7 +72,7 @@ def shows(result: Any, point: Any, changed: set[int]) -> bool:
     token, found = result._token, result._setup
 
     def look() -> bool:
-        course = FailureTrace.of(found.rules(NETWORKS_OF[token.channels], Budget(), token.answers), token.steps)
+        course = FailureTrace.of(found.rules(Network.of(token.channels), Budget(), token.answers), token.steps)
         places = [step - 1]
         if point.undone:
             places.append(point.undone - 1)

@@ -70,9 +70,9 @@ class FailureTrace:
 def resolve_token_step(walk: Walk, told: TokenStep) -> Step:
     """Convert a step of a replay token to a :class:`Step` in the global state that ``walk`` has reached.
 
-    Unless channels are FIFO, a message that is no longer in flight is delivered as a duplicate, which consumes nothing.
+    On lossy channels, a message that is no longer in flight is delivered as a duplicate, which consumes nothing.
     """
     step = walk.step_of(told)
-    if step.kind not in ("message", "double") or walk.rules.network == "fifo":
+    if step.kind not in ("message", "double") or not walk.rules.network.is_lossy:
         return step
     return step._replace(kind="message" if walk.world.under_way >> step.what & 1 else "double")

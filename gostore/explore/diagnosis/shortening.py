@@ -60,7 +60,7 @@ def is_enabled(rules: Rules, world: GlobalState, step: Step, taken: Sequence[Ste
     """Return whether ``step`` can follow the steps ``taken``, which have led to the global state ``world``."""
     if step.kind == "start":
         return step in rules.start_cuts(taken)
-    if rules.network != "fifo":  # listing the deliveries of all other messages would take most of the time
+    if rules.network.is_lossy:  # listing the deliveries of all other messages would take most of the time
         message = 1 << step.what if step.kind in ("message", "double") else 0
         world = world._replace(under_way=world.under_way & message)
     return step in rules.steps(world)

@@ -42,12 +42,12 @@ from gostore.explore.diagnosis.step_text import (
     line_of,
 )
 from gostore.explore.model.global_state import Budget, GlobalState
+from gostore.explore.model.network import Network
 from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack
 
-NETWORKS_OF: Final = {"lossy": "once", "fifo": "fifo"}
 """Maps a kind of channel to the network model for continuations, in which a delivered message is consumed."""
 
 WORLDS_MAX: Final = 50_000
@@ -236,7 +236,7 @@ def turning_point(
     end_s = time.monotonic() + limit_s
 
     def look() -> TurningPoint:
-        rules = found.rules(NETWORKS_OF[token.channels], Budget(), token.answers)
+        rules = found.rules(Network.of(token.channels), Budget(), token.answers)
         course = FailureTrace.of(rules, token.steps)
         answers = not any(map(is_power_cut, course.steps))
         search = _TurningPointSearch(course, RecoverabilitySearch(rules, always, answers, worlds_max, end_s))

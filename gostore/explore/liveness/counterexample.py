@@ -11,6 +11,7 @@ from gostore.explore.liveness.cycle_search import CycleSearch
 from gostore.explore.liveness.fair_model import FairModel, FairState
 from gostore.explore.liveness.trace_verdict import stall_at_end
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.network import Network
 from gostore.explore.model.transitions import Event
 from gostore.explore.search.subsumption_search import Failure
 
@@ -24,19 +25,19 @@ def build_counterexample(
     but may leave further messages in flight, and need not mark duplicates.
     """
     model = cycles.model
-    is_fifo = model.rules.network == "fifo"
-    rules = model.rules.again("fifo" if is_fifo else "growing", model.rules.budget)
+    is_reliable = not model.rules.network.is_lossy
+    rules = model.rules if is_reliable else model.rules.again(Network.GROWING, model.rules.budget)
     stem = [step._replace(kind="message") if step.kind == "double" else step for step in stem]
-    if is_fifo or not root.in_flight:
+    if is_reliable or not root.in_flight:
 
         def root_in(world: GlobalState) -> FairState:
-            return model.state_of(world) if is_fifo else model.state(world.nodes, world.clients, ())
+            return model.state_of(world) if is_reliable else model.state(world.nodes, world.clients, ())
 
         cycles.shallow, cycles.visit = True, lambda: None
         stem = shorten(rules, stem, lambda world: cycles.counterexample(root_in(world)) is not None)
         root = root_in(_worlds(rules, stem)[-1])
-    if not is_fifo:
-        rules = rules.again("once", rules.budget._replace(doubles=len(stem)))
+    if not is_reliable:
+        rules = rules.again(Network.ONCE, rules.budget._replace(doubles=len(stem)))
         stem = _with_duplicates(rules, stem, root)
         stem += _losses(rules, _worlds(rules, stem)[-1], root)
     steps = [*stem, *(cycles.counterexample(root) or ())]
@@ -74,7 +75,7 @@ def _losses(rules: Rules, world: GlobalState, root: FairState) -> list[Step]:
     for number in (Counter(rules.in_flight(world)) - Counter(root.in_flight)).elements():
         to = rules.nodes.messages[number].to
         state = world.nodes[to]
-        is_up = rules.nodes.states[state].app >= 0
+        is_up = rules.nodes.states[state].is_up
         is_idle = is_up and rules.nodes.after(state, Event("message", number)).is_idle_in(state)
         steps.append(Step("message" if is_idle else "lose", to, number))
     return steps

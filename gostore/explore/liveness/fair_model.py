@@ -23,6 +23,7 @@ from gostore.check.predicates import Predicate, satisfies
 from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.monitors import Rejection
+from gostore.explore.model.network import Network
 from gostore.explore.model.timer_order import TimerBounds, after_expiry, may_expire, with_timer, without_timer
 from gostore.explore.model.transitions import Event, Outcome
 
@@ -59,7 +60,7 @@ class FairModel:
         self.has_seen_false = False
         self.is_exact = True
         self._goal = goal
-        self._transitions, self._is_fifo = rules.nodes, rules.network == "fifo"
+        self._transitions, self._is_fifo = rules.nodes, rules.network is Network.FIFO
         self._judged: dict[tuple[int, ...], bool] = {}
         self._orders: list[tuple[tuple[Timer, ...], TimerBounds]] = []
         self._order_numbers: dict[tuple[tuple[Timer, ...], TimerBounds], int] = {}
@@ -83,7 +84,7 @@ class FairModel:
     def are_up(self, nodes: Iterable[int]) -> bool:
         """Return whether no node is down."""
         states = self._transitions.states
-        return all(states[number].app >= 0 for number in nodes)
+        return all(states[number].is_up for number in nodes)
 
     def is_goal(self, nodes: tuple[int, ...]) -> bool:
         """Return whether all nodes are up and satisfy the goal."""
@@ -118,7 +119,7 @@ class FairModel:
         for client in clients.can_ask(state.clients):
             ask = clients.asks[client][clients.request(state.clients, client) % REQUESTS_MAX]
             steps.append(Step("request", ask.node, client))
-        if down := [node for node, number in enumerate(state.nodes) if states[number].app < 0]:
+        if down := [node for node, number in enumerate(state.nodes) if not states[number].is_up]:
             return [step for step in steps if step.node not in down] + [Step("restart", node) for node in down]
         return steps
 

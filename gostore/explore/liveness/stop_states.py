@@ -20,11 +20,12 @@ from gostore.explore.liveness.counterexample import build_counterexample
 from gostore.explore.liveness.cycle_search import CycleSearch
 from gostore.explore.liveness.fair_model import FairModel, FairState
 from gostore.explore.model.global_state import GlobalState, Rules
+from gostore.explore.model.network import Network
 from gostore.explore.model.transitions import CallbackLimitReached
 from gostore.explore.report import DOUBLES, AnySearch
 from gostore.explore.search.deadlock import cyclic_deliveries
 from gostore.explore.search.duplicating_search import DuplicatingSearch
-from gostore.explore.search.fifo_search import FifoSearch
+from gostore.explore.search.selection import unpacked_search
 from gostore.explore.search.subsumption_search import Failure, Search
 from gostore.explore.search.turns import Race
 
@@ -44,7 +45,7 @@ UNDECIDED_WORLDS: Final = 30_000
 class LivenessSearch:
     """Searches for a violation of ``eventually`` with one sequence of random numbers.
 
-    ``model`` has the goal, whose name is ``name``, and rules for the network model ``once`` or ``fifo``. ``covered`` is
+    ``model`` has the goal, whose name is ``name``, and rules that track each copy of a message. ``covered`` is
     the network model whose states have all been checked, once there is one.
     """
 
@@ -57,12 +58,12 @@ class LivenessSearch:
         rules = model.rules
         self._checked: dict[AnySearch, int] = {}
         """Maps each running search to the number of its states that have been checked."""
-        if rules.network == "fifo":
-            self._checked[FifoSearch(rules)] = 0
+        if not rules.network.is_lossy:
+            self._checked[unpacked_search(rules)] = 0
         else:
-            self._checked[Search(rules.again("once", rules.budget._replace(doubles=DOUBLES)))] = 0
+            self._checked[Search(rules.again(Network.ONCE, rules.budget._replace(doubles=DOUBLES)))] = 0
             if rules.steering.prune is None:
-                self._checked[DuplicatingSearch(rules.again("growing", rules.budget))] = 0
+                self._checked[DuplicatingSearch(rules.again(Network.GROWING, rules.budget))] = 0
         self._race = Race(SLICE_WORLDS)
         self._circulates = False
         self._seen: set[tuple[object, ...]] = set()
@@ -141,15 +142,15 @@ class LivenessSearch:
     def _roots(self, world: GlobalState, rules: Rules) -> Iterator[FairState]:
         """Yield the states in which faults may stop, given the reachable state ``world``, that need a search."""
         model, nodes, clients = self._model, world.nodes, world.clients
-        is_fifo = rules.network == "fifo"
+        is_reliable = not rules.network.is_lossy
         if self._circulates or rules.is_pruned(nodes):
             if not model.is_goal(nodes):
                 root = model.state(nodes, clients, rules.in_flight(world))
-                yield from (root,) if is_fifo else self._with_losses(root)
+                yield from (root,) if is_reliable else self._with_losses(root)
             return
         if not model.has_seen_false:
             model.is_goal(nodes)
-        if (is_fifo and any(world.under_way)) or (nodes, clients) in self._seen:
+        if (is_reliable and rules.in_flight(world)) or (nodes, clients) in self._seen:
             return
         self._seen.add((nodes, clients))
         if not rules.clients.can_ask(clients) and model.are_up(nodes) and not model.is_goal(nodes):

@@ -108,7 +108,7 @@ class AgreementRules(Rules):
         The continuation starts in the global state ``world``, and has no loss, duplicates or crashes.
         """
         budget = Budget(timers=CONTINUATION_STEPS)
-        rules = self._tolerant("fifo" if self.network == "fifo" else "once", budget)
+        rules = self._tolerant(self.network.counted, budget)
         fronts, choices = self.clients.fronts, random.Random(seed)
         before, world = fronts[world.clients].known, world._replace(left=budget, node_timers=())
         for number in range(1, CONTINUATION_STEPS + 1):

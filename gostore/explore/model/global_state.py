@@ -7,15 +7,8 @@ budget. Each transition is a :class:`Step`. The search and the interactive game 
 * :meth:`Rules.after` returns the successor state.
 * :meth:`Rules.outcome` returns a step's messages, replies and printed text. :meth:`Rules.attributes` shows the nodes.
 
-There are three network models:
-
-* ``growing``: a sent message stays in the network, and may arrive at any time, any number of times, or never;
-* ``once``: each message arrives at most once; a duplicate uses up one of the budget's ``doubles``;
-* ``fifo``: each direction between two nodes is a queue, and only its first message can arrive. A message that reaches a
-  node that is down is lost.
-
-In the first two, downtime is the same as message loss, so a node that crashes restarts within the same step. It stays
-down only to be able to crash again during a save of its ``on_start``.
+:class:`Network` lists the network models. In a lossy one, downtime is the same as message loss, so a node that crashes
+restarts within the same step. It stays down only to be able to crash again during a save of its ``on_start``.
 
 All nodes have started in the initial state. A crash during a save of the first ``on_start`` is a step that replaces
 that start, and can occur only at the beginning of an execution; see :meth:`Rules.start_cuts`.
@@ -30,6 +23,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.explore.model.clients import Clients
 from gostore.explore.model.monitors import Rejection
+from gostore.explore.model.network import Network
 from gostore.explore.model.rescue import RescueSearch
 from gostore.explore.model.steering import Steering
 from gostore.explore.model.transitions import Event, Message, NodeTransitions, Outcome
@@ -117,14 +111,14 @@ class Rules:
     ) -> None:
         self.nodes = nodes
         self.clients = clients
-        self.network = network
+        self.network = Network(network)
         self.budget = budget
         self._peek = peek
         self._start = start
         self.steering = steering or Steering()
         self._pruned: dict[tuple[int, ...], bool] = {}
         self.count = len(nodes.names)
-        self.rescue = RescueSearch(nodes, clients, is_fifo=network == "fifo")
+        self.rescue = RescueSearch(nodes, clients, is_fifo=self.network is Network.FIFO)
 
     def again(self, network: str, budget: Budget) -> Rules:
         """Return a copy of these transition rules with another network model and fault budget.
@@ -133,7 +127,7 @@ class Rules:
         """
         rules = type(self)(self.nodes, self.clients, network, budget, self._peek, self._start, self.steering)
         rules._pruned = self._pruned
-        if (network == "fifo") == (self.network == "fifo"):
+        if (rules.network is Network.FIFO) == (self.network is Network.FIFO):
             rules.rescue = self.rescue
         return rules
 
@@ -181,7 +175,7 @@ class Rules:
         return self._started({}) if self._start is None else self._moment(self._empty(), self._start)
 
     def _empty(self) -> GlobalState:
-        queues: Any = tuple(() for _ in range(self.count**2)) if self.network == "fifo" else 0
+        queues: Any = tuple(() for _ in range(self.count**2)) if self.network is Network.FIFO else 0
         return GlobalState((-1,) * self.count, self.clients.first, queues, self.budget, self.steering.timers or ())
 
     def _started(self, cuts: dict[int, int]) -> GlobalState:
@@ -251,7 +245,7 @@ class Rules:
         return [self.nodes.original(number) for number in self._numbers_in(world)]
 
     def _numbers_in(self, world: GlobalState) -> Iterable[int]:
-        return chain(*world.under_way) if self.network == "fifo" else bits(world.under_way)
+        return chain(*world.under_way) if self.network is Network.FIFO else bits(world.under_way)
 
     def steps(self, world: GlobalState) -> Iterator[Step]:
         """Yield every enabled step of the global state ``world``, except crashes during a node's first start."""
@@ -259,27 +253,59 @@ class Rules:
             return
         left = world.left
         for node, number in enumerate(world.nodes):
-            state = self.nodes.states[number]
-            if state.app < 0:
+            if not self.nodes.states[number].is_up:
                 yield from self._with_cuts(world, Step("restart", node))
-                if self.network == "fifo":
-                    yield from (Step("lose", node, message) for message in self._arriving(world, node))
+                if not self.network.is_lossy:
+                    yield from self._losses(world, node)
                 continue
             for message in self._arriving(world, node):
                 yield from self._with_cuts(world, Step("message", node, message))
                 if left.doubles:
                     yield from self._with_cuts(world, Step("double", node, message))
-            if left.timers and (not world.node_timers or world.node_timers[node]):
-                for index in state.due():
-                    yield from self._with_cuts(world, Step("timer", node, state.timers[index][0]))
-            if left.crashes:
-                yield Step("crash" if self.network == "fifo" else "restart", node)
-            if left.crashes > 1 and self.network != "fifo" and self.may_cut_restart(number):
+            for step in self.expiries(world, node):
+                yield from self._with_cuts(world, step)
+            if left.crashes and self.network.is_lossy:
+                yield Step("restart", node)
+            if left.crashes and self._may_stay_down(number, left.crashes):
                 yield Step("crash", node)
         for client in self.clients.can_ask(world.clients):
             node = self.clients.next_request(world.clients, client).node
-            if self.nodes.states[world.nodes[node]].app >= 0:
+            if self.nodes.states[world.nodes[node]].is_up:
                 yield from self._with_cuts(world, Step("request", node, client))
+
+    def expiries(self, world: GlobalState, node: int) -> Iterator[Step]:
+        """Yield the expiry of each timer of ``node`` that may be its next, and that the budget allows."""
+        state = self.nodes.states[world.nodes[node]]
+        has_budget = world.left.timers and (not world.node_timers or world.node_timers[node])
+        for index in state.due():
+            name = state.timers[index][0]
+            if has_budget or state.is_instant(name):
+                yield Step("timer", node, name)
+
+    def _losses(self, world: GlobalState, node: int) -> Iterator[Step]:
+        """Yield the losses on reliable channels while ``node`` is down: of what reaches it, and of what it sent last.
+
+        Its messages may have been in its memory when it crashed. A FIFO channel loses them from the end.
+        """
+        yield from (Step("lose", node, message) for message in self._arriving(world, node))
+        messages = self.nodes.messages
+        sent = [number for number in self.in_flight(world) if messages[number].sender == node]
+        if self.network is Network.FIFO:
+            sent = list({messages[number].to: number for number in sent}.values())
+        for number in dict.fromkeys(sent):
+            to = messages[number].to
+            if self.nodes.states[world.nodes[to]].is_up or number not in self._arriving(world, to):
+                yield Step("lose", to, number)
+
+    def loses_last(self, world: GlobalState, step: Step) -> bool:
+        """Return whether ``step`` takes its message from the end of a FIFO channel, rather than from the front."""
+        if step.kind != "lose" or self.network is not Network.FIFO:
+            return False
+        return self.nodes.states[world.nodes[step.node]].is_up or step.what not in self._arriving(world, step.node)
+
+    def _may_stay_down(self, state: int, crashes: int) -> bool:
+        """Return whether a crash in ``state`` can have an effect that it lacks if the node restarts at once."""
+        return not self.network.is_lossy or (crashes > 1 and self.may_cut_restart(state))
 
     def _with_cuts(self, world: GlobalState, step: Step) -> Iterator[Step]:
         yield step
@@ -293,9 +319,9 @@ class Rules:
         ``crashes`` is the number of crashes that the execution may still use. If it is 0, nothing is yielded.
         """
         for number in self.crash_points(outcome) if crashes > 0 else ():
-            if self.network != "fifo":
+            if self.network.is_lossy:
                 yield number
-            if self.network == "fifo" or (crashes > 1 and self.may_cut_restart(outcome.cuts[number - 1].state)):
+            if self._may_stay_down(outcome.cuts[number - 1].state, crashes):
                 yield -number
 
     def crash_points(self, outcome: Outcome) -> list[int]:
@@ -306,7 +332,7 @@ class Rules:
         return [
             number
             for number, cut in enumerate(outcome.cuts, 1)
-            if not cut.withheld or self.network == "fifo" or any(isinstance(one, Deliver) for one in cut.withheld)
+            if not cut.withheld or not self.network.is_lossy or any(isinstance(one, Deliver) for one in cut.withheld)
         ]
 
     def may_cut_restart(self, state: int) -> bool:
@@ -314,7 +340,7 @@ class Rules:
         return bool(self.nodes.after(state, _START).cuts)
 
     def _arriving(self, world: GlobalState, node: int) -> Iterator[int]:
-        if self.network == "fifo":
+        if self.network is Network.FIFO:
             for queue in world.under_way[node :: self.count]:
                 if queue:
                     yield queue[0]
@@ -366,18 +392,18 @@ class Rules:
             return self._started({**dict(step.what), step.node: step.cut})
         outcome = self.outcome(world, step)
         nodes, clients, under_way, left, node_timers = world
-        running = self.nodes.states[nodes[step.node]].app >= 0
+        state = self.nodes.states[nodes[step.node]]
         match step.kind:
             case "message" | "lose":
-                under_way = self._without(under_way, step.what)
+                under_way = self._without(under_way, step.what, is_last=self.loses_last(world, step))
             case "double":
                 left = left._replace(doubles=left.doubles - 1)
-            case "timer":
+            case "timer" if not state.is_instant(step.what):
                 left = left._replace(timers=left.timers - 1)
                 node_timers = tuple(count - (node == step.node) for node, count in enumerate(node_timers))
             case "request":
                 clients = self.clients.asked(clients, step.what)
-            case "crash" | "restart" if running:
+            case "crash" | "restart" if state.is_up:
                 left = left._replace(crashes=left.crashes - 1)
                 clients = self.clients.ended(clients, step.node)
         return self._finish(GlobalState(nodes, clients, under_way, left, node_timers), step.node, outcome, step.cut)
@@ -395,17 +421,18 @@ class Rules:
         world = world._replace(left=left, clients=self.clients.ended(world.clients, node))
         return self._apply(world, node, restart[0]) if restart else world
 
-    def _without(self, under_way: Any, message: int) -> Any:
-        if self.network == "growing":
+    def _without(self, under_way: Any, message: int, *, is_last: bool) -> Any:
+        if self.network is Network.GROWING:
             return under_way
-        if self.network == "once":
+        if self.network is not Network.FIFO:
             # Remove the last of several equal copies, so that states with the same messages compare equal.
             while under_way >> (another := self.nodes.another(message)) & 1:
                 message = another
             return under_way & ~(1 << message)
         sender, to = self.nodes.messages[message][:2]
         channel = sender * self.count + to
-        return (*under_way[:channel], under_way[channel][1:], *under_way[channel + 1 :])
+        queue = under_way[channel][:-1] if is_last else under_way[channel][1:]
+        return (*under_way[:channel], queue, *under_way[channel + 1 :])
 
     def _apply(self, world: GlobalState, node: int, outcome: Outcome) -> GlobalState:
         if outcome.failed is not None:
@@ -424,14 +451,14 @@ class Rules:
         if not sent:
             return under_way
         sent = self.travelling(sent)
-        if self.network == "fifo":
+        if self.network is Network.FIFO:
             queues = list(under_way)
             for message in sent:
                 sender, to = self.nodes.messages[message][:2]
                 queues[sender * self.count + to] += (message,)
             return tuple(queues)
         for message in sent:
-            while under_way >> message & 1 and self.network == "once":
+            while under_way >> message & 1 and self.network is not Network.GROWING:
                 message = self.nodes.another(message)
             under_way |= 1 << message
         return under_way
@@ -451,7 +478,7 @@ class Rules:
         """Return whether all nodes are up, no crash has happened, and no client can send a request."""
         if world.left.crashes != self.budget.crashes or self.clients.can_ask(world.clients):
             return False
-        return all(self.nodes.states[number].app >= 0 for number in world.nodes)
+        return all(self.nodes.states[number].is_up for number in world.nodes)
 
     def is_stuck(self, world: GlobalState) -> bool:
         """Return whether a global state is a deadlock: a client waits, and no message or timer can help.
@@ -475,7 +502,7 @@ class Rules:
         In the ``growing`` network model, where sent messages stay in flight for ever, they may cause each other to be
         sent again.
         """
-        resent = messages if self.network == "growing" else set()
+        resent = messages if self.network is Network.GROWING else set()
         for state, message in product(states, messages):
             if self.nodes.messages[message].to == self.nodes.states[state].node:
                 outcome = self.nodes.after(state, Event("message", message))
@@ -489,9 +516,9 @@ class Rules:
         A node that was already down when the search began does not count.
         """
         states = self.nodes.states
-        if self.network == "fifo" or all(states[number].app >= 0 for number in nodes):
+        if not self.network.is_lossy or all(states[number].is_up for number in nodes):
             return False
-        return any(states[now].app < 0 and now != first for now, first in zip(nodes, self.first().nodes, strict=True))
+        return any(not states[now].is_up and now != first for now, first in zip(nodes, self.first().nodes, strict=True))
 
     def apps(self, nodes: Iterable[int]) -> dict[str, Any]:
         """Return the argument for the user's invariant: the protocol object of each running node, by node name.
@@ -502,7 +529,7 @@ class Rules:
         states, by_name = self.nodes.states, {}
         for name, number in zip(self.nodes.names, nodes, strict=True):
             state = states[number]
-            if state.app >= 0:
+            if state.is_up:
                 by_name[name] = (
                     self._answer(number) if self._peek is not None else state.view or self.nodes.view(number)
                 )
@@ -532,7 +559,7 @@ class Rules:
         return {
             name: dict(self.nodes.attributes(number))
             for name, number in zip(self.nodes.names, world.nodes, strict=True)
-            if self.nodes.states[number].app >= 0
+            if self.nodes.states[number].is_up
         }
 
 

@@ -128,6 +128,15 @@ class State:
     view: Any = None
     bounds: TimerBounds = ()
 
+    @property
+    def is_up(self) -> bool:
+        """Whether the node is running."""
+        return self.app >= 0
+
+    def is_instant(self, timer: Hashable) -> bool:
+        """Return whether a pending timer was set to 0 s. It only defers work, so its expiry uses no budget."""
+        return any(name == timer and not row[0] for (name, _), row in zip(self.timers, self.bounds, strict=True))
+
     def due(self) -> Iterator[int]:
         """Yield the indexes of the timers that may fire next."""
         return may_expire(self.bounds)

@@ -22,6 +22,7 @@ from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.liveness.trace_verdict import Stall, stall_of
 from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
 from gostore.explore.model.global_state import Step, ViolationFound
+from gostore.explore.model.network import Network
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search.subsumption_search import Invariant, evaluate_invariant, violation_in
@@ -374,7 +375,7 @@ class Director:
                 self.violation, self.about = answer.sentence, answer.about
             elif self.found.check == "agreement" and kind == "waits":
                 self._judge_silent_nodes()
-        is_restarting = self.token.network != "fifo" and not all(
+        is_restarting = Network(self.token.network).is_lossy and not all(
             cluster.process_state(name).alive for name in self.names
         )
         if self.violation or self.always is None or is_restarting:

@@ -13,11 +13,15 @@ from typing import Final
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step
 from gostore.explore.model.monitors import Rejection
+from gostore.explore.model.network import Network
 from gostore.explore.model.transitions import Event, Outcome, State
 from gostore.explore.sampling.scheduler import Phase, draw_cut
 
 KEPT_CUT_SHARE: Final = 0.15
 """The probability that a phase keeps the cut links of the previous one."""
+
+UNSENT_SHARE: Final = 0.5
+"""The probability that a message on a reliable channel is lost when its sender crashes."""
 
 LOOKAHEAD: Final = 3
 """The number of message hops within which the expiry of a timer must have an effect, in an orderly phase."""
@@ -29,7 +33,7 @@ _START: Final = Event("start")
 
 
 class Execution:
-    """A global state and the ``steps`` that have led to it, in the network model ``once`` or ``fifo``.
+    """A global state and the ``steps`` that have led to it, in a network model that tracks each copy of a message.
 
     ``is_wrong`` says that the last step has raised an exception or violated the check. ``is_calm`` says that no message
     was lost or duplicated and no node has crashed. ``cost`` counts what the execution has used up: timer expiries,
@@ -42,7 +46,7 @@ class Execution:
         self.is_at_target = False
         self.cost = len(steps)
         self._rules, self._transitions = rules, rules.nodes
-        self._is_fifo = rules.network == "fifo"
+        self._is_fifo, self._is_lossy = rules.network is Network.FIFO, rules.network.is_lossy
         self._in_flight = rules.in_flight(world)
         """The messages that can arrive in this phase. Those of one FIFO channel are in order."""
         self._held: list[int] = []
@@ -104,6 +108,8 @@ class Execution:
             self._take(step, phase, rng)
             if self.is_wrong or ((state != nodes[node] or clients != self.clients) and observe(self, node)):
                 return False
+            if not self._is_lossy and (step.kind == "crash" or self.steps[-1].cut):
+                self._lose_unsent(node, rng)
             if self._replied_after and phase.is_orderly:
                 left = min(left, phase.linger)
         return True
@@ -113,7 +119,7 @@ class Execution:
     def _release(self, phase: Phase, rng: Random) -> None:
         """Let the messages that the previous phase has held back arrive, or lose them."""
         held, self._held = self._held, []
-        if not self._is_fifo and phase.loss and held:
+        if self._is_lossy and phase.loss and held:
             kept = [message for message in held if rng.random() >= phase.loss]
             self.is_calm &= len(kept) == len(held)
             held = kept
@@ -149,10 +155,10 @@ class Execution:
             ):
                 self._held.append(number)
             elif self._transitions.states[self.nodes[to]].app < 0:
-                if self._is_fifo:
+                if not self._is_lossy:
                     return Step("lose", to, number)
                 self._held.append(number)
-            elif phase.duplicate and not self._is_fifo and rng.random() < phase.duplicate:
+            elif phase.duplicate and self._is_lossy and rng.random() < phase.duplicate:
                 self._held.append(number)
                 return Step("double", to, number)
             else:
@@ -160,9 +166,14 @@ class Execution:
         return None
 
     def _expiry(self, phase: Phase, rng: Random) -> Step | None:
+        states, left = self._transitions.states, self._node_timers
+        if not self._timers or not all(left):
+            for state in map(states.__getitem__, self.nodes):
+                for name in (state.timers[index][0] for index in state.due()):
+                    if state.is_instant(name):
+                        return Step("timer", state.node, name)
         if not self._timers:
             return None
-        states, left = self._transitions.states, self._node_timers
         timed = [
             state
             for state in map(states.__getitem__, self.nodes)
@@ -225,7 +236,7 @@ class Execution:
         node = rng.randrange(len(self.nodes))
         if self._transitions.states[self.nodes[node]].app < 0:
             return Step("restart", node)
-        return Step("crash" if self._is_fifo else "restart", node) if self._crashes else None
+        return Step("restart" if self._is_lossy else "crash", node) if self._crashes else None
 
     def _restart(self) -> Step | None:
         states = self._transitions.states
@@ -240,10 +251,11 @@ class Execution:
         if kind == "message":
             outcome = transitions.after(state, Event("message", what))
         elif kind == "timer":
-            self.cost += 1
             self._now_s = max(self._now_s, self._deadlines[node, what])
-            self._timers -= 1
-            self._node_timers[node] -= 1
+            if not transitions.states[state].is_instant(what):
+                self.cost += 1
+                self._timers -= 1
+                self._node_timers[node] -= 1
             outcome = transitions.after(state, Event("timer", what))
         elif kind == "request":
             outcome = transitions.after(state, Event("request", clients.request(self.clients, what)))
@@ -277,6 +289,20 @@ class Execution:
         self._count_crash(step.node)
         if step.cut > 0 and not self.is_wrong:
             self._apply(step.node, self._transitions.after(until.state, _START))
+
+    def _lose_unsent(self, sender: int, rng: Random) -> None:
+        """Lose some messages that a crashed node has sent on reliable channels: the latest, if these are FIFO."""
+        messages, kept_to = self._transitions.messages, set[int]()
+        for queue in (self._in_flight, self._held):
+            for index in reversed(range(len(queue))):
+                message = messages[queue[index]]
+                if message.sender != sender or message.to in kept_to:
+                    continue
+                # A step cannot tell equal messages at the two ends of a channel apart if the receiver is down too.
+                if rng.random() < UNSENT_SHARE and self._transitions.states[self.nodes[message.to]].is_up:
+                    self.steps.append(Step("lose", message.to, queue.pop(index)))
+                elif self._is_fifo:
+                    kept_to.add(message.to)
 
     def _count_crash(self, node: int) -> None:
         self.cost += 1

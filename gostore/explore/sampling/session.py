@@ -14,6 +14,7 @@ from gostore.explore.liveness.cycle_search import CycleSearch
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.model.fixed_random import KINDS
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.network import Network
 from gostore.explore.properties import negation_of, witness_of
 from gostore.explore.report import SearchReport
 from gostore.explore.result import Exploration
@@ -95,9 +96,8 @@ class RandomSession:
     def _begin(self, answers: str) -> Counterexample | None:
         """Create the search for one sequence of random numbers, or return the violation of the nodes' first start."""
         config, spec = self._config, self._config.spec
-        is_fifo = config.channels == "fifo"
-        budget = self._budget._replace(doubles=0 if is_fifo else STEPS_MAX)
-        rules = config.rules("fifo" if is_fifo else "once", budget, answers)
+        network = Network.of(config.channels)
+        rules = config.rules(network, self._budget._replace(doubles=STEPS_MAX * network.is_lossy), answers)
         rules.rescue.end_s = self._limits.end_s
 
         def is_target(nodes: tuple[int, ...]) -> bool:
@@ -140,8 +140,8 @@ class RandomSession:
         self, rules: Rules, steps: Sequence[Step], is_target: Callable[[GlobalState], bool] | str
     ) -> Counterexample:
         """Shorten an execution. If channels are lossy, any delivery may use an earlier copy of its message."""
-        if rules.network != "fifo":
-            rules = rules.again("growing", rules.budget._replace(doubles=0))
+        if rules.network.is_lossy:
+            rules = rules.again(Network.GROWING, rules.budget._replace(doubles=0))
             steps = [step._replace(kind="message") if step.kind == "double" else step for step in steps]
         steps = shorten(rules, steps, is_target)
         if isinstance(is_target, str):
@@ -158,7 +158,7 @@ class RandomSession:
         cycles, predicate = self._cycles.get(answers), self._config.spec.eventually
         if cycles is None or predicate is None or cycles.worlds > self._searches[answers].worlds:
             return None
-        is_kept = cycles.model.rules.network == "fifo" or self._rng.random() < 0.25
+        is_kept = not cycles.model.rules.network.is_lossy or self._rng.random() < 0.25
         root = cycles.model.state(execution.nodes, execution.clients, execution.in_flight if is_kept else ())
         if cycles.counterexample(root) is None:
             return None
@@ -176,7 +176,7 @@ class RandomSession:
 
 
 def _no_messages(rules: Rules) -> object:
-    return ((),) * rules.count**2 if rules.network == "fifo" else 0
+    return ((),) * rules.count**2 if rules.network is Network.FIFO else 0
 
 
 def _last_state(rules: Rules, steps: Sequence[Step]) -> GlobalState:

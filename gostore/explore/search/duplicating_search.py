@@ -64,7 +64,7 @@ class DuplicatingSearch(Search):
                 mask, responded = self._with_responses(key, mask)
                 if responded and not self._grow(key, mask, index):
                     continue
-            spends = self._has_restarts or mask & self._spendable
+            spends = self._has_free_moves or mask & self._spendable
             quiet = True
             for node, shift in everyone if told_before or responded or spends else visits:
                 state = states[key >> shift & NODE_MASK]

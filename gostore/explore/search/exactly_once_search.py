@@ -63,7 +63,7 @@ class ExactlyOnceSearch(Search):
     def ignored(self) -> Iterator[tuple[int, int]]:
         """Yield the pairs of node state and message for which the search has taken no step, as there was no effect."""
         for number, state in self._states.items():
-            if self.rules.nodes.states[number].app >= 0:
+            if self.rules.nodes.states[number].is_up:
                 yield from ((number, position - self._head) for position in bits(state.useless))
 
     def path_to(self, world: GlobalState) -> list[Step]:
@@ -112,7 +112,7 @@ class ExactlyOnceSearch(Search):
                 changed, before = key ^ came_from & key_bits, came_from >> width
                 told_before = changed > nodes_only
                 last = ((changed & nodes_only if told_before else changed).bit_length() - 1) // NODE_BITS
-                if last > 0 and not (told_before or self._has_restarts or mask & self._spendable):
+                if last > 0 and not (told_before or self._has_free_moves or mask & self._spendable):
                     visits = self._visits[last].get(mask & ~before) or self._visits_after(last, mask & ~before)
             quiet = True
             for node, shift in visits:
@@ -152,7 +152,7 @@ class ExactlyOnceSearch(Search):
                             break
                     if has_faults:
                         self._apply_budgeted(key, mask, index, node, state.moves[left][1])
-                if state.others and (state.is_down or mask & self._spendable):
+                if state.others and (state.has_free_move or mask & self._spendable):
                     self._apply_budgeted(key, mask, index, node, state.others)
             asking = asks.get(key >> top)
             for node, request, asked in self._asks_of(key >> top) if asking is None else asking:

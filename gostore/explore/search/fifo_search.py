@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import Any, Final
 
-from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.global_state import GlobalState, Step, ViolationFound
 from gostore.explore.model.transitions import Event
 from gostore.explore.search.packed_transitions import is_externally_visible
@@ -36,7 +35,7 @@ class FifoSearch(ReferenceSearch):
     def _search(self, world: GlobalState) -> None:  # noqa: PLR0912 - calls are slow
         rules, states = self.rules, self.rules.nodes.states
         nodes, clients, queues, left, node_timers = world
-        if left.crashes or self._is_general or any(states[number].app < 0 for number in nodes):
+        if left.crashes or self._is_general or any(not states[number].is_up for number in nodes):
             return super()._search(world)
         if self._below is not None and self._depth_of(world) + 1 >= self._below:
             return None
@@ -62,12 +61,10 @@ class FifoSearch(ReferenceSearch):
                         self._enqueue(successor, (world, step))
                 if self.failure is not None:
                     return None
-            if left.timers and states[number].timers and (not node_timers or node_timers[node]):
-                for index in states[number].due():
-                    self._take(world, Step("timer", node, states[number].timers[index][0]))
+            for step in rules.expiries(world, node) if states[number].timers else ():
+                self._take(world, step)
         for client in rules.clients.can_ask(clients):
-            ask = rules.clients.asks[client][rules.clients.request(clients, client) % REQUESTS_MAX]
-            self._take(world, Step("request", ask.node, client))
+            self._take(world, Step("request", rules.clients.next_request(clients, client).node, client))
         if quiet and self.failure is None and rules.is_stuck(world):
             self.failure = Failure(rules.clients.at_end(clients), "waits", self.path_to(world))
         return None

@@ -29,7 +29,7 @@ def is_duplicate_independent(rules: Rules) -> bool:
     """
     nodes = rules.nodes
     for state, by_message in _certainly_sent(rules).items():
-        if nodes.states[state].app < 0:
+        if not nodes.states[state].is_up:
             continue
         for bit, known in by_message.items():
             if bit:

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.global_state import Budget, GlobalState, Rules
+from gostore.explore.model.network import Network
 from gostore.explore.model.transitions import Event, Outcome
 
 NODE_BITS: Final = 24
@@ -65,6 +66,8 @@ class NodeMoves:
     asked: dict[int, list[SearchMove]] = field(default_factory=dict)
     number: int = -1
     is_down: bool = False
+    has_free_move: bool = False
+    """Whether one of ``others`` needs no budget: the restart of a node that is down, or a timer of 0 s."""
     known: int = 0
     """The messages whose effect in this state has been classified.
 
@@ -84,7 +87,7 @@ class PackedTransitions:
 
     def __init__(self, rules: Rules) -> None:
         self.rules = rules
-        self._again = rules.network == "growing"
+        self._again = rules.network is Network.GROWING
         self._sizes = (*rules.budget, *(rules.steering.timers or ()))
         """The widths of the budget fields of a mask: timers, crashes, duplicates, and each node's own timers."""
         self._head = sum(self._sizes)
@@ -99,8 +102,8 @@ class PackedTransitions:
         """The bit that is set while at least two crashes remain."""
         self._spendable = 0
         """The budget bits that the timers and crashes of the node states seen so far can use."""
-        self._has_restarts = False
-        """Whether a node has been down in any state seen so far. Its restart needs no budget."""
+        self._has_free_moves = False
+        """Whether :attr:`NodeMoves.has_free_move` is true in any node state seen so far."""
         self._top = NODE_BITS * rules.count
         self._inbox = [0] * rules.count
         self._numbered = self._copied = 0
@@ -148,16 +151,19 @@ class PackedTransitions:
     def _prepare_state(self, number: int, node: int) -> NodeMoves:
         state = self._states[number] = NodeMoves(node, number=number)
         node_state = self.rules.nodes.states[number]
-        if node_state.app < 0:
+        if not node_state.is_up:
             state.useless = state.known = -1
-            state.is_down = self._has_restarts = True
+            state.is_down = state.has_free_move = self._has_free_moves = True
             outcome = self._outcome(number, Event("start"))
             state.others = [self._move(number, node, outcome, 0, 0), *self._cuts(number, node, outcome, 0)]
             return state
-        if self._timers and (not self._node_timers or self._node_timers[node]):
-            cost = self._timers | (self._node_timers[node] if self._node_timers else 0)
-            for index in node_state.due():
-                outcome = self._outcome(number, Event("timer", node_state.timers[index][0]))
+        own_timers = self._node_timers[node] if self._node_timers else self._timers
+        for name in [node_state.timers[index][0] for index in node_state.due()]:
+            if is_free := node_state.is_instant(name):
+                state.has_free_move = self._has_free_moves = True
+            if is_free or own_timers:
+                cost = 0 if is_free else self._timers | own_timers
+                outcome = self._outcome(number, Event("timer", name))
                 state.others.append(self._move(number, node, outcome, 0, cost))
                 state.others += self._cuts(number, node, outcome, 0, cost)
         if self._crashes:

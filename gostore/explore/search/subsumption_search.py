@@ -226,7 +226,7 @@ class Search(PackedTransitions):
             if prunes and self.rules.is_pruned(self._nodes_in(key)):
                 continue
             last, before, told_before, visits = 0, 0, False, everyone
-            spends = self._has_restarts or mask & self._spendable
+            spends = self._has_free_moves or mask & self._spendable
             if commutes and (parent := parents[index]) >= 0:
                 changed, before = key ^ keys[parent], masks[parent]
                 told_before = changed > nodes_only
@@ -263,7 +263,7 @@ class Search(PackedTransitions):
                             break
                     if costly:
                         self._apply_budgeted(key, mask, index, node, costly)
-                if state.others and (state.is_down or mask & self._spendable):
+                if state.others and (state.has_free_move or mask & self._spendable):
                     self._apply_budgeted(key, mask, index, node, state.others)
             asking = asks.get(key >> top)
             for node, request, asked in self._asks_of(key >> top) if asking is None else asking:
@@ -341,7 +341,7 @@ class Search(PackedTransitions):
         """Queue the successor states for those transitions in ``moves`` that the remaining budget allows.
 
         The budget limits timer expiries, crashes and duplicates. Each of the transitions uses some of it, except for
-        starting a node that is down.
+        starting a node that is down, and for a timer of 0 s.
         """
         for added, sent, outcomes, gone, cost, ends, needs in moves:
             left, last = mask & cost, self._lowest & cost

@@ -26,6 +26,7 @@ from gostore.core.errors import ConfigError
 from gostore.explore.model.clients import Clients
 from gostore.explore.model.global_state import Rules
 from gostore.explore.model.monitors import Rejection
+from gostore.explore.model.network import Network
 from gostore.explore.model.object_states import NAMES
 from gostore.explore.model.transitions import Event, NodeTransitions, Outcome, TrackedStateParts, VisibleEffects
 from gostore.explore.symmetry.blame import asymmetric_line
@@ -175,7 +176,7 @@ class Symmetry:
         messages, names = self._nodes.messages, self._nodes.names
         if len(sent) != len(images):
             raise _Difference(f"the numbers of messages sent are {len(sent)} and {len(images)}")
-        unmatched, is_ordered = list(images), self.rules.network == "fifo"
+        unmatched, is_ordered = list(images), self.rules.network is Network.FIFO
         for number in sent:
             message = messages[number]
             candidates = [other for other in unmatched if messages[other].to == swap.node(message.to)]

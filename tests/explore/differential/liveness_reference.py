@@ -127,7 +127,7 @@ class FairGraph:
                                         for newer in timers[index + 1 :]))
             for index, (place, name, left, leads) in enumerate(timers)
         )  # fmt: skip
-        sizes = [len(state.messages)] if self.explorer.is_fifo else range(len(state.messages) + 1)
+        sizes = [len(state.messages)] if self.explorer.is_reliable else range(len(state.messages) + 1)
         for messages in (subset for size in sizes for subset in combinations(state.messages, size)):
             yield state._replace(messages=messages, timers=0, crashes=0, duplicates=0, delivered=()), order
 

@@ -8,7 +8,9 @@ simulator, which are finer than those of the model checker:
   in the meantime are coalesced into the next write.
 * A node loses its power. A write in progress may or may not be on the disk, and what was held back is lost.
 * A node starts again.
-* A message of a FIFO channel reaches a node without power, and is lost.
+* A message of a reliable channel reaches a node without power, and is lost.
+
+A power cut also loses any of the node's messages on reliable channels, but only the latest if these are FIFO.
 
 Lossy channels need no step for a loss, because a message may remain in flight for ever.
 """
@@ -16,6 +18,7 @@ Lossy channels need no step for a loss, because a message may remain in flight f
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import combinations, groupby
 from typing import NamedTuple
 
 from tests.explore.differential.tables import Table
@@ -89,8 +92,8 @@ class ReferenceExplorer:
         self.table, self.overlapping_saves = table, overlapping_saves
         self.timer_rule = ClockTimers() if clock else DocumentedTimers()
         self.names, self.clients = table.names, tuple(table.ask)
-        self.is_fifo = table.channels == "fifo"
-        self.duplicates = 0 if self.is_fifo else duplicates
+        self.is_fifo, self.is_reliable = table.channels == "fifo", table.channels != "lossy"
+        self.duplicates = 0 if self.is_reliable else duplicates
         self.answered: set[str] = set()
         """The kinds of request that got a reply in some step so far."""
 
@@ -156,7 +159,7 @@ class ReferenceExplorer:
             place = self.names.index(receiver)
             node, consumed = state.nodes[place], state._replace(messages=messages[:index] + messages[index + 1 :])
             if not node.is_up:
-                if self.is_fifo:
+                if self.is_reliable:
                     yield consumed
             elif state.duplicates == UNLIMITED:
                 yield from self.handle(state, place, node, name, payload)
@@ -181,7 +184,18 @@ class ReferenceExplorer:
             if client.waits and self.table.node_of(name, client.sent - 1) == self.names[place]:
                 state = self.end_request(state, "unknown", name, None)
         for disk in [node.disk] + [write.value for write in node.writes[:1]]:
-            yield state._replace(nodes=with_item(state.nodes, place, Node(disk=disk)), crashes=state.crashes - 1)
+            after = state._replace(nodes=with_item(state.nodes, place, Node(disk=disk)), crashes=state.crashes - 1)
+            yield from (after._replace(messages=kept) for kept in self.survivors(state.messages, self.names[place]))
+
+    def survivors(self, messages: tuple[tuple, ...], sender: str) -> set[tuple[tuple, ...]]:
+        """Return the possible contents of the network after a power cut of ``sender``."""
+        choices = {()}
+        for link, group in groupby(messages, key=lambda message: message[:2]):
+            sent = tuple(group)
+            sizes = range(len(sent) + 1) if self.is_reliable and link[0] == sender else [len(sent)]
+            parts = {part for size in sizes for part in ([sent[:size]] if self.is_fifo else combinations(sent, size))}
+            choices = {choice + part for choice in choices for part in parts}
+        return choices
 
     def finish_write(self, state: State, place: int) -> State:
         node = state.nodes[place]

@@ -24,6 +24,8 @@ class Case:
     def __init__(self, seed: int) -> None:
         rng = self.rng = random.Random(seed)
         table = replace(generate(seed), check=None, memory=0)
+        if table.channels == "fifo" and seed % 3 == 0:
+            table = replace(table, channels="reliable")
         if rng.random() < 0.3 and (late := [key for key in table.rules if key[1][-1] in "23"]):
             early = rng.choice([key for key in table.rules if key[1][-1] == "1"])
             key = rng.choice(late)  # this message now causes an earlier one, so that messages may circulate
@@ -53,7 +55,7 @@ class Case:
     def views(self, duplicates: int) -> set[tuple]:
         """Return what a function of the nodes can see. With lossy channels, the search restarts a node at once."""
         views = map(self.explorer(duplicates).view, self.states(duplicates))
-        return {view for view in views if self.table.channels == "fifo" or len(view) == self.table.nodes}
+        return {view for view in views if self.table.channels != "lossy" or len(view) == self.table.nodes}
 
     def explore(self, **fields):
         return gs.explore(self.spec, **{"worlds_max": 20 * STATES_MAX, "limit_s": 600} | fields)

@@ -121,7 +121,7 @@ def test_an_invariant_sees_every_node_of_a_lossy_network():
 def test_a_node_that_is_down_loses_the_messages_of_ordered_channels():
     options = {"ask": {"n1": [("add", 1), ("add", 2), ("add", 3)]}, "always": logs_are([1, 2, 3], [3])}
     assert gs.explore(Replicates, 2, channels="fifo", **options)
-    found = gs.explore(Replicates, 2, channels="fifo", crashes=1, **options)
+    found = gs.explore(Replicates, 2, channels="fifo", crashes=1, prune=lambda nodes: "n1" not in nodes, **options)
     assert 'n2 never receives "2" from n1' in found.steps
     assert_usable(found)
 
