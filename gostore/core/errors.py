@@ -33,6 +33,12 @@ class ErrorWithGlossary(Exception):
         return render(self)
 
 
+class ReadReceipt:
+    """Records whether anybody has read the message of an error that reports a node's failure."""
+
+    is_read = False
+
+
 class GoStoreError(ErrorWithGlossary):
     """Base class of all errors of GoStore.
 
@@ -42,6 +48,7 @@ class GoStoreError(ErrorWithGlossary):
 
     code: ClassVar[str] = "error"
     definite: bool = True
+    receipt: ReadReceipt | None = None
 
     def __init__(self, message: str, *, definite: bool | None = None, **details: Any) -> None:
         super().__init__(message)
@@ -50,9 +57,18 @@ class GoStoreError(ErrorWithGlossary):
         if definite is not None:
             self.definite = definite
 
+    def __str__(self) -> str:
+        if self.receipt is not None:
+            self.receipt.is_read = True
+        return super().__str__()
+
     def to_wire(self) -> list[Any]:
         """Serialize the error as a list for msgpack. :func:`error_from_wire` is the inverse."""
         return [self.code, self.message, self.definite, self.details]
+
+
+class NodeFailureWarning(RuntimeWarning):
+    """A cluster has stopped with node failures that nobody has inspected. In a pytest test, it is an error."""
 
 
 class Timeout(GoStoreError):

@@ -77,6 +77,7 @@ def judge(cluster: SimCluster, run: Run, workload: Workload | None) -> None:
 
 def defects(cluster: SimCluster) -> Iterator[str]:
     """Yield each crash or internal error of a node that no injected fault explains, even if no client noticed it."""
+    cluster.node_failures()  # marks them as seen; the lines below report them
     yield from published_defects(cluster.events)
     for name in cluster.nodes:
         if cluster.process_state(name) is ProcessState.CRASHED:

@@ -19,7 +19,6 @@ from gostore.core.errors import (
     Forgotten,
     GoStoreError,
     NotSupported,
-    PolicyError,
     Timeout,
     Unavailable,
     UnknownFunction,
@@ -195,7 +194,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         for name, started in zip(names, results, strict=True):
             if not started:
                 await self.events.wait_for("node_failed", node=name, since=position)
-                raise PolicyError(self._failure_of(name))
+                raise self._start_error(name)
 
     async def _tell(self, name: str, function: str, *args: Any) -> Any:
         """Call ``function`` of the RPC service that runs the user's protocol on node ``name``, and return its value.

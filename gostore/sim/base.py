@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import traceback
 import weakref
 from abc import abstractmethod
 from collections.abc import Callable, Mapping
@@ -9,14 +10,15 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from gostore.client.nodes import ProcessState
-from gostore.core.errors import BadRequest
+from gostore.core.errors import BadRequest, GoStoreError
 from gostore.sim.client_runner import SimRunner
-from gostore.sim.errors import seed_time_suffix
-from gostore.sim.loop import Processor
+from gostore.sim.errors import SimulationError, seed_time_suffix
+from gostore.sim.loop import ERRORS_KEPT_MAX, Processor
 from gostore.sim.net import NetConfig
 from gostore.sim.scheduler import EPOCH_S
 from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, World, check_world
 from gostore.testbed.base import Cluster, check_number
+from gostore.usercode.runtime.error_reports import describe_user_error, line_below
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +72,8 @@ class SimulatedCluster(Cluster):
         self.start_timeout_s = options.timeout_s
         scheduler = self.sim.scheduler
         self.nodes.where = lambda: seed_time_suffix(scheduler.seed, scheduler.now)
+        self._uncaught: list[str] = []
+        scheduler.on_uncaught = weak_method_callback(self._on_uncaught)
 
     @abstractmethod
     def _of(self, name: str) -> ProcessRecord:
@@ -91,6 +95,28 @@ class SimulatedCluster(Cluster):
 
     def _time(self) -> tuple[float, int]:
         return self.sim.now, int(EPOCH_S * 1000)
+
+    # failures
+
+    def _on_uncaught(self, node: str, error: BaseException) -> None:
+        """Record an exception that ended a callback, or a task that nobody awaits. As in asyncio, the node goes on.
+
+        The errors of abandoned calls are expected under faults, and those of the simulator have been raised already.
+        """
+        if not isinstance(error, GoStoreError | SimulationError):
+            self._report_exception(node, error)
+
+    def _report_exception(self, node: str, error: BaseException) -> None:
+        """Add an exception of ``node`` to :meth:`node_failures`."""
+        frames = traceback.extract_tb(error.__traceback__, limit=-1)
+        where = "".join(line_below(f"{frame.filename}:{frame.lineno}", frame.line or "") for frame in frames)
+        report = f"{node} failed at {self.sim.now:.3f} s [seed {self.seed!r}]: {describe_user_error(error)}{where}"
+        if len(self._uncaught) < ERRORS_KEPT_MAX:
+            self._uncaught.append(report)
+            self._unseen_failures.add(report, node)
+
+    def _failure_reports(self) -> list[str]:
+        return [*super()._failure_reports(), *self._uncaught]
 
     # process faults
 

@@ -33,7 +33,6 @@ from gostore.sim.packet_codec import SharedCodec
 from gostore.sim.world import SimNode
 from gostore.testbed import Testbed
 from gostore.testbed.user_class_validation import checked_policies
-from gostore.usercode.runtime.error_reports import note_failure
 
 NODES_DEFAULT: Final = 5
 NODES_MAX: Final = 2_000
@@ -79,6 +78,7 @@ class Machine:
         self.started = asyncio.Event()
         self.on_start: Callable[[SimNode], None] = lambda node: None
         self.on_exit: Callable[[str, str], None] = lambda name, why: None
+        self.on_exception: Callable[[str, BaseException], None] = lambda name, error: None
         self._configure = configure
 
     @property
@@ -93,9 +93,8 @@ class Machine:
             self._exit(node, f"did not start: {error.message}")
         except Exception as error:
             node.env.log.exception("%s ended", self.name)
-            why = f"was ended by {type(error).__name__}: {error}"
-            note_failure(f"{self.name} {why}")
-            self._exit(node, why)
+            self.on_exception(self.name, error)
+            self._exit(node, f"was ended by {type(error).__name__}: {error}")
 
     async def _serve(self, node: SimNode) -> None:
         self.on_start(node)
@@ -204,6 +203,7 @@ class SimCluster(SimulatedCluster, Testbed):
         machine.started.clear()
         machine.on_start = weak_method_callback(self._on_start)
         machine.on_exit = weak_method_callback(self._on_exit)
+        machine.on_exception = weak_method_callback(self._report_exception)
         if machine.name in self.sim.nodes:
             self.sim.node(machine.name).main = machine.main  # a removed node may have had the name before
             node = self.sim.restart(machine.name)
@@ -223,6 +223,7 @@ class SimCluster(SimulatedCluster, Testbed):
             end = self._log_end(machine.name)
             raise Timeout(f"{machine.name} does not answer {self.start_timeout_s:g} s after its start{end}") from None
         if machine.life is ProcessState.CRASHED:
+            self._unseen_failures.receipt(machine.name).is_read = True
             raise ConfigError(f"{machine.name} {machine.why}{self._log_end(machine.name)}")
 
     async def _shut_down(self) -> None:
@@ -265,7 +266,10 @@ class SimCluster(SimulatedCluster, Testbed):
                     return
                 next_message_s = sim.now + 1 / messages_per_s
             if (events := journal()) is not None:
-                events.append(_serialized_copy(event))
+                try:
+                    events.append(_serialized_copy(event))
+                except Exception as error:  # an observer has failed, which must not affect the node that published
+                    sim.abort(error, node.name)
 
         node.env.events.subscribe(hear, categories)
 

@@ -459,6 +459,8 @@ class SimLoop(asyncio.AbstractEventLoop):
         if len(self.errors) < ERRORS_KEPT_MAX:
             self.errors.append(f"{message}: {error!r}" if error is not None else message)
         self.log.error("%s", message, exc_info=error)
+        if error is not None and self.scheduler.on_uncaught is not None:
+            self.scheduler.on_uncaught(self.name, error)
 
     # -- the rest of asyncio's loop interface
 

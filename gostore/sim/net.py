@@ -425,7 +425,7 @@ class DatagramTransport(asyncio.DatagramTransport):
         self._extra = {"sockname": self._name, "peername": self._remote, "socket": described}
 
     def sendto(self, data: Any, addr: Any = None) -> None:
-        """Send a datagram. As in asyncio, an oversized one is reported to the protocol's ``error_received``."""
+        """Send a datagram. As in asyncio, the protocol's ``error_received`` learns of a bad size or host name."""
         if self._closing or self._loop.dead:
             return
         target = addr if addr is not None else self._remote
@@ -441,7 +441,14 @@ class DatagramTransport(asyncio.DatagramTransport):
             return
         self._loop.debt_s += size * self._byte_s
         net = self._host.net
-        host = net.by_address.get(target[0]) or net.find(self._host, target[0])
+        host = net.by_address.get(target[0])
+        if host is None:
+            try:
+                target = (net.resolve(self._host, target[0] or LOOPBACK), target[1])
+            except socket.gaierror as error:
+                self._loop.call_soon(self._protocol.error_received, error)
+                return
+            host = net.find(self._host, target[0])
         if host is None:
             net.dropped("no such host", self._host.index, 0, data)
         else:

@@ -19,7 +19,7 @@ from typing import Any, Final, cast
 from gostore.check.api import invariant_violation
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.compat.renames import renamed_members
-from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, PolicyError, Unavailable
+from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Unavailable
 from gostore.core.sync_wrappers import sync_twin
 from gostore.faults.injector import cover_new_nodes
 from gostore.faults.scripted_scenario import Schedule, perform, read_schedule
@@ -125,6 +125,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._removed: dict[str, Runnable] = {}
         self._asked: dict[int, InFlightSimRequest] = {}
         self._last_request = 0
+        self._has_performed = False
         self._shown = True
         """Whether this run keeps the data for diagrams and recordings. :meth:`disable_recording` turns that off."""
         self.misses_notes = False
@@ -195,9 +196,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         for record in records:
             await record.started.wait()
             if record.life is ProcessState.CRASHED:
-                raise PolicyError(self._failure_of(record.name) or f"{record.name} did not start").with_traceback(
-                    record.raised
-                )
+                raise self._start_error(record.name).with_traceback(record.raised)
 
     async def _shut_down(self) -> None:
         for record in self._places.values():
@@ -319,9 +318,13 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         An example is the ``schedule`` of a counterexample from :func:`gostore.explore`. A request that gets no reply is
         not an error. All faults are healed at the end. Raises :class:`BadRequest` for an invalid schedule.
         """
+        self._has_performed = True
         await perform(self, read_schedule(schedule))
 
     perform_sync = sync_twin(perform)
+
+    def _expects_errors(self) -> bool:
+        return self._has_performed or super()._expects_errors()
 
     def fire(self, node: str, timer: Hashable) -> None:
         """Make the timer ``timer`` of a node expire now. Does nothing if the node is down."""

@@ -16,7 +16,7 @@ import msgpack
 from gostore.client.nodes import ProcessState
 from gostore.core.events import Events
 from gostore.core.link_fault import NO_FAULT, LinkFault
-from gostore.env import Env
+from gostore.env import Env, Tasks
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, MessageStamper, NodeCounters, Timer, fields_received, fields_sent
 from gostore.protocol.message_labels import LARGE_BYTES, content_of
@@ -202,6 +202,7 @@ class NodeWire:
     def start(self) -> None:
         self._name = self._host.bind(socket.SOCK_DGRAM, None, PORT, self)
         self._loop.set_exception_handler(self._on_error)
+        self._node.env.tasks = Tasks(self._place.name, lambda _, error: self._fail(error))
         self._place.driver, self._place.wire = self._driver, self
         self._place.failed_app = self._place.raised = None
         self._driver.start()
@@ -273,14 +274,21 @@ class NodeWire:
         self._driver.on_message(sender, number, stamp, self._scheduler.now - sent_s, label, value)
 
     def _on_error(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        """Handle an uncaught error of the event loop. A ``MemoryError`` crashes the node; other errors are logged.
+        if (error := context.get("exception")) is None:
+            loop.default_exception_handler(context)
+        else:
+            self._fail(error)
 
-        A user's callback can leave so little memory that the simulator's own work, such as delivering a message, fails.
+    def _fail(self, error: BaseException) -> None:
+        """Stop the run, because the driver or an observer has raised and the rest of the node's step is lost.
+
+        A ``MemoryError`` only crashes the node: a user's callback can leave so little memory that the simulator's own
+        work, such as delivering a message, fails.
         """
-        if isinstance(error := context.get("exception"), MemoryError):
+        if isinstance(error, MemoryError):
             self._driver.fail(error)
         else:
-            loop.default_exception_handler(context)
+            self._scheduler.abort(error, self._place.name)
 
 
 def deliver(target: Host, source: Host, data: bytes) -> None:

@@ -37,7 +37,7 @@ from heapq import heapify, heappop, heappush
 from typing import TYPE_CHECKING, Any
 
 from gostore.sim import determinism_guard
-from gostore.sim.errors import BreakpointReached, SimulationError
+from gostore.sim.errors import BreakpointReached, SimulationError, seed_time_suffix
 from gostore.sim.trace import Trace
 from gostore.usercode.runtime import virtual_time
 
@@ -86,6 +86,7 @@ class Scheduler:
         "loops",
         "now",
         "on_collect",
+        "on_uncaught",
         "predicate",
         "running",
         "seed",
@@ -112,6 +113,7 @@ class Scheduler:
         self.predicate: Callable[[], bool] | None = None
         self.failure: BaseException | None = None
         self.on_collect: Callable[[], None] | None = None  # called periodically, to bound the memory of a long run
+        self.on_uncaught: Callable[[str, BaseException], None] | None = None  # gets a node's name and its error
         self.cancelled = 0
         self.heap: list[Entry] = []
         self._library_random: random.Random | None = None
@@ -171,6 +173,12 @@ class Scheduler:
         if self.failure is None and not self.dead:
             self.failure = error
             self.halt()
+
+    def abort(self, error: BaseException, node: str) -> None:
+        """Like :meth:`fail`, for an unexpected exception on ``node``. A note adds the seed and the virtual time."""
+        if self.failure is None and not isinstance(error, SimulationError):
+            error.add_note(f"This error stopped the simulation{seed_time_suffix(self.seed, self.now, node)}")
+        self.fail(error)
 
     def halt(self) -> None:
         """Stop advancing the simulation: make :meth:`drive` return after the running callback."""

@@ -118,7 +118,15 @@ class SimNode:
         )
         self.env.on_fatal = self._fatal
         if self.main is not None:
-            self.task = self.spawn(self.main(self), name="main")
+            self.task = self.spawn(self._run_main(self.main), name="main")
+
+    async def _run_main(self, main: Main) -> Any:
+        """Run the process's main coroutine. Nobody awaits it, so an exception in it stops the simulation."""
+        try:
+            return await main(self)
+        except Exception as error:
+            self._scheduler.abort(error, self.name)
+            return None
 
     def _python(self) -> dict[str, Any]:
         clock = Clock(lambda: self.clock.wall_s() - EPOCH_S, lambda: self._scheduler.now)

@@ -6,6 +6,7 @@ import asyncio
 import copy
 import logging
 import math
+import sys
 import weakref
 from abc import abstractmethod
 from collections import deque
@@ -22,7 +23,16 @@ from gostore.client.nodes import ProcessState
 from gostore.client.status.snapshot import SCHEMA_VERSION
 from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
 from gostore.compat.renames import renamed_members
-from gostore.core.errors import BadRequest, ConfigError, NotSupported, RequestFailed, Timeout, Unavailable
+from gostore.core.errors import (
+    BadRequest,
+    ConfigError,
+    GoStoreError,
+    NotSupported,
+    PolicyError,
+    RequestFailed,
+    Timeout,
+    Unavailable,
+)
 from gostore.core.events import Event
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.lazy_views import load_view
@@ -32,7 +42,7 @@ from gostore.protocol.value_classes import ClassTable
 from gostore.recordings.recording import Recording
 from gostore.testbed.base import STATUS_TIMEOUT_S, Cluster, check_number
 from gostore.testbed.eventual_condition import ConditionWait
-from gostore.usercode.runtime.error_reports import line_below, note_failure
+from gostore.usercode.runtime.error_reports import line_below
 
 ASK_TIMEOUT_S: Final = 10.0
 
@@ -131,8 +141,8 @@ class ProtocolCluster(Cluster):
         """The requests of clients and their results."""
         self.history.run = self
         self.events.cluster = weakref.ref(self)
-        self.failures: list[Failure] = []
-        """The exceptions that the protocol class raised, in order of arrival."""
+        self._failures: list[Failure] = []
+        self._exits_seen: list[str] = []
         self.late_nodes: set[str] = set()
         """The nodes that have restarted, or that joined after the first request or delivery."""
         # Kept outside the journal, where other events would evict them: checks need every delivery.
@@ -194,6 +204,8 @@ class ProtocolCluster(Cluster):
                 result = await self._ask(node, operation.id, kind, args, timeout_s)
             except BaseException as error:
                 self.history.raised(operation, error)
+                if isinstance(error, GoStoreError):
+                    self._track_report(error, is_seen=not self._expects_errors())
                 raise
             self.history.ok(operation, _copied(result))
             return result
@@ -201,6 +213,10 @@ class ProtocolCluster(Cluster):
             self._busy.pop(process, None)
 
     ask_sync = sync_twin(ask)
+
+    def _expects_errors(self) -> bool:
+        """Return whether requests may fail without a bug, so that a caller who catches their errors learns nothing."""
+        return bool(self._recent_faults)
 
     def _unanswered(self, node: str, kind: str, timeout_s: float) -> Timeout:
         why = self._trouble()
@@ -223,6 +239,12 @@ class ProtocolCluster(Cluster):
         """Send a request to a node and return the reply. ``operation`` is the request's id in the history."""
 
     # results of the run
+
+    @property
+    def failures(self) -> list[Failure]:
+        """The exceptions that the protocol class raised, in order of arrival. Reading them marks them as seen."""
+        self._unseen_failures.take()
+        return self._failures
 
     @property
     def deliveries(self) -> Deliveries:
@@ -368,7 +390,7 @@ class ProtocolCluster(Cluster):
             self._delivered_total += 1
         if event.kind == "note" and not _log.disabled and self.printed < PRINTED_MAX:
             self.printed += 1
-            print(f"{event.node} {event.time_s:.3f} s: {event.data['text']}")
+            print(_encodable(f"{event.node} {event.time_s:.3f} s: {event.data['text']}"))
             if self.printed == PRINTED_MAX:
                 print(f"Further output of the nodes appears only in the diagrams: {PRINTED_MAX} texts were shown.")
         if event.kind == "node_failed":
@@ -383,31 +405,46 @@ class ProtocolCluster(Cluster):
                 self._seed,
                 event,
             )
-            self.failures.append(failure)
-            note_failure(str(failure))
+            self._failures.append(failure)
+            self._unseen_failures.add(str(failure), _cause_of(failure))
             _log.error("%s", failure)
 
     async def stop(self) -> None:
         """Stop all nodes. Calling it again has no effect."""
         if self._running:
-            for failure in self._unreported_failures():
-                note_failure(failure)
+            for report in self._unreported_failures():
+                if report not in self._exits_seen:
+                    self._unseen_failures.add(report)
         await super().stop()
 
-    def node_failures(self) -> list[str]:
+    def _failure_reports(self) -> list[str]:
         """Describe each exception of which a node died, and each process that died without reporting one."""
-        return [*map(str, self.failures), *self._unreported_failures()]
+        self._exits_seen = self._unreported_failures()
+        return [*map(str, self._failures), *self._exits_seen, *super()._failure_reports()]
 
     def _unreported_failures(self) -> list[str]:
         crashed = (name for name in self.nodes if self.process_state(name) is ProcessState.CRASHED)
         return [f"{name} {self.why_ended(name)}" for name in crashed if not self._failure_of(name)]
 
     def _trouble(self) -> str:
-        return str(self.failures[0]) if self.failures else ""
+        return str(self._failures[0]) if self._failures else ""
+
+    def _track_report(self, error: GoStoreError, *, is_seen: bool) -> None:
+        """Count the failure that ``error`` quotes, if any, as seen: now, or when the caller reads the message."""
+        quoted = next((failure for failure in reversed(self._failures) if str(failure) in error.message), None)
+        if quoted is not None:
+            error.receipt = self._unseen_failures.receipt(_cause_of(quoted))
+            error.receipt.is_read |= is_seen
+
+    def _start_error(self, node: str) -> PolicyError:
+        """Return the error for a node whose class failed while it was starting."""
+        error = PolicyError(self._failure_of(node) or f"{node} did not start")
+        self._track_report(error, is_seen=True)
+        return error
 
     def _failure_of(self, node: str) -> str:
         """Describe the latest exception that a node raised, or return an empty string if it raised none."""
-        return next((str(failure) for failure in reversed(self.failures) if failure.node == node), "")
+        return next((str(failure) for failure in reversed(self._failures) if failure.node == node), "")
 
     # snapshots
 
@@ -462,6 +499,17 @@ class ProtocolCluster(Cluster):
 def attributes_in(statuses: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[str, str]]:
     """Extract the attributes of each node's protocol object from the statuses that the nodes reported."""
     return {name: dict(status["attributes"]) for name, status in statuses.items() if "attributes" in status}
+
+
+def _cause_of(failure: Failure) -> tuple[int, str]:
+    """Return a key that is equal for the failures that one bug causes on different nodes."""
+    return failure.line, failure.callback
+
+
+def _encodable(text: str) -> str:
+    """Escape the characters that standard output cannot encode, as in a redirected script on Windows."""
+    encoding = getattr(sys.stdout, "encoding", None) or "utf-8"
+    return text.encode(encoding, "backslashreplace").decode(encoding)
 
 
 def _copied(value: Any) -> Any:

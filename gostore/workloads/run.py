@@ -194,6 +194,7 @@ def _perform(cluster: Any, kind: type[Workload], plan: WorkloadPlan) -> Result:
     finally:
         if cluster.drivers():  # it has started
             totals = cluster.totals_sync()
+        cluster.node_failures()  # marks them as seen; the result reports them
         cluster.stop_sync()
     return run.result(broken, totals)
 

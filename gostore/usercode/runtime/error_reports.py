@@ -34,14 +34,15 @@ def collecting() -> Iterator[list[str]]:
         del _collected[next(index for index, each in enumerate(_collected) if each is failures)]
 
 
-def note_failure(text: str) -> None:
+def note_failure(text: str) -> bool:
     """Record that user code has crashed a node, or that a node runs without the class that the user supplied for it.
 
-    ``text`` names the node and the cause. It goes to the innermost :func:`collecting` block, and is dropped if there is
-    none.
+    ``text`` names the node and the cause. It goes to the innermost :func:`collecting` block. Return whether there is
+    one.
     """
     if _collected:
         _collected[-1].append(text)
+    return bool(_collected)
 
 
 def leave_to_debugger(error: BaseException) -> None:
