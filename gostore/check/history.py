@@ -233,7 +233,9 @@ class History:
             else:
                 line = {"type": o.outcome.value, "id": o.id, "result": o.result, "time_s": o.returned_s}
                 line |= {"error": o.error} if o.error else {}
-            yield _line(line, f"operation {o.id}")
+            # The built-in models treat tuples as lists, but requests may be checked with any model or function.
+            stored = {name: to_json_field(part, keeps_tuples=self.model == "requests") for name, part in line.items()}
+            yield _line(stored, f"operation {o.id}")
 
     def save(self, path: str | Path) -> None:
         """Write the history to a file that ``gostore check`` can read. Raises ``OSError`` or :class:`BadRequest`."""
@@ -334,9 +336,7 @@ _dumps: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allo
 @deep_values
 def _line(value: Any, what: str) -> str:
     try:
-        try:
-            return json_line(value, _dumps, 1, what)
-        except TypeError:
-            return json_line({name: to_json_field(part) for name, part in value.items()}, _dumps, 1, what)
+        return json_line(value, _dumps, 1, what)
     except (TypeError, ValueError) as error:
-        raise BadRequest(f"a history holds JSON values only, not {stable_repr(value, 200):.200} ({error})") from None
+        found = f"{stable_repr(value, 200):.200} ({error})"
+        raise BadRequest(f"a history holds only values that nodes can send, not {found}") from None

@@ -168,7 +168,7 @@ class ProgramCore(Core):
             self.save(pack(self._state))
         nodes = sorted((name for name in self.known if name not in SERVICES), key=_natural)
         init = {"type": "init", "msg_id": self._id_for(CLIENT), "node_id": self.name, "node_ids": nodes}
-        if self.life > 1:
+        if self.life > 1 and (self._supervisor.uses_extensions or self._state.keys() & {"value", "extended"}):
             init |= {"life": self.life, "saved": self._state.get("value")}
         self._init = init["msg_id"]
         self.do(SetTimer(_INIT, INIT_S_MAX))
@@ -267,6 +267,7 @@ class ProgramCore(Core):
         elif is_client(to):
             self._reply(message)
         elif (own := _LOCAL_COMMANDS.get((to, body.get("type")))) is not None:
+            self._note_extensions()
             own(self, body)
         elif to in SERVICES:
             raise InvalidLine(f"there is no service {to} here; start it with gs.program(..., services=[{to!r}])")
@@ -281,6 +282,8 @@ class ProgramCore(Core):
         if client == CLIENT and request_id == self._init and not self.ready:
             if body.get("type") != "init_ok":
                 raise InvalidLine("expected the answer init_ok")
+            if body.get("extensions"):
+                self._note_extensions()
             self.ready = True
             self.do(CancelTimer(_INIT))
             early, self._queued_requests = self._queued_requests, []
@@ -301,6 +304,13 @@ class ProgramCore(Core):
             self.do_later(Reply(number, False, pack(refused["text"] if self._program.values else refused)))
         else:
             self.do_later(Reply(number, True, pack(body.get("value")) if self._program.values else pack_reply(body)))
+
+    def _note_extensions(self) -> None:
+        """Remember that the program accepts more than Maelstrom's fields in ``init``, which a strict one does not."""
+        self._supervisor.uses_extensions = True
+        if self._program.place and "extended" not in self._state:  # a real node's supervisor ends with its process
+            self._state["extended"] = True
+            self.save(pack(self._state))
 
     def _set_timer(self, body: dict[str, Any]) -> None:
         seconds = body.get("seconds")

@@ -42,6 +42,8 @@ class SupervisorClient:
         """
         self.node_names: set[str] = set()
         """The nodes that have ever run the program. A restarted node may still send to one that has left since."""
+        self.uses_extensions = False
+        """Whether the program has written to ``timer``, ``disk`` or ``app``, or has asked for the extended ``init``."""
         self.goes_on = False
         """Whether a program has printed output without receiving input. Such a run is not exactly reproducible."""
         self.watched = True

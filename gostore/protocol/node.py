@@ -29,7 +29,7 @@ from gostore.core.env_interfaces import Rng
 from gostore.protocol.call_messages import PREFIXES
 from gostore.protocol.message_labels import LABEL_CHARACTERS, label_of
 from gostore.protocol.roles import nodes_of
-from gostore.protocol.tasks import AWAITABLE_TYPES, Tasks
+from gostore.protocol.tasks import AWAITABLE_TYPES, EXPECTED_SECONDS, Tasks, is_duration
 from gostore.protocol.value_classes import NO_CLASSES, ClassTable
 from gostore.protocol.value_walk import ATOMS
 from gostore.protocol.values import pack, short, unpack
@@ -43,7 +43,7 @@ ACTIONS_MAX: Final = 20_000
 WAITING_MAX: Final = 100_000
 """The maximum number of actions that may be held back while a save is being written to disk."""
 
-_NUMBERS: Final = (int, float)
+_NUMBERS: Final = (float, int)
 _FOREVER: Final = math.inf
 _CALL_HEADERS: Final = PREFIXES[0][0] >> 1
 """The upper bits of the first byte of every call and reply. Testing them is quicker than comparing prefixes."""
@@ -209,9 +209,8 @@ class Me:
 
     def timer(self, name: Hashable, seconds: float) -> None:
         """Call ``on_timer(name)`` once after ``seconds``. Setting a pending timer again restarts it."""
-        number = type(seconds) is float or (isinstance(seconds, _NUMBERS) and not isinstance(seconds, bool))
-        if not number or not 0 <= seconds < _FOREVER:
-            raise ValueError(f"timer({name!r}, {seconds!r}): expected seconds, 0 or more")
+        if not (0 <= seconds < _FOREVER if type(seconds) in _NUMBERS else is_duration(seconds)):
+            raise ValueError(f"timer({name!r}, {seconds!r}): {EXPECTED_SECONDS}")
         hash(name)
         self._core.do(new_action(SetTimer, (name, float(seconds))))
 

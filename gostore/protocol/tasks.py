@@ -23,9 +23,11 @@ import weakref
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Coroutine, Generator, Hashable, Iterable
 from functools import partial
+from numbers import Real
 from types import CodeType, CoroutineType
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
 
+from gostore.core.user_arguments import from_numpy_scalar
 from gostore.protocol.call_messages import CALL, REFUSE, REPLY
 from gostore.protocol.message_labels import label_of
 from gostore.protocol.values import pack, short, unpack
@@ -40,6 +42,8 @@ SUSPENDED_MAX: Final = 50_000
 
 RELAYS_CALLS: Final = "__relays_calls__"
 """If a class has this attribute, its ``on_message`` gets calls and replies unopened, to pass them to another core."""
+
+EXPECTED_SECONDS: Final = "expected seconds, 0 or more, as an int or a float"
 
 _NOT_AWAITABLE: Final = ("can't be used in 'await' expression", "object can't be awaited")
 """Python's messages for ``await`` on an ordinary value, before and since version 3.14."""
@@ -152,17 +156,16 @@ class Tasks:
             called = tuple(sorted(nodes) if isinstance(nodes, set | frozenset) else dict.fromkeys(nodes))
             for node in called:
                 self._check_node("me.quorum", node)
-        if count is None:
-            count = len(called) // 2 + 1
+        count = len(called) // 2 + 1 if count is None else from_numpy_scalar(count)
         if not isinstance(count, int) or isinstance(count, bool) or not min(1, len(called)) <= count <= len(called):
             allowed = f"1 to {len(called)}, the number of nodes that it calls" if called else "0, as it calls no node"
             raise ValueError(f"me.quorum: count = {count!r}: expected {allowed}")
         return Wait(self._core, "quorum", _timeout("me.quorum", timeout_s), called, count, message)
 
     def sleep(self, seconds: float) -> Wait:
-        if not _is_duration(seconds):
-            raise ValueError(f"me.sleep({seconds!r}): expected seconds, 0 or more")
-        return Wait(self._core, "sleep", seconds, (), 0, None)
+        if not is_duration(seconds):
+            raise ValueError(f"me.sleep({seconds!r}): {EXPECTED_SECONDS}")
+        return Wait(self._core, "sleep", float(seconds), (), 0, None)
 
     def _check_node(self, method: str, node: Any) -> None:
         core = self._core
@@ -399,11 +402,13 @@ async def _awaiting(awaitable: Awaitable[Any]) -> Any:
     return await awaitable
 
 
-def _is_duration(seconds: Any) -> bool:
-    return isinstance(seconds, int | float) and not isinstance(seconds, bool) and 0 <= seconds < math.inf
+def is_duration(seconds: Any) -> bool:
+    """Return whether a value is a finite real number of any type, such as NumPy's or ``Fraction``, and at least 0."""
+    seconds = from_numpy_scalar(seconds)
+    return isinstance(seconds, Real) and not isinstance(seconds, bool) and 0 <= float(seconds) < math.inf
 
 
 def _timeout(method: str, timeout_s: Any) -> float | None:
-    if timeout_s is not None and not _is_duration(timeout_s):
-        raise ValueError(f"{method}: timeout_s = {timeout_s!r}: expected seconds, 0 or more, or None for no limit")
+    if timeout_s is not None and not is_duration(timeout_s):
+        raise ValueError(f"{method}: timeout_s = {timeout_s!r}: {EXPECTED_SECONDS}, or None for no limit")
     return None if timeout_s is None else float(timeout_s)

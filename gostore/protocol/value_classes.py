@@ -286,22 +286,61 @@ def _encoder(code: int, name: str, cls: type) -> Encoder:
     words = declared_fields(cls)
     header = " ".join((name, *words.values()))
     if code == NAMED_TUPLE:
-        return lambda value: (code, [header, *value])
+        return lambda value: (code, [header, *without_attributes(value, tuple)])
+    base = _builtin_base(cls)
+    if base is not object and not issubclass(base, BaseException):
+        raise _mixed_value(cls, base, "its fields")
+    has_other_slots = not words.keys() >= set(_slots_of(cls))
 
     def encode(value: Any) -> Encoded:
-        if getattr(value, "__dict__", words).keys() <= words.keys():
+        if getattr(value, "__dict__", words).keys() <= words.keys() and not has_other_slots:
             try:
                 return code, [header, *[getattr(value, field) for field in words]]
             except AttributeError:  # a field with init=False has not been set
                 pass
         parts = {word: getattr(value, field) for field, word in words.items() if hasattr(value, field)}
-        for attribute, part in sorted(getattr(value, "__dict__", {}).items()):
-            is_cache = isinstance(getattr(cls, attribute, None), functools.cached_property)
-            if attribute not in words and is_field_name(attribute) and not is_cache:
-                parts[EXTRA + attribute] = part
+        parts |= {EXTRA + other: part for other, part in _attributes_of(value).items() if other not in words}
         return code, [" ".join((name, *parts)), *parts.values()]
 
     return encode
+
+
+def without_attributes(value: Any, base: type) -> Any:
+    """Return an instance of a subclass of ``base``, or raise :class:`UnsupportedValue` if it has attributes to lose."""
+    cls = type(value)
+    if cls is base or isinstance(value, enum.Enum | StandIn) or is_standard(cls.__module__):
+        return value
+    # A dictionary may serve as its own __dict__, which makes its items readable as attributes.
+    if getattr(value, "__dict__", None) is not value and (attributes := _attributes_of(value)):
+        raise _mixed_value(cls, base, f"its attribute {next(iter(attributes))!r}")
+    return value
+
+
+def _mixed_value(cls: type, base: type, lost: str) -> UnsupportedValue:
+    return UnsupportedValue(
+        f"a value of type {cls.__name__} cannot be sent, because a {base.__name__} cannot arrive together with {lost}: "
+        f"use a dataclass that holds the {base.__name__} in a field, instead of deriving from {base.__name__}"
+    )
+
+
+def _attributes_of(value: Any) -> dict[str, Any]:
+    """Return the attributes in an object's slots and ``__dict__``, sorted by name, without cached properties."""
+    cls = type(value)
+    found = {name: getattr(value, name) for name in _slots_of(cls) if hasattr(value, name)}
+    found |= getattr(value, "__dict__", {})
+    names = sorted(filter(is_field_name, found))
+    return {name: found[name] for name in names if not isinstance(getattr(cls, name, None), functools.cached_property)}
+
+
+def _slots_of(cls: type) -> list[str]:
+    """Return the names of the slots that a class and its bases declare."""
+    members = (item for base in cls.__mro__ if "__slots__" in vars(base) for item in vars(base).items())
+    return [name for name, member in members if isinstance(member, types.MemberDescriptorType)]
+
+
+def _builtin_base(cls: type) -> Any:
+    """Return the nearest base class whose ``__new__`` is not written in Python, such as ``object``."""
+    return next(base for base in cls.__mro__ if isinstance(vars(base).get("__new__"), types.BuiltinFunctionType))
 
 
 def _shown_value(member: enum.Enum) -> Any:
@@ -365,8 +404,9 @@ def _tuple_decoder(header: Header, cls: Any, defaults: dict[str, Callable[[], An
 
 def _dataclass_decoder(header: Header, cls: Any, defaults: dict[str, Callable[[], Any]]) -> Decoder:
     # A __new__ that the user wrote may require arguments. That of a built-in base, such as Exception, is needed.
-    new = next(base.__new__ for base in cls.__mro__ if not isinstance(base.__new__, types.FunctionType))
-    if EXTRA in header.marks and not hasattr(new(cls), "__dict__"):
+    new = _builtin_base(cls).__new__
+    extras = {name for name, mark in zip(header.fields, header.marks, strict=True) if mark == EXTRA}
+    if not extras <= set(_slots_of(cls)) and not hasattr(new(cls), "__dict__"):
         raise _changed(header, "has slots for its fields only")
     names, assign = header.fields, object.__setattr__
 

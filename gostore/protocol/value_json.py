@@ -1,4 +1,4 @@
-"""Stores typed values and sets in JSON files, such as journals and histories.
+"""Stores the values that JSON lacks, such as dataclasses, sets and bytes, in JSON files: journals and histories.
 
 Such a value becomes ``{"$value": "Set(value=3)", "$packed": "c70c05..."}``: a text for people, and the serialized value
 in hexadecimal digits. Reading it constructs no class: dataclasses and enum members come back as stand-ins.
@@ -6,28 +6,53 @@ in hexadecimal digits. Reading it constructs no class: dataclasses and enum memb
 
 from __future__ import annotations
 
+import math
+from itertools import chain
 from typing import Any, Final
 
 from gostore.protocol.stand_ins import EnumStandIn
 from gostore.protocol.value_classes import fields_of
-from gostore.protocol.value_walk import Opened, expand_collection, fold, is_plain_value
+from gostore.protocol.value_walk import DEPTH_MAX, Opened, expand_collection, fold, is_plain_value
 from gostore.protocol.values import pack, short, unpack
 
 _TEXT: Final = "$value"
 _PACKED: Final = "$packed"
 _CHARACTERS: Final = 500
+_JSON_ATOMS: Final = frozenset({str, int, bool, type(None)})
 
 
-def to_json_field(value: Any) -> Any:
-    """Return the JSON form of a value that contains typed values or sets. Return any other value unchanged."""
-    if not isinstance(value, str | int | float | None) or type(value).__module__ != "builtins":
-        try:
-            data = pack(value)
-        except (TypeError, ValueError):
-            return value
-        if not is_plain_value(copy := unpack(data)):
-            return {_TEXT: short(copy, _CHARACTERS), _PACKED: data.hex()}
-    return value
+def to_json_field(value: Any, *, keeps_tuples: bool = True) -> Any:
+    """Return the JSON form of a value that JSON would refuse or change. Return any other value unchanged.
+
+    Without ``keeps_tuples``, a tuple alone is no reason for this form, so it comes back as a list.
+    """
+    if _survives_json(value, keeps_tuples):
+        return value
+    try:
+        data = pack(value)
+    except (TypeError, ValueError):  # nodes cannot send it either, so the JSON encoder decides
+        return value
+    copy = unpack(data)
+    return copy if _survives_json(copy, keeps_tuples) else {_TEXT: short(copy, _CHARACTERS), _PACKED: data.hex()}
+
+
+def _survives_json(value: Any, keeps_tuples: bool) -> bool:
+    """Return whether a value has only the types of JSON, finite numbers, and text keys other than ``$packed``."""
+    level = [value]
+    for _ in range(DEPTH_MAX + 1):
+        inner: dict[int, Any] = {}  # by id, because a value may repeat its parts
+        for part in level:
+            kind = type(part)
+            if kind is dict and _PACKED not in part and all(type(key) is str for key in part):
+                inner[id(part)] = part.values()
+            elif kind is list or (kind is tuple and not keeps_tuples):
+                inner[id(part)] = part
+            elif kind not in _JSON_ATOMS and not (kind is float and math.isfinite(part)):
+                return False
+        if not inner:
+            return True
+        level = list(chain.from_iterable(inner.values()))
+    return False
 
 
 def as_plain_json(value: Any) -> Any:

@@ -2,8 +2,8 @@
 
 *Plain* values are the JSON types, bytes, and tuples, which stay tuples. *Typed* values are dataclasses, named tuples
 and enums; they keep their class, as sets and frozen sets do (:mod:`gostore.protocol.value_classes`). An instance of any
-other subclass arrives as the equal plain value: a ``Counter`` as a dictionary. Any other value raises an error at the
-line that sends it.
+other subclass arrives as the equal plain value: a ``Counter`` as a dictionary. If it has attributes, which would be
+lost, it raises an error at the line that sends it, as any other value does.
 
 The format is MessagePack. A tuple, set or typed value is an extension that holds a serialized list. The members of a
 set are sorted by their bytes, so the result does not depend on the hash seed of the process.
@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import dataclasses
 import enum
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from itertools import chain, islice
 from typing import Any, Final
@@ -21,7 +21,7 @@ from typing import Any, Final
 import msgpack
 
 from gostore.protocol.peer_names import OtherNodes
-from gostore.protocol.value_classes import NO_CLASSES, ClassTable, Encoded, UnsupportedValue
+from gostore.protocol.value_classes import NO_CLASSES, ClassTable, Encoded, UnsupportedValue, without_attributes
 from gostore.protocol.value_headers import DATACLASS, EMBEDDED, ENUM, FROZENSET, MIXED_ENUM, NAMED_TUPLE, SET, TUPLE
 from gostore.protocol.value_text import stable_repr
 from gostore.protocol.value_walk import ATOMS, DEPTH_MAX, Opened, expand_collection, fold, is_shallow, types_by_level
@@ -181,8 +181,8 @@ def _encoded(value: Any) -> Encoded | None:
         if (encoded := classes.encode(value)) is not None:
             return encoded
         if isinstance(value, set | frozenset):
-            return SET if isinstance(value, set) else FROZENSET, list(value)
-    return (TUPLE, list(value)) if isinstance(value, tuple | OtherNodes) else None
+            return SET if isinstance(value, set) else FROZENSET, list(without_attributes(value, set))
+    return (TUPLE, list(without_attributes(value, tuple))) if isinstance(value, tuple | OtherNodes) else None
 
 
 def _expand_value(value: Any) -> Opened | None:
@@ -196,6 +196,7 @@ def _expand_value(value: Any) -> Opened | None:
 def _expand_collection(value: Any) -> Opened | None:
     if (opened := expand_collection(value)) is None:
         return None
+    without_attributes(value, dict if isinstance(value, dict) else list)
     return _serialized_map if isinstance(value, dict) else _serialized_list, opened[1]
 
 
@@ -239,12 +240,13 @@ def _wrap(packer: msgpack.Packer, code: int, parts: list[Any]) -> msgpack.ExtTyp
 def _plain(value: Any) -> Any:
     """Return the plain value that equals an instance of a subclass, or raise :class:`UnsupportedValue`."""
     if isinstance(value, dict):
-        return dict(value)
+        return dict(without_attributes(value, dict))
     if isinstance(value, list):
-        return list(value)
+        return list(without_attributes(value, list))
     for kind, convert in _PLAIN:
         if isinstance(value, kind):
             plain = convert(value)
+            without_attributes(value, type(plain))
             if not plain == value and value == value:  # noqa: PLR0124  # NaN differs from itself
                 raise UnsupportedValue(
                     f"a {type(value).__name__} would arrive as {short(plain)}, which does not equal it"
@@ -271,6 +273,10 @@ def _instead(value: Any) -> str:
         return "send its tolist()"
     if hasattr(value, "isoformat"):
         return "send its isoformat()"
+    if hasattr(value, "model_dump"):  # a pydantic model, which iterates over its fields
+        return "define it as a dataclass instead, or send its model_dump()"
+    if isinstance(value, Mapping):
+        return "send dict(...)"
     if isinstance(value, Iterable) and not isinstance(value, type):
         return "send list(...)"
     if _sender[0].has_types:

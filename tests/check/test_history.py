@@ -110,11 +110,11 @@ def test_a_broken_line_is_named(lines: list[str], number: int, expected: str) ->
     assert expected in error.value.message
 
 
-@pytest.mark.parametrize("value", [b"bytes", float("nan"), object()])
-def test_only_json_is_written(value: object) -> None:
+@pytest.mark.parametrize("value", [1j, [range(3)], object()])
+def test_a_value_that_nodes_cannot_send_is_not_written(value: object) -> None:
     history = History("register")
     history.invoke("c", "write", "x", value)
-    with pytest.raises(BadRequest, match="JSON values only"):
+    with pytest.raises(BadRequest, match="only values that nodes can send"):
         list(history.dump())
 
 

@@ -632,6 +632,8 @@ def _missing(thing: Any) -> str:
     module = sys.modules.get(thing.__module__)
     file = getattr(module, "__file__", None)
     by_exec = any(function.__code__.co_filename == "<string>" for function in functions_of(thing))
+    if file == "<stdin>":
+        return f"the source of {thing.__name__} cannot be found, because it came from standard input; put it in a file"
     if file is None or by_exec or "<locals>" in thing.__qualname__ or not hasattr(module, thing.__name__):
         return (
             f"the source of {thing.__name__} cannot be found; define it in a notebook cell or a file, by class or def, "

@@ -56,7 +56,7 @@ class Node:
             self.init = sender, body
             self.set_timer("started", 8)
         silent = self.mistake == "no init_ok" or (self.mistake == "no init_ok after a restart" and self.life > 1)
-        return None if silent or self.mistake == "starts slowly" else {}
+        return None if silent or self.mistake == "starts slowly" else {"extensions": True}
 
     def start(self, saved):
         """Initialize the node from its saved value."""

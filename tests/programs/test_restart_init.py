@@ -1,0 +1,33 @@
+"""After a restart, a program gets Maelstrom's standard ``init`` unless it uses GoStore's extensions."""
+
+import sys
+
+import pytest
+
+import gostore as gs
+
+NODE = """
+import json, sys
+for line in sys.stdin:
+    message = json.loads(line)
+    request, source = message["body"], {"src": message["dest"]}
+    body = {"type": request["type"] + "_ok", "in_reply_to": request["msg_id"]}
+    if request["type"] == "init":
+        fields = sorted(request)
+        body |= {"extensions": True} if sys.argv[1] == "asks" else {}
+    elif sys.argv[1] == "timer":
+        print(json.dumps({**source, "dest": "timer", "body": {"type": "cancel", "name": "t"}}))
+    print(json.dumps({**source, "dest": message["src"], "body": {**body, "fields": fields}}), flush=True)
+"""
+STANDARD = {"type", "msg_id", "node_id", "node_ids"}
+REAL = pytest.param(gs.launch, marks=[pytest.mark.processes, pytest.mark.slow])
+
+
+@pytest.mark.parametrize("start", [gs.simulate, REAL])
+@pytest.mark.parametrize(("use", "more"), [("none", set()), ("timer", {"life", "saved"}), ("asks", {"life", "saved"})])
+def test_the_fields_of_init_after_a_restart(start, use, more, tmp_path):
+    (tmp_path / "node.py").write_text(NODE)
+    with start(1, protocol=gs.program([sys.executable, tmp_path / "node.py", use])) as cluster:
+        assert set(cluster.ask_sync("n1", "read")["fields"]) == STANDARD
+        cluster.faults.restart_sync("n1")
+        assert set(cluster.ask_sync("n1", "read")["fields"]) == STANDARD | more
