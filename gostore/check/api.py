@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, Final
 
 from gostore.check.custom_model import is_custom_model
 from gostore.check.deliveries import Delivered, is_delivery_check
@@ -19,10 +19,13 @@ from gostore.check.result import CheckResult, inconclusive
 from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied, as_calls, delivered, replied
 from gostore.core.errors import BadRequest
+from gostore.core.plural import plural
 from gostore.core.verdict import INCONCLUSIVE, VIOLATED, CheckCoverage
 from gostore.system.files.input_limits import deep_values
 
 __all__ = ["CheckResult", "check", "invariant_violation"]
+
+_PRESENT_STATE: Final = "(in the present state)"
 
 
 @deep_values
@@ -80,11 +83,14 @@ def check(
     if spec.check is not None or not (is_spec or spec.always is not None):
         answers.append(_check_observations(source, run, spec, strict, steps_max))
     if spec.always is not None:
-        answers.append(_check_invariant(run, spec.always, spec.invariant_name))
+        answer = _check_invariant(run, spec.always, spec.invariant_name)
+        answers.append(replace(answer, properties=(f"invariant {spec.invariant_name}",)))
     answers += [_check_predicate(run, *one, spec.names) for one in spec.predicates.items()]
     answer = _combined(answers or [inconclusive("the specification has no property")])
     if answer.outcome != VIOLATED and (failed := why_nodes_failed(_failures(source, run))):
-        answer = replace(inconclusive(failed), details=answer.details, checked=answer.checked)
+        answer = replace(
+            inconclusive(failed), details=answer.details, checked=answer.checked, properties=answer.properties
+        )
     seed = getattr(source, "seed", None)
     given = (spec.always if spec.check is None else spec.check) if is_spec else model
     return replace(answer, seed=getattr(run, "seed", None) if seed is None else seed, run=run, model=given, spec=spec)
@@ -125,7 +131,11 @@ def _combined(answers: Sequence[CheckResult]) -> CheckResult:
         for answer in answers:
             if answer.outcome == outcome:
                 return replace(answer, checked=checked)
-    return replace(answers[0], sentence="; ".join(answer.sentence for answer in answers), checked=checked)
+    if len(answers) == 1:
+        return answers[0]
+    properties = tuple(name for answer in answers for name in answer.properties)
+    scopes = dict.fromkeys(answer.finding.removeprefix("(").removesuffix(")") for answer in answers)
+    return replace(answers[0], finding=f"({'; '.join(scopes)})", checked=checked, properties=properties)
 
 
 def _check_observations(source: Any, run: Any, spec: Specification, strict: bool, steps_max: int) -> CheckResult:
@@ -139,7 +149,7 @@ def _check_observations(source: Any, run: Any, spec: Specification, strict: bool
         return check_deliveries(run.deliveries, run, spec)
     validate_depth(source, spec.initial)
     if isinstance(spec.check, Replied):
-        return _check_function(as_calls(source, spec.kinds), spec)
+        return replace(_check_function(as_calls(source, spec.kinds), spec), properties=(spec.check_name,))
     history = prepare_history(source, spec.check, spec.kinds)
     return check_history(
         history, spec.check, spec.consistency, strict=strict, steps_max=steps_max, initial=spec.initial
@@ -154,7 +164,7 @@ def _check_function(history: History, spec: Specification) -> CheckResult:
         return CheckResult("not", violation, checked=checked)
     if reason := why_nothing_completed(history):
         return inconclusive(reason, seen)
-    return CheckResult("fine", f"the history passes the check {spec.check_name!r}", checked=checked)
+    return CheckResult("fine", f"({plural(len(history), 'operation')})", checked=checked)
 
 
 def _check_predicate(run: Any, argument: str, predicate: Predicate, names: Sequence[str]) -> CheckResult:
@@ -162,8 +172,8 @@ def _check_predicate(run: Any, argument: str, predicate: Predicate, names: Seque
     apps = getattr(run, "running_instances", run.instances)()
     checked = CheckCoverage((name_of(predicate),), seen={"nodes": len(apps)})
     if apps and satisfies(argument, predicate, apps, names):
-        return CheckResult("fine", f"{name_of(predicate)} is true", checked=checked)
-    return replace(inconclusive(open_predicate(argument, predicate)), checked=checked)
+        return CheckResult("fine", _PRESENT_STATE, checked=checked, properties=checked.properties)
+    return replace(inconclusive(open_predicate(argument, predicate)), checked=checked, properties=checked.properties)
 
 
 def _check_invariant(run: Any, function: Callable[[Any], object], name: str) -> CheckResult:
@@ -180,4 +190,4 @@ def _check_invariant(run: Any, function: Callable[[Any], object], name: str) -> 
             raise
         return inconclusive(f"the invariant needs {error.args[0]}, which is not running", seen)
     checked = CheckCoverage((name,), seen=seen)
-    return CheckResult("not" if violation else "fine", violation or "the invariant holds", checked=checked)
+    return CheckResult("not" if violation else "fine", violation or _PRESENT_STATE, checked=checked)

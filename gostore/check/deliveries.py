@@ -62,8 +62,8 @@ def order(deliveries: Sequence[Delivery]) -> DeliveryViolation | None:
             pair = (freeze(first.value), freeze(second.value))
             theirs = [delivery for delivery in lists[other] if freeze(delivery.value) in pair]
             return DeliveryViolation(
-                f"{node} delivered {show_value(first.value)} before {show_value(second.value)}, {other} the other way "
-                "round",
+                f"{node} delivered {show_value(first.value)} before {show_value(second.value)}, but {other} delivered "
+                "them in the opposite order",
                 second.time_s,
                 (*theirs, first, second),
             )

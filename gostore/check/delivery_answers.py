@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from typing import Any
 
 from gostore.check.broadcasts import BroadcastRun
@@ -34,7 +35,12 @@ def check_deliveries(given: Iterable[Any], run: Any, spec: Specification, *, end
     """
     name = spec.check_name
     if not is_delivery_check(spec.check):
-        raise BadRequest(f"there is no check {name!r} of deliveries; there are {', '.join(DELIVERY_CHECKS)}")
+        raise BadRequest(f"{name!r} is not a property of deliveries; choose one of {', '.join(DELIVERY_CHECKS)}")
+    return replace(_evaluate(given, run, spec, ended=ended), properties=(name,))
+
+
+def _evaluate(given: Iterable[Any], run: Any, spec: Specification, *, ended: bool) -> CheckResult:
+    name = spec.check_name
     deliveries = list(given)
     seen = {"deliveries": len(deliveries), "delivering_nodes": len({delivery.node for delivery in deliveries})}
     if forgotten := getattr(given, "forgotten", 0):
@@ -89,6 +95,5 @@ def _answer(name: str, violation: DeliveryViolation | None, seen: dict[str, int]
     checked = CheckCoverage((name,), seen=seen)
     if violation is not None:
         return CheckResult("not", violation.text, time_s=violation.time_s, about=violation.about, checked=checked)
-    return CheckResult(
-        "fine", f"the deliveries pass the check {name!r}{warning and ', but '}{warning}", checked=checked
-    )
+    count = f"{seen['deliveries']:,} {'delivery' if seen['deliveries'] == 1 else 'deliveries'}"
+    return CheckResult("fine", f"({count}{warning and ', but '}{warning})", checked=checked)

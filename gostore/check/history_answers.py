@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
@@ -34,7 +35,8 @@ from gostore.check.txn.register_checker import check_registers
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.violation_summary import links_of, summarize_violation
 from gostore.core.errors import BadRequest
-from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage
+from gostore.core.plural import plural
+from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, consistency_term
 from gostore.system.files.input_limits import deep_values
 
 _OF_TRANSACTIONS: Final = (TRANSACTIONS, REGISTERS)
@@ -141,20 +143,29 @@ def answer_for(history: History, result: HistoryResult, strict: bool, steps_max:
         verdict, is_violated = result.level or SERIALIZABLE, result.verdict.value == "not"
     else:
         name, verdict, is_violated = LINEARIZABLE, LINEARIZABLE, result.verdict.value == "not"
+    is_lock = isinstance(result, Linearizability) and result.model == "lock"
+    term = "lock" if is_lock else consistency_term(name)
     common: dict[str, Any] = {
         "initial": None if result.initial is MODELS_OWN else result.initial,
         "checked": history_coverage(history, result, strict, steps_max),
         "consistency": name,
-        "figures": result.figures(),
+        "metrics": result.figures(),
+        "properties": (term,),
     }
     if is_violated:
-        sentence, time_s, about = summarize_violation(history, result)
+        text, time_s, about, anomaly = summarize_violation(history, result)
         links = links_of(result, about)
-        return CheckResult("not", sentence, MultilineText(result.text()), time_s, about=about, links=links, **common)
+        common["properties"] = (f"{term} ({anomaly})" if anomaly else term,)
+        return CheckResult("not", text, MultilineText(result.text()), time_s, about=about, links=links, **common)
     if reason := why_history_inconclusive(history, result):
         return replace(inconclusive(reason), details="" if result.fine else MultilineText(result.text()), **common)
-    is_lock = isinstance(result, Linearizability) and result.model == "lock"
-    return CheckResult(verdict, "fine: never two inside" if is_lock else result.text(), **common)
+    size = plural(len(history), "operation") if is_lock else _size_of(result)
+    return CheckResult(verdict, f"({size})", **common)
+
+
+def _size_of(result: HistoryResult) -> str:
+    """Return what the first line of a checker's text says after its verdict, without nested parentheses."""
+    return re.sub(r" \((.*?)\)(?=;|$)", r"; \1", result.text().partition(": ")[2], count=1)
 
 
 def _strongest(history: History, model: Any, steps_max: int, initial: Any) -> CheckResult:
@@ -166,15 +177,17 @@ def _strongest(history: History, model: Any, steps_max: int, initial: Any) -> Ch
     best: list[str] = []
     for name in names:
         if (stronger := next((one for one in best if implies(one, name)), None)) is not None:
-            sentence = f"{name}: implied by {stronger}"
-            models[name] = replace(models[stronger], verdict=name, consistency=name, sentence=sentence)
+            models[name] = replace(
+                models[stronger], verdict=name, consistency=name, finding=f"(implied by {consistency_term(stronger)})",
+                properties=(consistency_term(name),),
+            )  # fmt: skip
             continue
         models[name] = check_history(history, model, name, strict=False, steps_max=steps_max, initial=initial)
         best += [name] * (models[name].outcome == HOLDS)
     for name, answer in models.items():  # a model is violated if a weaker one is
         weaker = (other for other in models.values() if other.outcome == VIOLATED and implies(name, other.consistency))
         if answer.outcome == INCONCLUSIVE and (violated := next(weaker, None)) is not None:
-            models[name] = replace(violated, consistency=name)
+            models[name] = replace(violated, consistency=name, properties=(consistency_term(name),))
     return _summary(models, best)
 
 
@@ -183,19 +196,22 @@ def _summary(models: Mapping[str, CheckResult], best: list[str]) -> CheckResult:
     violated = [name for name, answer in models.items() if answer.outcome == VIOLATED]
     undecided = [name for name, answer in models.items() if answer.outcome == INCONCLUSIVE]
     width = max(map(len, models))
-    table = "\n".join(f"{name:<{width}}  {answer.outcome:<12}  {answer.sentence}" for name, answer in models.items())
+    table = "\n".join(
+        f"{name:<{width}}  {answer.outcome:<12}  {answer.reason or answer.finding}" for name, answer in models.items()
+    )
     basis = models[(best or undecided or violated)[-1]]
     checked = CheckCoverage(
         tuple(name for name in models if name not in undecided), basis.checked.bounds, basis.checked.seen
     )
-    figures = {**basis.figures, "models": {name: answer.outcome for name, answer in models.items()}}
+    metrics = {**basis.metrics, "models": {name: answer.outcome for name, answer in models.items()}}
     name = " and ".join(best)
     summary = replace(
-        basis, details=MultilineText(table), models=models, checked=checked, figures=figures, consistency=name
+        basis, details=MultilineText(table), models=models, checked=checked, metrics=metrics, consistency=name
     )
     if not best:
-        return summary if undecided else replace(summary, sentence=f"no consistency model holds; {basis.sentence}")
-    weakest = weakest_of(violated)
-    parts = [f"strongest model: {name}", *([f"not {' and not '.join(weakest)}"] if weakest else [])]
-    parts += [f"undecided: {', '.join(undecided)}"] if undecided else []
-    return replace(summary, verdict=name, sentence="; ".join(parts))
+        return summary if undecided else replace(summary, finding=f"no consistency model holds; {basis.finding}")
+    parts = ["the strongest models that hold" if len(best) > 1 else "the strongest model that holds"]
+    for label, names in (("violated", weakest_of(violated)), ("undecided", undecided)):
+        parts += [f"{label}: {', '.join(map(consistency_term, names))}"] if names else []
+    terms = tuple(map(consistency_term, best))
+    return replace(summary, verdict=name, finding=f"({'; '.join(parts)})", properties=terms)

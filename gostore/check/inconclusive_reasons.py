@@ -39,7 +39,7 @@ def why_history_inconclusive(history: History, result: HistoryResult) -> str:
         return result.doubts[0]
     if isinstance(result, Consistency):
         return result.remark
-    return "the check found no answer within its step budget; try a larger steps_max (--steps)"
+    return "the search reached its step budget; raise steps_max (--steps)"
 
 
 def why_nothing_completed(history: History) -> str:

@@ -373,8 +373,6 @@ SHOWN_MAX: Final = 60
 
 
 def show_value(value: Any) -> str:
-    if value is None:
-        return "nothing"
     text = f'"{value}"' if isinstance(value, str) else stable_repr(value, sys.maxsize)
     half = SHOWN_MAX // 2
     return text if len(text) <= SHOWN_MAX else f"{text[: half - 1]}…{text[-half:]}"

@@ -1,6 +1,6 @@
 """The result of ``gs.check``.
 
-It is true if the property holds. Otherwise its text is a one-sentence summary with the seed and the time, ``details``
+It is true if the property holds. Its text is a one-line summary, with the seed and the time of a violation. ``details``
 holds the full explanation, ``diagram()`` draws the operations that contradict each other, and ``space_time()`` draws
 the run at the time of the violation.
 """
@@ -16,8 +16,9 @@ from gostore.check.consistency.hierarchy import weakest_of
 from gostore.check.history import Operation
 from gostore.check.specification import Specification
 from gostore.check.violation_summary import Link
+from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest
-from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, CheckOutcome, Verdict
+from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, CheckOutcome, Verdict, verdict_line
 from gostore.lazy_views import load_view
 
 _OUTCOMES: Final[Mapping[str, CheckOutcome]] = {"not": VIOLATED, "unknown": INCONCLUSIVE}
@@ -33,20 +34,24 @@ class MultilineText(str):
         return str(self)
 
 
+@renamed_members(sentence="description", fine="holds", figures="metrics")
 @dataclass(frozen=True, slots=True, repr=False)
 class CheckResult(Verdict):
     """The result of ``gs.check``. It is true if the property holds, and false if it is violated or was not decided.
 
-    ``outcome`` is "holds", "violated" or "inconclusive". ``verdict`` gives the same in the checker's terms:
-    the name of the consistency model, or ``fine``; ``not``; or ``unknown``. ``sentence`` is a one-line summary, and
-    ``details`` the full explanation.
+    It has the members of every :class:`~gostore.core.verdict.Verdict`.
     """
 
     verdict: str
-    sentence: str
+    """The outcome as ``--json`` gives it: the name of the consistency model or ``fine``; ``not``; or ``unknown``."""
+    finding: str
+    """The violation, or the scope within which the property holds."""
     details: str = ""
+    """The full explanation, such as a timeline of the operations that contradict each other."""
     time_s: float | None = None
+    """The time of the violation, if it is known."""
     seed: int | str | None = None
+    """The seed of the simulated run, or None."""
     run: Any = None
     initial: Any = None
     """The initial value of a register or store, if the check used one other than the model's default."""
@@ -66,8 +71,10 @@ class CheckResult(Verdict):
     """For ``consistency="strongest"``, the result for each consistency model, from the strongest to the weakest."""
     links: tuple[Link, ...] = ()
     """The dependencies among the operations in ``about``, such as a write and a read that returned its value."""
-    figures: Mapping[str, Any] = field(default_factory=dict)
+    metrics: Mapping[str, Any] = field(default_factory=dict)
     """The statistics of the check of a history, which ``gostore check --json`` prints."""
+    properties: tuple[str, ...] = ()
+    """The properties that ``summary`` names. Unlike those of ``checked``, they may not have been evaluated."""
 
     @property
     def outcome(self) -> CheckOutcome:
@@ -75,19 +82,35 @@ class CheckResult(Verdict):
         return _OUTCOMES.get(self.verdict, HOLDS)
 
     @property
-    def fine(self) -> bool:
+    def holds(self) -> bool:
         """Whether the property holds. This is false if the check is inconclusive."""
         return self.outcome == HOLDS
 
+    @property
+    def violation(self) -> str:
+        """The description of the violation, or "" if there is none."""
+        return self.finding if self.outcome == VIOLATED else ""
+
+    @property
+    def summary(self) -> str:
+        """The verdict in one line: the outcome, the property, and the violation, the reason or the scope."""
+        detail = self.reason or self.finding.removeprefix(f"not {self.consistency}: ")
+        return verdict_line(self.outcome, self.properties, detail)
+
+    @property
+    def description(self) -> str:
+        """The description of the violation or, if there is none, the summary."""
+        return self.violation or self.summary
+
     def __str__(self) -> str:
         where = [f"seed {self.seed}"] if self.seed is not None else []
-        where += [f"{self.time_s:.3f} s"] if self.time_s is not None else []
-        return f"{', '.join(where)}: {self.sentence}" if where and not self.fine else self.sentence
+        where += [f"at {self.time_s:.3f} s"] if self.time_s is not None else []
+        return f"{self.summary} ({', '.join(where)})" if where and not self.holds else self.summary
 
     __repr__ = __str__
 
     def turning_point(self) -> Any:
-        """Find the step after which the violation became unavoidable, whatever the order of the remaining messages.
+        """Find the step after which the violation became unavoidable, in every interleaving of the remaining steps.
 
         This works for runs of a protocol class, which it replays. Raises :class:`BadRequest` if there is no violation,
         or if the result does not come from such a run.
@@ -99,8 +122,8 @@ class CheckResult(Verdict):
     def situations(self) -> Any:
         """Report which conditions that trigger common bugs occurred in this run, and which never did.
 
-        For example, a protocol class that forgets its vote passes every run without a power cut. In a notebook, each
-        condition has a button that makes it happen. Raises :class:`BadRequest` if no protocol cluster recorded the
+        For example, a protocol class that forgets its vote passes every run without a crash. In a notebook, each
+        condition has a button that shows an example. Raises :class:`BadRequest` if no protocol cluster recorded the
         history.
         """
         if not hasattr(self.run, "situations"):
@@ -117,7 +140,7 @@ class CheckResult(Verdict):
         answer = self.models[weakest[0]] if weakest else self
         if not answer.about or not all(isinstance(fact, Operation) for fact in answer.about):
             raise BadRequest("diagram() shows the operations of a history that violate a model; try space_time()")
-        return load_view("HistoryDiagram", "diagram")(answer.sentence, answer.about, answer.links)
+        return load_view("HistoryDiagram", "diagram")(answer.violation, answer.about, answer.links)
 
     def space_time(self, **options: Any) -> Any:
         """Return the space-time diagram of the events that led to the violation, or of the run if there is none.
@@ -133,9 +156,9 @@ class CheckResult(Verdict):
             options.setdefault("analyse", self.turning_point if self.outcome == VIOLATED else None)
         if self.outcome != VIOLATED:
             return self.run.space_time(**options)
-        return self.run.explain(self.sentence, self.time_s, about=self.about, **options)
+        return self.run.explain(self.violation, self.time_s, about=self.about, **options)
 
 
 def inconclusive(reason: str, seen: Mapping[str, int] | None = None) -> CheckResult:
     """Return the result of a check that cannot tell, with its reason and the counts of what it has seen."""
-    return CheckResult("unknown", f"inconclusive: {reason}", reason=reason, checked=CheckCoverage(seen=seen or {}))
+    return CheckResult("unknown", "", reason=reason, checked=CheckCoverage(seen=seen or {}))

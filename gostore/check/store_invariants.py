@@ -27,6 +27,8 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.models import FrozenValue, freeze, show_operation, show_value
 from gostore.core.events import Event
+from gostore.core.plural import plural
+from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, outcome_of, verdict_line
 
 if TYPE_CHECKING:
     from gostore.trace import Journal
@@ -87,7 +89,14 @@ class JournalResult:
     events: int
 
     def text(self) -> str:
-        lines = [f"{self.verdict.value} after {self.events:,} events"]
+        outcome = outcome_of(self.violations, "".join(self.gaps))
+        details = {
+            HOLDS: f"({self.events:,} events)",
+            VIOLATED: f"{plural(len(self.violations), 'violation')} in {self.events:,} events",
+            INCONCLUSIVE: "events are missing from the journal",
+        }
+        names = [violation.invariant for violation in self.violations] or ["the invariants of the store"]
+        lines = [verdict_line(outcome, names, details[outcome])]
         return "\n".join(
             lines + [f"  {violation}" for violation in self.violations] + [f"  {gap}" for gap in self.gaps]
         )
@@ -199,29 +208,29 @@ def standard_invariants() -> list[Invariant]:
     return [
         _Agreement(
             "one master per epoch", ("master",), ("epoch",), lambda event: event.data["member"],
-            "in epoch {epoch} the master is {before} and {now}",
+            "nodes disagree about the master of epoch {epoch}: {before} and {now}",
         ),
         _Agreement(
             "equal views", ("view",), ("epoch",), lambda event: sorted(event.data["online"]),
-            "in epoch {epoch} these are online: {before} and {now}",
+            "nodes disagree about the online members in epoch {epoch}: {before} and {now}",
         ),
         _Agreement(
             "equal members", ("member",), ("epoch", "member"), lambda event: event.data["state"],
-            "epoch {epoch} made {member} {before} and {now}",
+            "nodes disagree about the state of {member} in epoch {epoch}: {before} and {now}",
         ),
         EpochMonotonicity(),
         _Agreement(  # the primary is the node that publishes the configuration of the generation
             "one primary per generation", ("shard_primary",), ("shard", "generation"), lambda event: event.node,
-            "generation {generation} of shard {shard} has the primaries {before} and {now}",
+            "generation {generation} of shard {shard} has two primaries: {before} and {now}",
         ),
         _Agreement(  # Raft, figure 3: election safety
             "one leader per term", ("raft_leader",), ("group", "term"), lambda event: event.data["leader"],
-            "term {term} of {group} has the leaders {before} and {now}",
+            "term {term} of {group} has two leaders: {before} and {now}",
         ),
         _Agreement(  # a committed entry is never replaced by a different one
             "one commit per index", ("commit",), ("shard", "index"),
             lambda event: [event.data["container"], *event.data["keys"]],
-            "index {index} of shard {shard} wrote {before} and {now}",
+            "two different entries were committed at index {index} of shard {shard}: {before} and {now}",
         ),
     ]  # fmt: skip
 

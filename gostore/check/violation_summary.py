@@ -11,6 +11,7 @@ from gostore.check.builtin_models import ACQUIRE, RELEASE
 from gostore.check.consistency.result import Consistency
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.inconclusive_reasons import HistoryResult
+from gostore.check.initial_value import MODELS_OWN
 from gostore.check.linearizability.checker import KeyVerdict, Verdict
 from gostore.check.linearizability.counterexample import Counterexample
 from gostore.check.models import show_operation, show_value
@@ -23,8 +24,15 @@ OTHERS_SHOWN_MAX: Final = 3
 LINES_SHOWN_MAX: Final = 4
 """The most dependencies of an anomaly that a summary lists."""
 
-ViolationSummary = tuple[str, float | None, tuple[Operation, ...]]
-"""The summary of a violation: (description, time in seconds, the operations that contradict each other)."""
+
+class ViolationSummary(NamedTuple):
+    """The description of a violation, its time, and the operations that contradict each other."""
+
+    text: str
+    time_s: float | None
+    about: tuple[Operation, ...]
+    anomaly: str = ""
+    """The standard name of this kind of violation, such as "stale read", if ``text`` does not contain it."""
 
 
 class Link(NamedTuple):
@@ -57,10 +65,11 @@ def _summarize_anomaly(history: History, result: Serializability) -> ViolationSu
     about = tuple(operation for operation in history if f"T{operation.id}" in names)
     lines = anomaly.text.splitlines()
     if not result.level:
-        return lines[0], None, about
+        return ViolationSummary(lines[0], None, about)
     shown = lines if len(lines) <= LINES_SHOWN_MAX else [*lines[:LINES_SHOWN_MAX], "..."]
     times_s = [operation.returned_s for operation in about if operation.returned_s is not None]
-    return f"not {result.level}: {anomaly.title} ({'; '.join(shown)})", max(times_s, default=None), about
+    text = f"not {result.level}: {anomaly.title} ({'; '.join(shown)})"
+    return ViolationSummary(text, max(times_s, default=None), about)
 
 
 def summarize_violation(history: History, result: HistoryResult) -> ViolationSummary:
@@ -70,8 +79,9 @@ def summarize_violation(history: History, result: HistoryResult) -> ViolationSum
     if isinstance(result, Consistency):
         assert result.violation is not None, "only the model checker asks for a verdict without a counterexample"
         violation = result.violation
-        return f"not {result.name}: {violation.sentence()}", violation.last.returned_s, violation.operations
-    if result.model == "lock" and (found := _both_inside(history) or _foreign_release(history)) is not None:
+        text = f"not {result.name}: {violation.sentence()}"
+        return ViolationSummary(text, violation.last.returned_s, violation.operations)
+    if result.model == "lock" and (found := _two_holders(history) or _foreign_release(history)) is not None:
         return found
     key = next(key for key in result.keys if key.verdict is Verdict.NOT)
     return _impossible(history, key, result.initial)
@@ -95,11 +105,12 @@ def _lock_moments(history: History) -> Iterator[tuple[Operation, list[Operation]
             holders[:] = [holder for holder in holders if client_of(holder) != client_of(operation)]
 
 
-def _both_inside(history: History) -> ViolationSummary | None:
+def _two_holders(history: History) -> ViolationSummary | None:
     """Describe the first time at which two clients certainly hold the same lock, or return None if there is none."""
     for operation, holders in _lock_moments(history):
         if operation.kind in ACQUIRE and holders and (first := holders[-1]).process != operation.process:
-            return f"{first.process} and {operation.process} are both inside", operation.returned_s, (first, operation)
+            text = f"{first.process} and {operation.process} both hold the lock"
+            return ViolationSummary(text, operation.returned_s, (first, operation))
     return None
 
 
@@ -110,16 +121,16 @@ def _foreign_release(history: History) -> ViolationSummary | None:
     for operation, holders in _lock_moments(history):
         if operation.known and holders and (repr(operation.key), client_of(operation)) not in acquirers:
             sentence = f"{operation.process} released the lock that {holders[-1].process} had acquired"
-            return sentence, operation.returned_s, (holders[-1], operation)
+            return ViolationSummary(sentence, operation.returned_s, (holders[-1], operation))
     return None
 
 
 def _expected_value(
     history: History, counterexample: Counterexample, odd: Operation, first: Any
 ) -> tuple[str, list[Operation]]:
-    """Describe the value that the incorrect read ``odd`` should have returned, and list the operation that shows it.
+    """Return a clause on the value that the incorrect read ``odd`` should have returned, and the operation showing it.
 
-    The description is empty if no such value is found.
+    The clause is empty if no such value is found.
     """
     shown, state = show_value(odd.result), counterexample.states[0]
     ended = [o for o in history if o.known and o.key == odd.key and (o.returned or 0) < odd.invoked]
@@ -130,19 +141,30 @@ def _expected_value(
             for operation, value in values:
                 fits = operation in counterexample.operations if near else value == state
                 if operation.kind == kind and value != shown and fits:
-                    who = "" if kind == "write" else f"{operation.process} had read "
-                    return f"{who}{value}{' had been written' if kind == 'write' else ''}", [operation]
+                    earlier = (
+                        f"write({value}) had completed" if kind == "write" else f"{operation.process} had read {value}"
+                    )
+                    return f" after {earlier}", [operation]
     written = [state, *(show_value(o.argument) for o in counterexample.operations if o.kind == "write")]
     other = next((value for value in written if value != shown), None)
     if other is None:
         return "", []
-    return f"{other} {'was there at first' if other == show_value(first) else 'had been written'}", []
+    if other == show_value(None if first is MODELS_OWN else first):
+        return f", although the initial value was {other}", []
+    return f", although {other} had been written", []
+
+
+def _is_stale(history: History, read: Operation, newer: Operation, first: Any) -> bool:
+    """Return whether ``read`` returned the initial value, or that of a write which began before ``newer`` ended."""
+    writes = (o for o in history if o.kind == "write" and o.key == read.key and o.outcome is not Outcome.FAIL)
+    older = [o.argument for o in writes if o.invoked < (newer.returned or 0)]
+    return read.result == (None if first is MODELS_OWN else first) or read.result in older
 
 
 def _impossible(history: History, key: KeyVerdict, first: Any) -> ViolationSummary:
     counterexample = key.counterexample
     if counterexample is None:
-        return f"{key.operations} operations have no order that explains their results", None, ()
+        return ViolationSummary(f"no order of the {key.operations} operations explains their results", None, ())
     completed = [o for o in counterexample.operations if o.outcome is Outcome.OK]
     last = max(completed, key=lambda o: o.returned or 0) if completed else counterexample.operations[-1]
     reads = [o for o in completed if o.result is not None] or [last]
@@ -156,11 +178,12 @@ def _impossible(history: History, key: KeyVerdict, first: Any) -> ViolationSumma
         if there:
             what = f"{show_value(odd.result)}{of.replace(' of ', ' from ', 1)}"
             about = (*(o for o in source if o not in counterexample.operations), *counterexample.operations)
-            return f"{odd.process} read {what}, although {there}", odd.returned_s, about
+            anomaly = "stale read" if source and _is_stale(history, odd, source[0], first) else ""
+            return ViolationSummary(f"{odd.process} read {what}{there}", odd.returned_s, about, anomaly)
     others = [o for o in counterexample.operations if o is not odd]
     start = f"the state before {'these operations' if others else 'it'} was {' or '.join(counterexample.states)}"
     sentence = f"{odd.process}'s {description} is impossible{_context(odd, others)}; {start}"
-    return sentence, odd.returned_s, counterexample.operations
+    return ViolationSummary(sentence, odd.returned_s, counterexample.operations)
 
 
 def _context(odd: Operation, others: Sequence[Operation]) -> str:

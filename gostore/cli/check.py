@@ -117,8 +117,7 @@ def check(
         history, custom_model or model, consistency, strict=strict, steps_max=steps, initial=first_value
     )
     wall_s = round(time.perf_counter() - begin, 6)
-    lines_shown = [answer.details] if answer.details else []
-    lines_shown += [answer.sentence] if answer.outcome != VIOLATED or answer.models else []
+    lines_shown = [answer.summary, *filter(None, [answer.details])]
     click.echo(escape_control_characters("\n".join(lines_shown), lines=True))
     if diagram is not None and any(one.about for one in (answer, *answer.models.values())):
         answer.diagram().save(diagram)
@@ -126,7 +125,7 @@ def check(
         click.echo(f"{diagram} was not written: there are no contradicting operations to draw", err=True)
     summary: dict[str, Any] = {"verdict": answer.verdict, "ops": len(history), "wall_s": wall_s, "file": str(file)}
     summary |= {"model": history.model, "consistency": answer.consistency}
-    print_json(summary | dict(answer.figures) | answer.verdict_fields())
+    print_json(summary | dict(answer.metrics) | answer.verdict_fields())
     if not answer:
         sys.exit(NOT_FINE if answer.outcome == VIOLATED else UNKNOWN)
 

@@ -30,7 +30,8 @@ from gostore.core.verdict import EXIT_STATUS
     "profile",
     default="swarm",
     show_default=True,
-    help="The fault profile: none, crash, network, promised, swarm, disks or busy.",
+    help="The fault profile: none, crash, network, promised (only faults that cause no false suspicion), "
+    "swarm (a random subset for each seed), disks or busy.",
 )
 @click.option(
     "--replication", default="raft", show_default=True, type=click.Choice(["raft", "primary_backup", "quorum"]),
@@ -47,7 +48,7 @@ from gostore.core.verdict import EXIT_STATUS
     "--jobs", default=1, show_default=True, type=click.IntRange(min=0), help="Number of processes; 0: one per CPU core."
 )
 @click.option(
-    "--tally", metavar="FILE", type=FILE,
+    "--results", "--tally", "tally", metavar="FILE", type=FILE,
     help="Record each finished run in this file, and skip the seeds that it already has for this commit.",
 )  # fmt: skip
 @click.option(

@@ -16,21 +16,40 @@ DASHES = ("\N{EN DASH}", "\N{EM DASH}")
 
 @click.command(context_settings={"ignore_unknown_options": False})
 @click.option("-w", "--workload", "name", required=True, metavar="NAME", help="echo, unique-ids, broadcast, ...")
-@click.option("--nodes", "--node-count", default=5, show_default=True, type=click.IntRange(1, 100))
+@click.option(
+    "--nodes", "--node-count", default=5, show_default=True, type=click.IntRange(1, 100), help="Number of nodes."
+)
 @click.option("--seconds", "--time-limit", default=20.0, show_default=True, type=float, help="Duration of the test.")
 @click.option("--rate", default=5.0, show_default=True, type=float, help="Requests per second, in total.")
 @click.option("--concurrency", metavar="N", help="Number of clients; 2n: two per node. [default: set by the workload]")
 @click.option("--latency", default=0.0, show_default=True, type=float, metavar="MS", help="Latency between nodes.")
 @click.option(
-    "--latency-dist", default="constant", show_default=True, type=click.Choice(["constant", "uniform", "exponential"])
-)
+    "--latency-dist", default="constant", show_default=True, type=click.Choice(["constant", "uniform", "exponential"]),
+    help="The distribution of message delays, whose mean is --latency.",
+)  # fmt: skip
 @click.option(
     "--faults", "--nemesis", default="", metavar="NAME,...",
     help="Faults to inject: partition, kill, pause, power_cut, loss, delay, duplicate, members.",
 )  # fmt: skip
-@click.option("--interval", "--nemesis-interval", default=10.0, show_default=True, type=float, metavar="SECONDS")
+@click.option(
+    "--interval",
+    "--nemesis-interval",
+    default=10.0,
+    show_default=True,
+    type=float,
+    metavar="SECONDS",
+    help="Mean time until a fault starts or ends.",
+)
 @click.option("--topology", default="grid", show_default=True, help="grid, line, tree, tree2, tree3, tree4 or total.")
-@click.option("--consistency-model", "--consistency-models", default="strict-serializable", show_default=True)
+@click.option(
+    "--consistency-model",
+    "--consistency-models",
+    "--consistency",
+    "consistency_model",
+    default="strict-serializable",
+    show_default=True,
+    help="The isolation level that transactional workloads must satisfy.",
+)
 @click.option(
     "--key-count",
     default=10,
@@ -38,10 +57,24 @@ DASHES = ("\N{EN DASH}", "\N{EM DASH}")
     type=click.IntRange(1, 1000),
     help="Number of keys that transactions use.",
 )
-@click.option("--max-txn-length", default=4, show_default=True, type=click.IntRange(1, 100))
-@click.option("--max-writes-per-key", default=16, show_default=True, type=click.IntRange(1, 10_000))
+@click.option(
+    "--max-txn-length",
+    default=4,
+    show_default=True,
+    type=click.IntRange(1, 100),
+    help="Maximum number of steps in a transaction.",
+)
+@click.option(
+    "--max-writes-per-key",
+    default=16,
+    show_default=True,
+    type=click.IntRange(1, 10_000),
+    help="Number of writes after which transactions replace a key with a new one.",
+)
 @click.option("--availability", metavar="SHARE", help="The share of requests that must succeed: 0 to 1, or total.")
-@click.option("--twice", is_flag=True, help="Run twice with the same seed, and compare the runs.")
+@click.option(
+    "--check-determinism", "--twice", "twice", is_flag=True, help="Run twice with the same seed, and compare the runs."
+)
 @seed_option
 @click.option(
     "--save", metavar="DIR", type=FOLDER,
@@ -72,7 +105,7 @@ def test(
         max_txn_length=max_txn_length, max_writes_per_key=max_writes_per_key, availability=_share(availability),
         twice=twice, seed=seed, logs=save,
     )  # fmt: skip
-    metrics: dict[str, Any] = dict(result.figures)
+    metrics: dict[str, Any] = dict(result.metrics)
     show(metrics, title=name)
     save.mkdir(parents=True, exist_ok=True)
     result.space_time().save(save / "diagram.svg")

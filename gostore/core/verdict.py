@@ -34,8 +34,15 @@ _STANDARD_TERMS: Final = {
     **{model: f"linearizability of the {model}" for model in ("register", "queue", "set", "log", "counter")},
     "key_value": "linearizability of the key-value store",
     "transactions": "serializability",
+    "linearizable": "linearizability",
+    "sequential": "sequential consistency",
+    "monotonic-reads": "monotonic reads",
+    "strict-serializable": "strict serializability",
+    "serializable": "serializability",
+    **{level: level.replace("-", " ") for level in ("snapshot-isolation", "repeatable-read")},
+    **{level: level.replace("-", " ") for level in ("read-committed", "read-uncommitted")},
 }
-"""The textbook's name of each property that the argument ``check`` selects with a shorter word."""
+"""The textbook's name of each property that the arguments ``check`` and ``consistency`` select with another word."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,6 +130,11 @@ def outcome_of(violation: object, reason: str) -> CheckOutcome:
 def property_term(name: str) -> str:
     """Return the standard term for a value of ``check``, such as "mutual exclusion" for "lock"; keep other names."""
     return _STANDARD_TERMS.get(name, name)
+
+
+def consistency_term(name: str) -> str:
+    """Return the standard term for a value of ``consistency``, where "causal" is not the order of deliveries."""
+    return "causal consistency" if name == "causal" else property_term(name)
 
 
 def verdict_line(outcome: CheckOutcome, properties: str | Iterable[str], detail: str = "") -> str:

@@ -38,16 +38,19 @@ class Explanation:
     journal: Journal
 
     def text(self) -> str:
-        lines = [f"{len(self.steps)} of {self.before} faults are enough:", *(f"    {step}" for step in self.steps)]
+        lines = [
+            f"{len(self.steps)} of {self.before} faults reproduce the failure:",
+            *(f"    {step}" for step in self.steps),
+        ]
         if self.event is not None:
-            lines.append(f"the violation occurs at event {self.event:,}: look there with --at {self.event}")
+            lines.append(f"the violation occurs at event {self.event:,}: inspect it with --at {self.event}")
         return "\n".join([*lines, "", self.glance.text(), ""])
 
     def to_dict(self) -> dict[str, Any]:
         return {
             "token": str(self.token),
             "command": f"gostore sim --replay {self.token}",
-            "cell": f'import gostore as gs; world = gs.replay("{self.token}")',
+            "cell": f'import gostore as gs; run = gs.replay("{self.token}")',
             "faults": [str(step) for step in self.steps],
             "faults_before": self.before,
             "violations": list(self.violations),

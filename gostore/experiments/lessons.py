@@ -154,12 +154,12 @@ def find(
     """
     say = say or (lambda text: print(f"\r{text:<72}", end="", flush=True))
     for seed in range(first, first + seeds):
-        say(f"seed {seed}: looking, {seed - first} of {seeds} runs done")
+        say(f"seed {seed}: searching, {seed - first} of {seeds} runs done")
         lesson = run_scenario(seed, schedule, db=db)
         if lesson.drawable:
-            say(f"seed {seed}: a client got a wrong answer\n")
+            say(f"seed {seed}: found a stale read\n")
             return lesson
-    say(f"nothing wrong in {seeds} runs, seeds {first} to {first + seeds - 1}\n")
+    say(f"no stale read in {seeds} runs, seeds {first} to {first + seeds - 1}\n")
     return None
 
 

@@ -8,7 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict, outcome_of
+from gostore.core.errors import BadRequest
+from gostore.core.plural import plural
+from gostore.core.verdict import HOLDS, CheckCoverage, CheckOutcome, Verdict, outcome_of, verdict_line
 from gostore.experiments.failure_report import Explanation, explain
 from gostore.experiments.replay import Token, replay_simulation
 from gostore.experiments.resumable import total_of
@@ -22,11 +24,27 @@ Say = Callable[[str], None]
 
 @dataclass(frozen=True, slots=True)
 class SeedsVerdict(Verdict):
-    """The combined outcome of the runs of several seeds."""
+    """The combined outcome of the runs of several seeds. ``token`` replays the first run that did not hold."""
 
     outcome: CheckOutcome
     checked: CheckCoverage
     reason: str
+    violation: str = ""
+    token: str = ""
+
+    @property
+    def summary(self) -> str:
+        """The verdict in one line."""
+        if self.outcome == HOLDS:
+            return verdict_line(HOLDS, self.checked.properties, f"({plural(self.checked.bounds['seeds'], 'seed')})")
+        return verdict_line(self.outcome, "the guarantees of the store", self.violation or self.reason)
+
+    def space_time(self, **options: Any) -> Any:
+        """Replay the first run that did not hold, and draw it. Raises :class:`BadRequest` if all runs held."""
+        if not self.token:
+            raise BadRequest("no run failed, so there is no diagram; simulate one seed with gs.simulate to see a run")
+        with replay_simulation(self.token) as again:
+            return again.space_time(**options)
 
 
 def _verdict_of(rows: Sequence[dict[str, Any]], plan: SoakPlan) -> SeedsVerdict:
@@ -35,10 +53,12 @@ def _verdict_of(rows: Sequence[dict[str, Any]], plan: SoakPlan) -> SeedsVerdict:
         total_of(row["coverage"] for row in rows), sum(row["events"] for row in rows), seeds=len(rows),
         nodes=plan.nodes, seconds=plan.seconds, faults=plan.profile,
     )  # fmt: skip
-    violated = any(row["violations"] for row in rows)
+    failed = next((row for row in rows if row["violations"]), None)
+    violation = f"seed {failed['seed']}: {failed['violations'][0]}" if failed else ""
     unknown = (f"seed {row['seed']}: {row['unknown'][0]}" for row in rows if row["unknown"])
-    reason = "" if violated else next(unknown, "" if checked.seen["operations"] else "no operation completed")
-    return SeedsVerdict(outcome_of(violated, reason), checked, reason)
+    reason = "" if failed else next(unknown, "" if checked.seen["operations"] else "no operation completed")
+    token = failed["token"] if failed else next((row["token"] for row in rows if row["unknown"]), "")
+    return SeedsVerdict(outcome_of(violation, reason), checked, reason, violation, token)
 
 
 def run_seeds(
@@ -62,7 +82,7 @@ def run_seeds(
     explanation = None
     if failed is not None and (tries or save is not None):
         if tries:
-            say(f"seed {failed['seed']}: looking for a smaller schedule")
+            say(f"seed {failed['seed']}: shrinking the fault schedule")
         explanation = explain(Token.parse(failed["token"]), tries_max=tries, progress=say)
         _show(explanation, save, say)
     elif failed is not None:
@@ -70,6 +90,8 @@ def run_seeds(
     if tally is not None:
         for summary in tallies(rows):
             say(summary.text())
+    verdict = _verdict_of(rows, plan)
+    say(verdict.summary)
     statistics: dict[str, Any] = {
         "seeds": len(rows), "virtual_s": round(sum(r["virtual_s"] for r in rows), 3),
         "wall_s": round(sum(r["wall_s"] for r in rows), 3), "events": sum(r["events"] for r in rows),
@@ -77,7 +99,7 @@ def run_seeds(
         "violations": sum(bool(r["violations"]) for r in rows), "unknown": sum(bool(r["unknown"]) for r in rows),
         "coverage": total_of(r["coverage"] for r in rows),
         "runs": rows if len(rows) == 1 else [r for r in rows if r["violations"]],
-        **_verdict_of(rows, plan).verdict_fields(),
+        **verdict.verdict_fields(),
     }  # fmt: skip
     if explanation is not None:
         statistics["replay"] = explanation.to_dict()
@@ -92,14 +114,14 @@ def replay_run(token: str, moment: int | None, save: Path | None, say: Say) -> d
     """
     again = replay_simulation(token)
     for difference in again.differences:
-        say(f"not the same: {difference}; the trace may differ")
+        say(f"warning: {difference}; the replay may diverge")
     if moment is not None:
         with again:
             say(again.at(moment).text())
     if moment is None or save is not None:
         _show(explain(again.token, tries_max=0, progress=say), save, say)
     run = again.run
-    same = "the same trace" if again.same else "ANOTHER TRACE than when the token was made"
+    same = "the replay reproduced the original run" if again.same else "the replay diverged from the original run"
     say(f"seed {run.seed}: {same}, {run.virtual_s:.1f} virtual s, {run.events:,} events")
     return {
         "seeds": 1, "virtual_s": round(run.virtual_s, 3), "wall_s": round(run.wall_s, 3), "events": run.events,
@@ -109,7 +131,7 @@ def replay_run(token: str, moment: int | None, save: Path | None, say: Say) -> d
 
 
 def _print_result(row: dict[str, Any], say: Say) -> None:
-    verdict = "VIOLATED" if row["violations"] else "unknown" if row["unknown"] else "fine"
+    verdict = outcome_of(row["violations"], "".join(row["unknown"]))
     say(f"seed {row['seed']}: {verdict}, {row['virtual_s']:.1f} virtual s, {row['events']:,} events, {row['wall_s']} s")
     for text in [*row["violations"], *row["unknown"]][:VIOLATIONS_SHOWN_MAX]:
         say(f"    {text}")
@@ -126,7 +148,7 @@ def _show(explanation: Explanation, save: Path | None, say: Say) -> None:
 def _how_to_replay(token: str) -> str:
     return (
         f"replay:           gostore sim --replay {token}\n"
-        f'in a notebook:    import gostore as gs; world = gs.replay("{token}"); world.diagram()'
+        f'in a notebook:    import gostore as gs; run = gs.replay("{token}"); run.space_time()'
     )
 
 

@@ -218,7 +218,7 @@ def _perform(cluster: SimCluster, run: Run, categories: Sequence[str]) -> None:
     except BreakpointReached:
         raise
     except SimulationError as error:
-        run.violations.append(f"the world ended: {error}")
+        run.violations.append(f"the simulation stopped with an error: {error}")
     except ExceptionGroup as errors:
         run.violations.extend(f"{type(error).__name__}: {error}" for error in _leaves(errors))
     except GoStoreError as error:
@@ -254,7 +254,7 @@ def minimise(run: Run, *, tries_max: int = 64, progress: Callable[[str], None] =
             )
             if again.violations:
                 schedule, parts = rest, max(2, parts - 1)
-                progress(f"{len(schedule)} faults are enough ({tries} runs)")
+                progress(f"{len(schedule)} faults reproduce the failure ({tries} runs)")
                 break
             if tries >= tries_max:
                 break

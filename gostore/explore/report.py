@@ -259,5 +259,5 @@ class SearchReport:
             if failure.kind == "check" and isinstance(rules.clients.judge, RequestMonitor):
                 history = history_after(config.start, rules, failure.steps)
                 judged = judged_history(history, config.check, **spec.check_options)
-                result.found = result.sentence = judged.sentence if judged.outcome == VIOLATED else violation
+                result.found = result.sentence = judged.violation if judged.outcome == VIOLATED else violation
         return result

@@ -79,7 +79,7 @@ def require(found: CheckResult, hint: str = "") -> None:
     Raises :class:`Wrong` with ``hint`` for a violation, and :class:`Inconclusive` if nothing was judged.
     """
     if found.outcome == VIOLATED:
-        raise Wrong(found.sentence, time_s=found.time_s, hint=hint, about=found.about)
+        raise Wrong(found.violation, time_s=found.time_s, hint=hint, about=found.about)
     if not found:
         raise Inconclusive(found.reason, hint=UNANSWERED)
 

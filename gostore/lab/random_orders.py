@@ -58,7 +58,7 @@ def random_orders(
             continue
         result = judge(cluster, check, **spec.check_options)
         if result.verdict == "not":
-            raise Wrong(result.sentence, time_s=result.time_s)
+            raise Wrong(result.violation, time_s=result.time_s)
         if answers and late and not crashes:
             raise Wrong(late)
 

@@ -55,7 +55,7 @@ class ClassroomFaults(AttachedFaults):
     def _check(self, word: str, name: str) -> None:
         if name not in self._here.nodes:
             raise NotSupported(
-                f"faults.{word}: {name} runs in its student's notebook and ends with it; here it can be cut off"
+                f"faults.{word}: {name} runs in a student's notebook, so only network faults apply; use faults.isolate"
             )
         self._here.faults._check(word, name)
 

@@ -35,7 +35,7 @@ class ProcessFaults(TransportFaults):
 
     def _why_not(self, kind: str) -> str:
         instead = f" ({_INSTEAD[kind]})" if kind in _INSTEAD else ""
-        return f"a cluster of processes cannot do that{instead}; a simulated cluster can"
+        return f"this fault is supported only by gs.simulate, not on real processes{instead}"
 
     def _check(self, word: str, name: str) -> None:
         life = self._cluster.process_state(name)

@@ -178,7 +178,7 @@ class GameJournal:
                 else:
                     result = check_run(self.history, check, **spec.check_options)
                 if result.verdict == "not":
-                    return result.sentence, [event for fact in result.about if (event := self._event_of(fact))]
+                    return result.violation, [event for fact in result.about if (event := self._event_of(fact))]
             case "check" if isinstance(check, Delivered) and self._delivered:
                 return now.wrong, [delivery.event for delivery in minimal_failing_subset(self._delivered, check)]
             case "always" if game.always is not None:

@@ -134,7 +134,7 @@ class RecordingReplay(ReplayResult):
             self._only_died = self._checks.find_violation(cluster) is None
             return
         if (result := self._checks.find_violation(cluster)) is not None:
-            self._violation, self.about = result.sentence, result.about
+            self._violation, self.about = result.violation, result.about
             times = [time for fact in result.about if (time := _time_of(fact)) is not None]
             self.broken_at = self._step_at(max(times, default=result.time_s or cluster.sim.now))
 

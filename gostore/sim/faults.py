@@ -100,4 +100,4 @@ class ProtocolFaults(SimFaults):
     _copy_disks = None  # type: ignore[assignment]  # marks the fault as unsupported
 
     def _why_not(self, kind: str) -> str:
-        return "only a simulated cluster of the whole store can do that, one without `protocol`"
+        return "this fault is supported only by a simulated cluster of the store, not by one that runs a protocol"

@@ -20,6 +20,7 @@ from typing import Any, Final, NoReturn
 
 from gostore.core.errors import BadRequest, NotSupported, Timeout
 from gostore.core.events import CATEGORIES, KINDS, Event
+from gostore.core.plural import plural
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 from gostore.lazy_views import load_view
 from gostore.system.gc_tuning import collection_paused
@@ -396,7 +397,7 @@ class Journal(SyncTwins):
         }
 
     def __repr__(self) -> str:
-        return "Journal()" if self.complete else "Journal(incomplete)"
+        return f"<Journal: {plural(len(self), 'event')}{'' if self.complete else ', incomplete'}>"
 
 
 def select_indexes(

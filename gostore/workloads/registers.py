@@ -86,10 +86,10 @@ class Registers(Workload):
             return judgement
         result = check_linearizable(complete, initial=None)
         if result.verdict is Verdict.UNKNOWN:
-            judgement.unknown.append("the linearizability check found no answer within its step budget")
+            judgement.unknown.append("the linearizability check reached its step budget")
         elif result.verdict is Verdict.NOT:
             answer = check(complete, initial=None)
-            text = f"not linearizable: {answer.sentence}"
+            text = f"not linearizable: {answer.violation}"
             judgement.violate(self._violated_requirement(history), text, answer.time_s)
         else:
             judgement.evaluate(*self.requirements)

@@ -8,7 +8,8 @@ from typing import Any, Final
 
 from gostore.check.history import History
 from gostore.check.result import MultilineText
-from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, CheckOutcome, Verdict
+from gostore.compat.renames import renamed_members
+from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, CheckOutcome, Verdict, verdict_line
 from gostore.programs.messages import SERVICES
 from gostore.programs.process import SILENCE_MS
 
@@ -24,19 +25,20 @@ VERDICTS: Final[Mapping[CheckOutcome, str]] = {HOLDS: "valid", VIOLATED: "invali
 """Maelstrom's word for each outcome."""
 
 
+@renamed_members(figures="metrics")
 @dataclass(frozen=True, slots=True, repr=False)
 class Result(Verdict):
     """The result of a workload run. It is true only if every requirement of the workload was evaluated and holds.
 
     ``verdict`` is ``valid``, ``invalid`` or ``unknown``, for the ``outcome`` "holds", "violated" or "inconclusive".
-    ``problems`` describes each violation, and then everything that kept the check from being complete. ``figures``
+    ``problems`` describes each violation, and then everything that kept the check from being complete. ``metrics``
     holds statistics for reports, and ``cluster`` is the simulated cluster with its events.
     """
 
     verdict: str
     workload: str
     problems: tuple[str, ...]
-    figures: Mapping[str, Any]
+    metrics: Mapping[str, Any]
     history: History
     cluster: Any
     time_s: float | None = None
@@ -55,18 +57,30 @@ class Result(Verdict):
         """Why the outcome is inconclusive. It is empty for the other outcomes."""
         return "; ".join(self.problems) if self.outcome == INCONCLUSIVE else ""
 
+    @property
+    def violation(self) -> str:
+        """The description of the first violation, or "" if there is none."""
+        return self.problems[0] if self.outcome == VIOLATED else ""
+
+    @property
+    def summary(self) -> str:
+        """The verdict in one line. It names the violated requirements, or else the workload."""
+        if self.violated:
+            return verdict_line(VIOLATED, [f"{', '.join(self.violated)} (workload {self.workload})"], self.violation)
+        detail = self.problems[0] if self.problems else f"({self.metrics['operations']:,} operations)"
+        return verdict_line(self.outcome, f"the requirements of the workload {self.workload}", detail)
+
     def __str__(self) -> str:
         more = len(self.problems) - SHOWN_MAX
-        lines = [f"{self.workload}: {self.verdict}", *self.problems[:SHOWN_MAX]]
+        rest_of_first = self.problems[0].splitlines()[1:] if self.problems else []
+        lines = [self.summary, *rest_of_first, *self.problems[1:SHOWN_MAX]]
         if more > 0:
             lines.append(f"and {more} more")
-        if self.violated:
-            lines.append(f"violated: {', '.join(self.violated)}")
-        elif self.checked.properties:
+        if self.checked.properties and not self.violated:
             lines.append(f"checked: {', '.join(self.checked.properties)}")
-        if self.checked.bounds.get("faults") and not self.figures["faults"]:
+        if self.checked.bounds.get("faults") and not self.metrics["faults"]:
             lines.append(NO_FAULT)
-        if not self.figures["watched"]:
+        if not self.metrics["watched"]:
             lines.append(UNWATCHED)
         return MultilineText("\n  ".join(lines))
 

@@ -158,9 +158,9 @@ def workload(
     result = once()
     if twice:
         runs = (result, once())
-        same = runs[0].figures["trace_sha256"] == runs[1].figures["trace_sha256"]
+        same = runs[0].metrics["trace_sha256"] == runs[1].metrics["trace_sha256"]
         result = max(runs, key=lambda run: (HOLDS, INCONCLUSIVE, VIOLATED).index(run.outcome))
-        result = replace(result, figures={**result.figures, "repeats": same})
+        result = replace(result, metrics={**result.metrics, "repeats": same})
     return result
 
 

@@ -34,4 +34,4 @@ PLANTED = {
 def judge(cluster):
     found = gs.check(cluster, "register")
     if found.outcome == "violated":
-        raise Wrong(found.sentence, time_s=found.time_s)
+        raise Wrong(found.violation, time_s=found.time_s)

@@ -32,4 +32,4 @@ PLANTED = {
 def judge(cluster):
     result = gs.check(cluster.deliveries, "consensus")
     if result.outcome == "violated":
-        raise Wrong(result.sentence, time_s=result.time_s, about=result.about)
+        raise Wrong(result.violation, time_s=result.time_s, about=result.about)

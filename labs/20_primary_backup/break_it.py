@@ -40,4 +40,4 @@ PLANTED = {
 def judge(cluster):
     found = gs.check(cluster, "key_value", initial="", kinds={"view": None})
     if found.outcome == "violated":
-        raise Wrong(found.sentence, time_s=found.time_s, about=found.about)
+        raise Wrong(found.violation, time_s=found.time_s, about=found.about)

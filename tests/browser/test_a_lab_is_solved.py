@@ -51,7 +51,7 @@ def test_a_lab_is_solved_from_its_stub_to_full_marks(tools: ModuleType, lab: Any
         page.command("application:close")
         page.run_to_end(stub)
         page.run_to_end(stub + 1)  # imports gostore, and shows two clients inside
-        assert "both inside" in page.output(stub + 1)
+        assert "both hold the lock" in page.output(stub + 1)
         page.run_to_end(check, 300)
         assert "hint: Whom has n2 asked?" in page.output(check)
         page.run_to_end(marks, 300)

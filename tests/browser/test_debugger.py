@@ -231,7 +231,7 @@ def test_every_control_works_in_jupyterlab(tools: ModuleType, lab: Any, chromium
         def is_kept() -> bool:
             notebook.command("docmanager:save")
             output = json.dumps(json.loads((lab.root / "debugger.ipynb").read_text())["cells"][1]["outputs"])
-            return "n1 and n2 are both inside" in output and "data:image/svg+xml" in output
+            return "n1 and n2 both hold the lock" in output and "data:image/svg+xml" in output
 
         tools.wait_for("the picture in the file", is_kept)
 
@@ -271,4 +271,4 @@ def _play_by_keyboard(page: DebuggerPage) -> None:
     page.press(Keys.ARROW_RIGHT)
     page.reach(2)
     choose("ask: enter", 3)
-    page.wait("the violation", lambda: page.text(".gd-wrong").startswith("n1 and n2 are both inside. You broke it"))
+    page.wait("the violation", lambda: page.text(".gd-wrong").startswith("n1 and n2 both hold the lock. You broke it"))

@@ -19,7 +19,7 @@ from gostore.core.errors import BadRequest, GoStoreError
 from tests.support.histories import requests
 
 
-def test_two_inside_is_said_in_one_sentence() -> None:
+def test_a_violation_of_mutual_exclusion_is_summarized_in_one_line() -> None:
     history = requests(
         (0.1, 0.2, "n2", "enter", [], None),
         (0.3, 0.412, "n4", "enter", [], None),
@@ -28,17 +28,19 @@ def test_two_inside_is_said_in_one_sentence() -> None:
     )
     answer = gostore.check(history, "lock")
     assert not answer
-    assert str(answer) == "seed 17, 0.412 s: n2 and n4 are both inside"
+    assert str(answer) == "Violated: mutual exclusion. n2 and n4 both hold the lock. (seed 17, at 0.412 s)"
     assert "held by n2" in answer.details
-    assert "n2 and n4 are both inside" in answer.space_time().svg()  # without a cluster: the diagram of the history
+    assert "n2 and n4 both hold the lock" in answer.space_time().svg()  # without a cluster: the diagram of the history
     polite = requests((0.1, 0.2, "n2", "enter", [], None), (0.3, 0.4, "n2", "leave", [], None),
                       (0.3, 0.412, "n4", "enter", [], None))  # fmt: skip
-    assert str(gostore.check(polite, "lock")) == "fine: never two inside"
+    assert str(gostore.check(polite, "lock")).startswith("Holds: mutual exclusion (")
 
 
-def test_what_other_objects_answer_wrongly() -> None:
+def test_violations_of_other_models_name_the_wrong_result() -> None:
     stale = requests((0, 1, "a", "write", ["x", 1], None), (2, 3, "b", "read", ["x"], 0))
-    assert str(gostore.check(stale, "register")) == ('seed 17, 3.000 s: b read 0 from "x", although 1 had been written')
+    assert str(gostore.check(stale, "register")) == (
+        'Violated: linearizability. b read 0 from "x" after write(1) had completed. (seed 17, at 3.000 s)'
+    )
     queue = requests((0, 1, "a", "put", [1], None), (2, 3, "a", "put", [2], None), (4, 5, "b", "take", [], 2))
     assert "b's dequeue -> 2 is impossible" in str(gostore.check(queue, "queue"))
     log = requests(
@@ -70,7 +72,10 @@ def test_deliveries() -> None:
     same = [Given("n1", 1), Given("n1", 2), Given("n2", 1), Given("n2", 2, 0.5)]
     assert order(same) is agreement(same) is once(same) is None
     swapped = [Given("n1", 1), Given("n1", 2), Given("n2", 2), Given("n2", 1, 0.5)]
-    assert str(gostore.check(swapped, "order")) == "0.500 s: n2 delivered 2 before 1, n1 the other way round"
+    assert (
+        str(gostore.check(swapped, "order"))
+        == "Violated: total order. n2 delivered 2 before 1, but n1 delivered them in the opposite order. (at 0.500 s)"
+    )
     assert str(gostore.check(same[:3], "agreement")) == "0.000 s: n1 delivered 2, n2 did not"
     assert "n1 delivered [1] twice" in str(gostore.check([Given("n1", [1]), Given("n1", [1])], "once"))
 
@@ -90,7 +95,7 @@ def test_a_request_that_gave_false_was_refused_and_true_is_done() -> None:
     held = [(0, 1, "a", "enter", [], True), (2, 3, "b", "leave", [], False)]
     assert gostore.check(requests(*held, (4, 5, "a", "leave", [], True), (6, 7, "b", "enter", [], True)), "lock")
     answer = gostore.check(requests(*held, (4, 5, "b", "enter", [], True)), "lock")
-    assert answer.sentence == "a and b are both inside"
+    assert answer.violation == "a and b both hold the lock"
     for model, change, read in (("counter", "add", 5), ("log", "append", [5])):
         history = [(0, 1, "a", change, [5], True), (2, 3, "a", change, [7], False)]
         assert gostore.check(requests(*history, (4, 5, "b", "read", [], read)), model)
@@ -107,7 +112,7 @@ class Cluster:
         self.history = History("requests")
         self._apps = apps
 
-    def apps(self) -> dict[str, Any]:
+    def instances(self) -> dict[str, Any]:
         return self._apps
 
 
@@ -126,33 +131,35 @@ def test_details_are_shown_as_lines() -> None:
     assert len(repr(answer.details).splitlines()) > 3
 
 
-def test_a_lock_that_is_fine_says_so() -> None:
-    assert str(gostore.check(requests((0, 1, "a", "enter", [], None)), "lock")) == "fine: never two inside"
+def test_a_correct_lock_names_its_property() -> None:
+    assert (
+        str(gostore.check(requests((0, 1, "a", "enter", [], None)), "lock")) == "Holds: mutual exclusion (1 operation)."
+    )
 
 
 def test_the_summary_places_the_other_operations_in_time() -> None:
     stale = requests((0, 1, "a", "append", ["k", "x"], None), (6, 7, "b", "get", ["k"], ""))
-    assert gostore.check(stale, "key_value").sentence == (
+    assert gostore.check(stale, "key_value").violation == (
         'b\'s get of "k" -> "" is impossible after a\'s append "x"; the state before these operations was ""'
     )
     twice = requests((0, 3, "a", "add", [1], 1), (1, 4, "b", "add", [1], 1))
-    assert "b's add 1 -> 1 is impossible concurrently with a's add 1 -> 1" in gostore.check(twice, "counter").sentence
+    assert "b's add 1 -> 1 is impossible concurrently with a's add 1 -> 1" in gostore.check(twice, "counter").violation
 
 
 @pytest.mark.parametrize(
-    ("returned", "sentence"),
+    ("returned", "violation"),
     [
-        *((holds, "the invariant holds") for holds in (None, True, "", [], (), set(), {})),
+        *((holds, "") for holds in (None, True, "", [], (), set(), {})),
         (False, "invariant does not hold"),
         (0, "invariant does not hold"),
         (["n1", "n2"], "invariant does not hold: ['n1', 'n2']"),
     ],
 )
-def test_what_an_invariant_may_return(returned: object, sentence: str) -> None:
+def test_what_an_invariant_may_return(returned: object, violation: str) -> None:
     def invariant(nodes: Any) -> object:
         return returned
 
-    assert gostore.check(Cluster(n1=""), invariant).sentence == sentence
+    assert gostore.check(Cluster(n1=""), invariant).violation == violation
 
 
 class Account:
@@ -184,7 +191,7 @@ def test_a_specification_has_both_of_its_properties_checked() -> None:
             assert answer.checked.seen == {"operations": 1, "completed": 1, "keys": 1, "nodes": 2}
         assert gostore.check(cluster, BANK, initial=0).outcome == "violated"
         cluster.ask_sync("n1", "pay", -60)
-        assert gostore.check(cluster, BANK).sentence == "n1 is in debt"
+        assert gostore.check(cluster, BANK).violation == "n1 is in debt"
         assert gostore.check(cluster, Specification()).reason == "the specification has no property"
         with pytest.raises(BadRequest, match="gs.check sends no requests"):
             gostore.check(cluster, BANK.replace(peek="read"))
@@ -255,3 +262,14 @@ def test_a_history_with_nothing_to_judge_is_inconclusive(history: History, reaso
     assert answer.reason in str(answer)
     status, figures = command(history, tmp_path, "--model", "lock")
     assert (status, figures["reason"], figures["checked"]) == (3, answer.reason, answer.checked.to_dict())
+
+
+def test_only_a_read_of_an_older_value_is_called_stale() -> None:
+    def summary(value: Any) -> str:
+        writes = (0, 1, "a", "write", [1], None), (2, 3, "a", "write", [2], None)
+        return gostore.check(requests(*writes, (4, 5, "b", "read", [], value)), "register").summary
+
+    assert summary(1) == "Violated: linearizability (stale read). b read 1 after write(2) had completed."
+    assert summary(None).startswith("Violated: linearizability (stale read). b read None after write(")
+    assert summary(9).startswith("Violated: linearizability. b read 9")
+    assert summary(2) == "Holds: linearizability (3 operations on 1 key; register)."

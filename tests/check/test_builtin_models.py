@@ -246,8 +246,8 @@ class TryLock:
 
 def test_only_the_holder_releases_a_lock() -> None:
     stolen = [(0, 1, "a", "enter", [], True), (2, 3, "b", "enter", [], False), (4, 5, "b", "leave", [], True)]
-    assert gs.check(requests(*stolen), "lock").sentence == "b released the lock that a had acquired"
-    assert gs.check(requests(*stolen, (6, 7, "c", "enter", [], True)), "lock").sentence == "a and c are both inside"
+    assert gs.check(requests(*stolen), "lock").violation == "b released the lock that a had acquired"
+    assert gs.check(requests(*stolen, (6, 7, "c", "enter", [], True)), "lock").violation == "a and c both hold the lock"
 
 
 class ForgetfulWaiter:
@@ -267,7 +267,7 @@ def test_a_client_may_leave_after_an_enter_without_an_answer() -> None:
         cluster.ask_sync("n2", "leave", client="b")
         assert gs.check(cluster, "lock").outcome == "holds"
         cluster.ask_sync("n1", "enter", client="c")
-    assert gs.check(cluster, "lock").sentence.endswith("a and c are both inside")
+    assert gs.check(cluster, "lock").violation.endswith("a and c both hold the lock")
 
 
 def test_the_search_knows_the_holder_among_clients_of_one_node() -> None:

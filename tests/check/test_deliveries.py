@@ -99,7 +99,7 @@ def test_a_correct_node_that_delivers_nothing_violates_agreement() -> None:
         cluster.ask_sync("n1", "say", "a")
         cluster.sleep_sync(1)
     for what in (cluster, cluster.deliveries, cluster.history):
-        assert gs.check(what, "agreement").sentence == 'n1 delivered "a", n3 did not'
+        assert gs.check(what, "agreement").violation == 'n1 delivered "a", n3 did not'
     assert gs.check(cluster, "consensus")
 
 
@@ -115,7 +115,7 @@ def test_a_node_that_was_absent_need_not_deliver() -> None:
         cluster.add_node_sync()
         assert gs.check(cluster, "agreement")
         cluster.faults.restart_sync("n3")
-        assert gs.check(cluster, "agreement").sentence == 'n1 delivered "b", n3 did not'
+        assert gs.check(cluster, "agreement").violation == 'n1 delivered "b", n3 did not'
 
 
 def test_a_value_in_flight_is_not_missing_yet() -> None:
@@ -142,7 +142,7 @@ def test_the_decision_of_a_crashed_node_counts() -> None:
         cluster.faults.kill_sync("n1")
         assert "only nodes that have crashed" in gs.check(cluster, "agreement").reason
         cluster.ask_sync("n2", "propose", "b")
-        assert gs.check(cluster, "agreement").sentence == 'n1 delivered "a", but n2 delivered "b"'
+        assert gs.check(cluster, "agreement").violation == 'n1 delivered "a", but n2 delivered "b"'
 
 
 def test_a_function_of_the_deliveries() -> None:

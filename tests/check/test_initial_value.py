@@ -41,13 +41,13 @@ def test_a_class_may_begin_with_zero() -> None:
     history = recorded(FromZero)
     answer = gs.check(history, "register")
     assert answer
-    assert "at first 0" in str(answer)
+    assert "initially 0" in str(answer)
     assert not gs.check(history, "register", initial=None)
 
 
 def test_a_read_of_what_was_never_written_is_wrong() -> None:
     history = recorded(FromOne)
-    assert "n1 read 1, although nothing had been written" in str(gs.check(history, "register"))
+    assert "n1 read 1, although the initial value was None" in str(gs.check(history, "register"))
     assert gs.check(history, "register", initial=1)
     assert not gs.check(history, "register", initial=2)
 
@@ -64,12 +64,12 @@ def reads(*steps: tuple[int, int, str, Any]) -> Any:
 def test_any_empty_value_may_be_the_first(first: Any) -> None:
     answer = gs.check(reads((0, 1, "read", first), (2, 3, "write", 5)), "register")
     assert answer
-    assert ("at first" in str(answer)) == (first is not None), "the usual one is not named"
+    assert ("initially" in str(answer)) == (first is not None), "the usual one is not named"
 
 
 def test_the_first_value_may_also_be_written_later() -> None:
     fine = [(0, 9, "write", 0), (1, 2, "read", 0), (3, 4, "write", 7), (5, 6, "read", 7), (7, 8, "read", 0)]
-    assert "at first 0" in str(gs.check(reads(*fine), "register"))
+    assert "initially 0" in str(gs.check(reads(*fine), "register"))
     assert not gs.check(reads(*fine), "register", initial=None), "one write of 0 cannot explain both reads of it"
     assert not gs.check(reads(*fine, (10, 11, "read", 7)), "register")
 
@@ -114,12 +114,12 @@ def register_history(*calls):
 
 def test_a_failed_compare_and_set_rules_out_an_initial_value():
     history = register_history(("cas", [None, 1], False))
-    assert "at first 0" in str(gs.check(history))
+    assert "initially 0" in str(gs.check(history))
     assert gs.check(history, initial=None).outcome == "violated"
 
 
 def test_a_compare_and_set_of_unknown_outcome_may_have_found_the_initial_value():
-    assert "at first 0" in str(gs.check(register_history(("cas", [0, 5], ...), ("read", None, 5))))
+    assert "initially 0" in str(gs.check(register_history(("cas", [0, 5], ...), ("read", None, 5))))
 
 
 def test_a_history_is_linearizable_if_it_is_so_with_some_empty_initial_value():

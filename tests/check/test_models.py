@@ -62,7 +62,7 @@ def run(model: str, *operations: Operation) -> list[str]:
 
 def test_register() -> None:
     assert run("register", operation("read"), operation("write", 1), operation("read", result=1)) == [
-        "nothing",
+        "None",
         "1",
         "1",
     ]
@@ -126,7 +126,7 @@ def test_an_operation_that_the_model_lacks(model: str, wrong: Operation) -> None
 def test_words() -> None:
     assert show_operation(operation("cas", [1, 2], True)) == "cas [1, 2] -> True"
     assert show_operation(operation("write", 1, known=False)) == "write 1 -> ?"
-    assert show_operation(operation("read")) == "read -> nothing"
+    assert show_operation(operation("read")) == "read -> None"
     shown = show_value("a" * 500 + "z")
     assert len(shown) == SHOWN_MAX
     assert shown.endswith('z"')

@@ -58,7 +58,7 @@ def test_equal_views() -> None:
     violation = watch.feed(broken)
     assert violation is not None
     assert violation.event is broken
-    assert "in epoch 4 these are online: ['n1', 'n2'] (event 1 of n1) and ['n3']" in str(violation)
+    assert "online members in epoch 4: ['n1', 'n2'] (event 1 of n1) and ['n3']" in str(violation)
 
 
 def test_equal_members() -> None:
@@ -127,7 +127,7 @@ def test_a_journal() -> None:
     judged = check_journal(Journal(event, gaps=(Gap(),)))
     assert (judged.verdict.value, judged.gaps) == ("unknown", ("n2: events are missing: the node's buffer was full",))
     assert check_journal(Journal(event, complete=False)).verdict.value == "unknown"
-    assert "unknown after 1 events" in judged.text()
+    assert "Inconclusive: events are missing" in judged.text()
 
 
 def test_an_invariant_of_ones_own() -> None:

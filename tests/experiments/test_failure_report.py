@@ -59,7 +59,7 @@ def test_what_led_to_a_violation(tmp_path: Path) -> None:
     assert len(found.glance.rows) <= len(found.diagram.rows)
 
     text = found.text()
-    assert "0 of 2 faults are enough" in text
+    assert "0 of 2 faults reproduce the failure" in text
     assert f"--at {found.event}" in text
     figures = json.loads(json.dumps(found.to_dict()))
     assert figures["command"] == f"gostore sim --replay {found.token}"
@@ -85,7 +85,7 @@ def test_the_command_explains_the_first_seed_that_fails_and_replays_it(tmp_path:
     sim = ("sim", "--seed", "4", "--seconds", "4", "--faults", "none", "--shards", "2")
     status, figures, output = gostore(*sim, "--save", str(tmp_path), "--tally", str(tmp_path / "tally"))
     assert (status, figures["violations"], figures["outcome"]) == (1, 1, "violated")
-    assert "VIOLATED" in output
+    assert "Violated: " in output
     assert (tmp_path / "spacetime.svg").exists()
     token = figures["replay"]["token"]
     status, again, output = gostore("sim", "--replay", token)

@@ -75,7 +75,7 @@ class Careless:
 
 def test_a_class_needs_no_preparation():
     found = gs.explore(Careless, 3, ask={"n1": VISIT, "n2": VISIT}, check="lock")
-    assert found.found == "n1 and n2 are both inside"
+    assert found.found == "n1 and n2 both hold the lock"
     assert found.replay().same
     assert gs.replay(found.token, Careless).violation == found.found
 
@@ -378,7 +378,7 @@ def test_answers_to_earlier_requests_count(changes):
 
         asked = cluster.run(ask())
         found = gs.explore(turn, 3, check="lock", start=cluster)
-        assert found.found == ("n1 and n3 are both inside" if changes else None)
+        assert found.found == ("n1 and n3 both hold the lock" if changes else None)
         asked.cancel()
 
 
@@ -504,7 +504,7 @@ def test_the_command(tmp_path):
         "found", "steps", "worlds", "complete", "token", "wall_s", "distinct_states", "witness",
         "outcome", "reason", "checked",
     ]  # fmt: skip
-    assert found["found"] == "n1 and n2 are both inside"
+    assert found["found"] == "n1 and n2 both hold the lock"
     assert found["token"].startswith("gx1.")
     assert "has no class" in CliRunner().invoke(main, ["explore", f"{file}:Tern"]).output
 

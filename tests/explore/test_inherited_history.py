@@ -57,7 +57,7 @@ def test_a_reply_that_waits_for_a_save_precedes_the_search():
         result = gs.explore(Register, 2, ask={"n2": ["read"]}, check="register", initial=0, start=cluster)
     assert result.outcome == "violated"
     assert len(result.steps) == 1, "the stale read"
-    assert result.found == "n2 read 0, although 1 had been written"
+    assert result.found == "n2 read 0 after write(1) had completed"
     assert [event.kind for event in result.continued.events if event.node == "n1"] == ["send", "reply"]
 
 

@@ -45,7 +45,7 @@ CASES = [
     (Fifo, ONE_SENDER, {"check": "fifo"}, ""),
     (Fifo, TWO_SENDERS, {"check": "causal"}, "had delivered"),
     (Causal, TWO_SENDERS, {"check": "causal"}, ""),
-    (Causal, TWO_SENDERS, {"check": "total-order"}, "the other way round"),
+    (Causal, TWO_SENDERS, {"check": "total-order"}, "in the opposite order"),
     (BestEffort, TWO_SENDERS, {"check": "reliable-broadcast"}, ""),
     (BestEffort, ONE, {"check": "reliable-broadcast", "crashes": 1}, "agreement is violated"),
     (BestEffort, ONE, {"check": "reliable-broadcast", "crashes": 1, "channels": "fifo"}, "agreement is violated"),

@@ -76,7 +76,7 @@ def test_named_nodes_initial_and_kinds_reach_the_monitor_and_the_replay():
     assert gs.explore(spec, initial=99).outcome == "violated"
     stale = gs.explore(spec, ask={"east": [("store", 5)], "west": ["read"]})
     assert (stale.outcome, stale.reason, stale.exit_status) == ("violated", "", 1)
-    assert stale.found == stale.replay().violation == "west read 100, although 5 had been written"
+    assert stale.found == stale.replay().violation == "west read 100 after write(5) had completed"
     assert "register" in stale.checked.properties
     with pytest.raises(BadRequest, match="no request 'status'"):
         gs.explore(spec, kinds=None)

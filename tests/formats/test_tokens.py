@@ -17,7 +17,7 @@ STORED = json.loads(TOKENS.read_text())
 @pytest.mark.parametrize(
     ("name", "properties", "violation"),
     [
-        ("lock", {}, "are both inside"),
+        ("lock", {}, "both hold the lock"),
         ("model", {"check": Stack}, "pop -> 1 is impossible"),
         ("invariant", {"always": at_most_one}, "n1 holds two items"),
     ],

@@ -11,7 +11,7 @@ from tests.support.references import reference
 def test_the_shortest_failure_is_shown_and_the_solution_passes():
     check = gs.lab("07").no_order_breaks_it
     check(reference("07_mutual_exclusion", "Turn").source)
-    with pytest.raises(AssertionError, match="n1 and n2 are both inside, after 10 steps"):
+    with pytest.raises(AssertionError, match="n1 and n2 both hold the lock, after 10 steps"):
         check(reference("07_mutual_exclusion", "Turn", ("self.want is not None and self.want < at", "False")).source)
 
 

@@ -78,14 +78,14 @@ def test_async_with_and_await_work_on_the_users_loop(little: Little) -> None:
 
 def test_the_repr_is_the_same_for_every_run(little: Little) -> None:
     with little(2) as cluster:
-        assert repr(cluster) == "<processes cluster 'gostore': 2 of 2 nodes run>"
+        assert repr(cluster) == "<real cluster 'gostore': 2 of 2 nodes running>"
         assert repr(cluster.nodes) == "{n1: online, n2: online}"
         assert repr(cluster.nodes["n2"]) == "<node n2: online>"
         cluster.nodes["n2"].kill_sync()
-        assert repr(cluster) == "<processes cluster 'gostore': 1 of 2 nodes run>"
+        assert repr(cluster) == "<real cluster 'gostore': 1 of 2 nodes running>"
         assert repr(cluster.faults.active) == "()"
         assert "<td>n2</td><td>down (killed)</td>" in cluster._repr_html_()
-    assert repr(cluster) == "<processes cluster 'gostore': not running>"
+    assert repr(cluster) == "<real cluster 'gostore': not running>"
 
 
 def test_kill_and_restart_keep_the_ports(little: Little) -> None:
@@ -397,9 +397,7 @@ def test_faults_reach_both_ends_and_survive_a_restart(little: Little) -> None:
 def test_what_processes_cannot_do_says_so(little: Little) -> None:
     with little(1) as cluster:
         for word, arguments in (("power_cut", ()), ("skew", (1.0,)), ("slow_disk", (1.0,)), ("full_disk", ())):
-            with pytest.raises(
-                NotSupported, match=rf"faults.{word}: a cluster of processes cannot do that \(.*simulated"
-            ):
+            with pytest.raises(NotSupported, match=rf"faults.{word}: this fault is supported only by gs.simulate.* \("):
                 getattr(cluster.faults, f"{word}_sync")("n1", *arguments)
         assert cluster.events.of_kind("fault") == []
 
@@ -474,7 +472,7 @@ def test_an_interrupt_leaves_the_cluster_running_and_usable() -> None:
     assert process.stdout.readline() == "waiting\n"
     os.killpg(process.pid, signal.SIGINT)  # as a terminal does it: the whole group
     out, errors = process.communicate(timeout=500)
-    assert out == "<processes cluster 'gostore': 3 of 3 nodes run>\n"
+    assert out == "<real cluster 'gostore': 3 of 3 nodes running>\n"
     assert process.returncode == 0, errors
     assert alive(pids) == []
 

@@ -224,7 +224,7 @@ def test_a_student_joins_a_classroom() -> None:
 @pytest.mark.smoke
 def test_search_replay_and_game(tmp_path: Path) -> None:
     found = gs.explore(Door, 3, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock")
-    assert found.found == "n1 and n2 are both inside"
+    assert found.found == "n1 and n2 both hold the lock"
     assert gs.replay(found.token, Door).violation == found.found
     with gs.launch(2, protocol=Door, timeout_s=START_TIMEOUT_S) as cluster:
         cluster.ask_sync("n1", "enter")

@@ -98,15 +98,15 @@ def test_what_can_happen_is_offered_and_what_happened_is_told(player: Player) ->
 def test_breaking_it_is_told_with_the_steps_that_are_enough(player: Player) -> None:
     act(player, 0, "restart")  # which the failure does not need
     both_inside(player)
-    assert player.view["wrong"] == "n1 and n2 are both inside"
+    assert player.view["wrong"] == "n1 and n2 both hold the lock"
     assert player.view["says"].endswith("You broke it in 7 steps. 6 are enough.")
     assert player.view["lights"] == [["lock", False], ["no exception", True]]
     assert player.view["options"] == []
     diagram = player.space_time()
-    assert diagram.title == "n1 and n2 are both inside"
+    assert diagram.title == "n1 and n2 both hold the lock"
     assert diagram.rows[diagram.marked[0]].words == "may enter"
     assert {band.node for band in diagram.bands if band.look == "both"} == {"n1", "n2"}
-    assert gs.replay(player.token, Turn).violation == "n1 and n2 are both inside"
+    assert gs.replay(player.token, Turn).violation == "n1 and n2 both hold the lock"
 
 
 def test_going_back_and_choosing_something_else_makes_a_branch(player: Player) -> None:
@@ -126,7 +126,7 @@ def test_going_back_and_choosing_something_else_makes_a_branch(player: Player) -
 
 def test_the_shortest_failure_is_shown_from_the_start(player: Player) -> None:
     player._handle_custom_msg({"type": "search"}, [])
-    assert player.view["note"].startswith("n1 and n2 are both inside, after ")
+    assert player.view["note"].startswith("n1 and n2 both hold the lock, after ")
     assert player.view["at"] == 0
     assert player.view["tree"][-1][2], "the last step breaks it"
     found = gs.explore(Turn, 2, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock")
@@ -149,7 +149,7 @@ def test_the_failure_of_a_simulated_run_is_played_in_its_fewest_steps() -> None:
         cluster.run(all_of_them())
     player = gs.play(Turn, run=cluster)
     assert len(player.names) == 3
-    assert player.view["note"].endswith("are both inside, after 10 steps. Press the right arrow to see them.")
+    assert player.view["note"].endswith("both hold the lock, after 10 steps. Press the right arrow to see them.")
     assert player.view["at"] == 0
 
 

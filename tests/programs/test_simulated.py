@@ -180,10 +180,10 @@ def test_a_program_that_may_not_be_watched_is_tested_all_the_same(monkeypatch: p
     def refused(self: object, name: str) -> float:
         raise PermissionError
 
-    assert gs.workload("echo", NODE, nodes=1, seconds=1).figures["watched"]
+    assert gs.workload("echo", NODE, nodes=1, seconds=1).metrics["watched"]
     monkeypatch.setattr("gostore.programs.idle_detection.IdleDetector._waits", refused)
     result = gs.workload("echo", NODE, nodes=1, seconds=1)
     assert result, result
-    assert not result.figures["watched"]
-    assert not result.figures["repeats"]
+    assert not result.metrics["watched"]
+    assert not result.metrics["repeats"]
     assert "does not show when the program is idle" in str(result)

@@ -35,7 +35,7 @@ def test_a_class_speaks_the_same_lines(tmp_path: Path, monkeypatch: pytest.Monke
     command = [sys.executable, "-m", "gostore.cli", "node", "--stdio", "node.py:Node"]
     result = gs.workload("broadcast", command, nodes=2, seconds=2, rate=5)
     assert result, result
-    assert result.figures["messages"] > 0
+    assert result.metrics["messages"] > 0
 
 
 COUNTER = """
@@ -58,5 +58,5 @@ def test_a_class_finds_the_services(tmp_path: Path) -> None:
     (tmp_path / "node.py").write_text(COUNTER)
     command = [sys.executable, "-m", "gostore.cli", "node", "--stdio", f"{tmp_path}/node.py:Counter"]
     result = gs.workload("g-counter", command, nodes=1, seconds=2, rate=5)
-    assert result.figures["ok"] > 0
+    assert result.metrics["ok"] > 0
     assert "no such node" not in str(result)

@@ -74,7 +74,7 @@ def test_what_an_invariant_returns_counts_after_every_step(turn: type, returned:
         cluster.always(invariant)
         with pytest.raises(AssertionError, match=found) if found else contextlib.nullcontext():
             cluster.ask_sync("n1", "enter")
-        assert gs.check(cluster, invariant).sentence == (found or "the invariant holds")
+        assert gs.check(cluster, invariant).violation == found
 
 
 def test_a_run_is_a_function_of_its_seed(turn: type) -> None:

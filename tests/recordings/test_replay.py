@@ -75,12 +75,12 @@ def test_a_failure_in_real_processes_is_repeated_elsewhere(tmp_path: Path) -> No
     path, cluster, attributes = asyncio.run(scenario())
     wrong = gs.check(cluster, "lock")
     again = gs.replay(path, Always)
-    assert (again.violation, again.parted) == (wrong.sentence, None)
+    assert (again.violation, again.parted) == (wrong.violation, None)
     assert facts_of(again.cluster.history) == facts_of(cluster.history)
     assert again.cluster.attributes_sync() == attributes
     assert not again.at(again.broken_at - 1).violation
-    assert again.at(again.broken_at).violation == wrong.sentence
-    assert "both inside" in again.space_time().svg()
+    assert again.at(again.broken_at).violation == wrong.violation
+    assert "both hold the lock" in again.space_time().svg()
 
     mended = gs.replay(path, Turn)
     assert not mended.violation
@@ -163,7 +163,7 @@ def both_inside() -> Any:
 @pytest.mark.parametrize("step", [None, 8])
 def test_a_game_opens_at_the_failure_and_another_choice_makes_a_branch(both_inside: Any, step: int | None) -> None:
     player = gs.play(both_inside, Always, step=step)
-    assert player.view["wrong"] == "n1 and n2 are both inside"
+    assert player.view["wrong"] == "n1 and n2 both hold the lock"
     last = player.game.at
     player.game.go(last - 1)
     assert not player.game.now.wrong
@@ -177,7 +177,7 @@ def test_a_game_opens_at_the_failure_and_another_choice_makes_a_branch(both_insi
 def test_a_search_begins_at_any_moment(both_inside: Any) -> None:
     again = gs.replay(both_inside, Always)
     found = gs.explore(Always, 3, start=again.at(again.broken_at - 2), check="lock")
-    assert (found.found, len(found.steps)) == ("n1 and n2 are both inside", 2)
+    assert (found.found, len(found.steps)) == ("n1 and n2 both hold the lock", 2)
     assert gs.explore(Turn, 3, ask={"n1": ["enter", "leave"], "n2": ["enter", "leave"]}, check="lock")
 
 
@@ -186,7 +186,7 @@ def test_a_node_without_notes_is_named_and_the_others_are_repeated(both_inside: 
     notes_left = tuple(file for file in both_inside.notes if file.node != "n3")
     recording = replace(both_inside, notes=notes_left, missing={"n3": "its release takes no notes"})
     again = gs.replay(recording, Always)
-    assert (again.violation, again.parted) == ("n1 and n2 are both inside", None)
+    assert (again.violation, again.parted) == ("n1 and n2 both hold the lock", None)
     assert list(again.cluster.instances()) == ["n1", "n2"]
     assert "nothing of n3" in repr(recording)
     with pytest.raises(BadRequest, match="not played, as the inputs of n3 are missing: its release takes no notes"):

@@ -62,7 +62,7 @@ def test_a_replay_finds_what_the_check_of_the_run_finds(properties):
 def test_kinds_and_a_check_of_deliveries_reach_the_replay():
     recording = run_of(Door, ("n1", "grab"), ("n1", "status"), ("n2", "grab")).recording_sync()
     again = gs.replay(recording, Door, check="lock", kinds={"grab": "acquire", "status": None})
-    assert again.violation == "n1 and n2 are both inside"
+    assert again.violation == "n1 and n2 both hold the lock"
 
     recording = run_of(Copies, ("n1", "write", 2)).recording_sync()
     assert gs.replay(recording, Copies, check=Delivered(lambda values: "n3" in values and "n3")).violation == "n3"

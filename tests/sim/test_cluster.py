@@ -18,7 +18,7 @@ from gostore.sim.errors import DeterminismError
 
 def test_store_kill_read_restart():
     with simulate(5, seed=7) as cluster:
-        assert repr(cluster) == "<simulation cluster 'gostore': 5 of 5 nodes run>"
+        assert repr(cluster) == "<simulated cluster 'gostore': 5 of 5 nodes running>"
         cluster.fs.write_sync("/a/b.txt", "hello")
         cluster.fs.write_sync("/large", bytes(range(256)) * 10_000)
         cluster.nodes["n2"].kill_sync()
@@ -39,7 +39,7 @@ def test_store_kill_read_restart():
         assert [node["name"] for node in snapshot["nodes"]] == ["n1", "n2", "n3", "n4", "n5"]
         for node in cluster.sim.nodes.values():
             assert node.loop.errors == []
-    assert repr(cluster) == "<simulation cluster 'gostore': not running>"
+    assert repr(cluster) == "<simulated cluster 'gostore': not running>"
     assert cluster.snapshot_sync()["running"] is False
     assert len(cluster.events) > 10
     with pytest.raises(Unavailable):

@@ -55,7 +55,7 @@ def test_a_hole_is_a_gap() -> None:
     deliver(j, 4, 6, 5, 6)
     assert j.gaps == (Gap("n1", 1, 0, 4, "the node's buffer was full"),)
     assert not j.complete
-    assert repr(j) == "Journal(incomplete)"
+    assert repr(j) == f"<Journal: {len(j)} events, incomplete>"
 
 
 def test_a_restarted_node_begins_anew_and_its_past_is_ignored() -> None:

@@ -37,7 +37,7 @@ def folder(tmp_path, monkeypatch):
 @pytest.mark.parametrize("location", ["referenced.py", "./referenced.py", "referenced", "queue.py", "no_suffix"])
 def test_the_model_checker_loads_a_class_and_its_neighbours(location):
     arguments = ["explore", f"{location}:Open", "--ask", "n1:enter", "--ask", "n2:enter", "--check", "lock"]
-    assert "n1 and n2 are both inside" in CliRunner().invoke(main, arguments).output
+    assert "n1 and n2 both hold the lock" in CliRunner().invoke(main, arguments).output
     assert sys.modules["queue"] is queue
 
 

@@ -28,8 +28,8 @@ NODE = [sys.executable, "-S", "-E", str(Path(__file__).parent.parent / "programs
 def test_a_right_program_is_valid_and_repeats() -> None:
     runs = [gs.workload("broadcast", NODE, nodes=3, seconds=3, rate=10, seed=4) for _ in range(2)]
     assert runs[0], runs[0]
-    assert runs[0].figures == runs[1].figures
-    assert runs[0].figures["lost"] == 0
+    assert runs[0].metrics == runs[1].metrics
+    assert runs[0].metrics["lost"] == 0
     assert "broadcast" in runs[0].space_time().svg()
 
 
@@ -41,7 +41,7 @@ def test_lost_values_are_named() -> None:
 
 def test_a_partition_loses_what_is_sent_once() -> None:
     result = gs.workload("broadcast", NODE, seconds=10, rate=10, faults=["partition"], interval_s=2)
-    assert result.figures["faults"] > 0
+    assert result.metrics["faults"] > 0
     assert not result
 
 

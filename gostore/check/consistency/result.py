@@ -70,7 +70,7 @@ class MinimalViolation:
         """Return the sentence, followed by a timeline of the operations."""
         lines = [self.sentence(), *(f"  {line}" for line in time_line(self.operations[-SHOWN_MAX:], show_keyed))]
         if not self.minimal:
-            lines.append("  The search for a smaller set ran out of steps.")
+            lines.append("  The counterexample may not be minimal: shrinking reached its step limit.")
         return "\n".join(lines)
 
 
@@ -111,7 +111,7 @@ class Consistency:
         counts = self.counts()
         label = {HOLDS: self.name, VIOLATED: f"not {self.name}"}.get(self.outcome, "unknown")
         size = f"{_count(len(self.operations), 'operation')} of {_count(counts['clients'], 'client')}"
-        model = self.model if self.initial is MODELS_OWN else f"{self.model}, at first {show_value(self.initial)}"
+        model = self.model if self.initial is MODELS_OWN else f"{self.model}, initially {show_value(self.initial)}"
         remarks = "".join(f"; {remark}" for remark in (self.remark, self._untested()) if remark)
         first = f"{label}: {size} on {_count(counts['keys'], 'key')} ({model}){remarks}"
         return first if self.violation is None else f"{first}\n{self.violation.text()}"

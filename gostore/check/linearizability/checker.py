@@ -85,7 +85,7 @@ class Linearizability:
         unexplained = sum(key.verdict is Verdict.NOT and key.counterexample is None for key in self.keys)
         model = self.model
         if self.initial is not MODELS_OWN:
-            model += f", at first {show_value(self.initial)}"
+            model += f", initially {show_value(self.initial)}"
         keys = "1 key" if len(self.keys) == 1 else f"{len(self.keys)} keys"
         lines = [f"{labels[self.verdict]}: {self.operations} operations on {keys} ({model})"]
         for key in self.keys:
@@ -93,7 +93,7 @@ class Linearizability:
                 lines.append(key.counterexample.text())
             elif key.verdict is Verdict.UNKNOWN:
                 name = show_value(key.key)
-                lines.append(f"key {name}: no answer within {key.steps:,} steps; a larger budget may give one")
+                lines.append(f"key {name}: undecided after {key.steps:,} steps; raise steps_max (--steps)")
         if unexplained:
             lines.append(f"{unexplained} more keys are not linearizable")
         return "\n".join(lines)

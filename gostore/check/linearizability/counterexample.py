@@ -39,6 +39,7 @@ from gostore.check.linearizability.search import (
     open_classes,
 )
 from gostore.check.models import Model, show_operation, show_value
+from gostore.core.plural import plural
 from gostore.system.files.input_limits import deep_values
 
 EXPLAIN_STEPS_MIN: Final = 300_000
@@ -94,11 +95,10 @@ class Counterexample:
             lines.append(f"  ... and {count - SHOWN_MAX} operations before these")
         lines += [f"  {line}" for line in time_line(self.operations[-SHOWN_MAX:])]
         if self.others:
-            lines.append(
-                f"  Others in this window that make no difference, whether or not they happened: {self.others}."
-            )
+            omitted = "is omitted, because it does" if self.others == 1 else "are omitted, because they do"
+            lines.append(f"  {plural(self.others, 'concurrent operation')} {omitted} not affect the result.")
         if not self.minimal:
-            lines.append("  The search for a smaller set ran out of steps.")
+            lines.append("  The counterexample may not be minimal: shrinking reached its step limit.")
         return "\n".join(lines)
 
     __str__ = text

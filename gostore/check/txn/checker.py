@@ -180,7 +180,7 @@ class Serializability:
         """Return the verdict as text, with the anomalies and their cycles, and the reasons for an unknown result."""
         level = self.level or Serializable.SERIALIZABLE.value
         label = {Serializable.NOT: f"not {level}", Serializable.SERIALIZABLE: level}.get(self.verdict, "unknown")
-        first = "" if self.initial is MODELS_OWN else f" (registers, at first {show_value(self.initial)})"
+        first = "" if self.initial is MODELS_OWN else f" (registers, initially {show_value(self.initial)})"
         lines = [f"{label}: {self.transactions} transactions, {self.edges} dependencies{first}"]
         for anomaly in self.anomalies[:SHOWN_MAX]:
             lines.append(f"{anomaly.name}, so this is not {anomaly.breaks}:")

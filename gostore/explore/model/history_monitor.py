@@ -114,7 +114,7 @@ class HistoryMonitor(RequestMonitor):
             result = judge_consistency(history, check, self._consistency, initial=initial)
         answer = answer_for(history, result, False, STEPS_MAX)
         self.observed.undecided = self.observed.undecided or answer.reason
-        return answer.sentence if answer.outcome == VIOLATED else ""
+        return answer.violation if answer.outcome == VIOLATED else ""
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
         """Describe a request that is still unanswered at the end of an execution, or return "" if there is none."""

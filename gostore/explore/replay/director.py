@@ -372,7 +372,7 @@ class Director:
         if self.found.check not in ("agreement", RELIABLE_BROADCAST) or (last and kind not in _OF_NODES):
             answer = self.checks.find_violation(cluster, ended=kind in ("check", "waits"))
             if answer is not None:
-                self.violation, self.about = answer.sentence, answer.about
+                self.violation, self.about = answer.violation, answer.about
             elif self.found.check == "agreement" and kind == "waits":
                 self._judge_silent_nodes()
         is_restarting = Network(self.token.network).is_lossy and not all(

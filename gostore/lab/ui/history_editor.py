@@ -88,14 +88,14 @@ class Bars(FallbackWidget):
 
     def _judge(self) -> None:
         self.answer = check(self.history)
-        self.svg = _svg(self.operations, order_of(self.operations, self.answer.initial), str(self.answer.sentence))
+        self.svg = _svg(self.operations, order_of(self.operations, self.answer.initial), str(self.answer.violation))
 
     def still(self) -> str:
         about = f"{len(self.drawn)} operations: {'not linearizable' if self._is_violated else 'linearizable'}"
         return live_image(self.place, self.svg, about)
 
     def __repr__(self) -> str:
-        return f"<Bars: {'not linearizable: ' + self.answer.sentence if self._is_violated else 'linearizable'}>"
+        return f"<Bars: {'not linearizable: ' + self.answer.violation if self._is_violated else 'linearizable'}>"
 
     @property
     def _is_violated(self) -> bool:

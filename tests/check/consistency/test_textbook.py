@@ -60,7 +60,7 @@ def test_an_example_has_its_textbook_verdict(name):
 def test_a_violation_shows_only_the_operations_that_cause_it():
     history = history_of("D:w(z)1 A:w(x)1 D:r(z)1 B:r(x)1 C:r(z)1 B:w(y)2 A:r(x)1 C:r(y)2 C:r(x)0 C:r(y)2")
     answer = gs.check(history, consistency="causal")
-    assert answer.sentence == (
+    assert answer.violation == (
         'not causal: the results contradict the causal order of the updates (A: write("x", 1); B: read("x") -> 1, then '
         'write("y", 2); C: read("y") -> 2, then read("x") -> 0)'
     )
@@ -74,7 +74,7 @@ def test_the_diagram_shows_each_operation_and_keeps_values_as_text(tmp_path):
     history.ok(history.invoke("<a>", "read"), None)
     diagram = gs.check(history, consistency="read-your-writes").diagram()
     texts = [element.text for element in ElementTree.fromstring(diagram.svg()).findall(".//{*}text")]
-    assert {"<a>", 'write "</text><script>\N{REPLACEMENT CHARACTER}"', "read → nothing"} <= set(texts)
+    assert {"<a>", 'write "</text><script>\N{REPLACEMENT CHARACTER}"', "read → None"} <= set(texts)
     assert diagram.save(tmp_path / "violation.pdf").read_bytes().startswith(b"%PDF")
     with pytest.raises(BadRequest, match="violate"):
         gs.check(history, consistency="monotonic-reads").diagram()
@@ -120,7 +120,7 @@ def test_mistakes_in_the_arguments_name_the_remedy():
         gs.check(history, "causal")
     with pytest.raises(BadRequest, match="is for the model 'transactions'"):
         gs.check(history, consistency="read-committed")
-    assert "no client completed two operations" in gs.check(history, consistency="causal").sentence
+    assert "no client completed two operations" in gs.check(history, consistency="causal").summary
     first, second = history.invoke("A", "read"), history.invoke("A", "read")
     history.ok(first)
     history.ok(second)

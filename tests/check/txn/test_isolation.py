@@ -69,7 +69,7 @@ def test_a_textbook_anomaly_has_its_textbook_level(name):
 
 def test_a_violation_names_the_anomaly_and_draws_its_cycle():
     answer = gs.check(history_of(*ANOMALIES["write skew"][1:], [w("z", 1)]), consistency="serializable")
-    assert answer.sentence.startswith("not serializable: write skew")
+    assert answer.violation.startswith("not serializable: write skew")
     assert sorted(answer.links) == [(0, 1, "rw"), (1, 0, "rw")]
 
 

@@ -76,7 +76,7 @@ def test_real_time_matters_only_if_asked() -> None:
 
 
 def test_first_values() -> None:
-    assert "at first 0" in judge(history("rx0 wy1", "ry0 rx0")).text()
+    assert "initially 0" in judge(history("rx0 wy1", "ry0 rx0")).text()
     assert not judge(history("rx0", "ry_")).fine, "all registers begin with the same value"
     assert not judge(history("rx7")).fine
     assert judge(history("rx7"), initial=7).fine

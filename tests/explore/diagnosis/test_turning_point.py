@@ -151,7 +151,7 @@ def test_a_check_of_a_run_says_it_too():
         point = answer.turning_point()
         again = gs.replay(cluster.recording_sync(), careless, check="lock").turning_point()
     assert point.text == 'n1 receives "ask at: [2, n2]" from n2'
-    assert point.violation == "n1 and n2 are both inside"
+    assert point.violation == "n1 and n2 both hold the lock"
     assert (point.step, point.later) == (again.step, again.later)
 
 
@@ -241,6 +241,6 @@ def test_a_message_that_knows_of_the_new_value_is_not_called_old():
     """Before the seat was given back, the answer would have been no: that is as it should be."""
     found = gs.explore(Seat, 3, ask={"n2": ["enter", "leave", "enter", "leave"], "n3": ["enter"]}, check="lock")
     point = found.turning_point()
-    assert point.violation == "n2 and n3 are both inside"
+    assert point.violation == "n2 and n3 both hold the lock"
     assert any('receives "leave"' in step for step in found.steps)
     assert not point.undone

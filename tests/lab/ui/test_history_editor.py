@@ -29,7 +29,7 @@ def test_an_order_is_found_where_the_judge_says_so(drawn: list[tuple[str, int, i
 
 def test_the_verdict_follows_a_bar_that_is_moved() -> None:
     drawing = bars([("Ann", "write", 1, 0, 2), ("Bob", "read", None, 3, 5)])
-    assert "not linearizable: Bob read nothing, although 1 had been written" in repr(drawing)
+    assert "not linearizable: Bob read None after write(1) had completed" in repr(drawing)
     drawing.drawn = [["Ann", "write", 1, 0, 3], ["Bob", "read", None, 3, 5]]  # they touch: nobody knows who was first
     assert drawing.answer
     assert len(drawing.history) == 2

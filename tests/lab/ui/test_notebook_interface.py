@@ -50,7 +50,7 @@ def diagram() -> SpaceTime:
 def test_a_failed_check_opens_on_the_violation(diagram: SpaceTime) -> None:
     """Two are inside, and the diagram ends there: the title says it, and both answers are marked."""
     answers = [diagram.rows[index].event for index in diagram.marked]
-    assert diagram.title == f"{answers[0].node} and {answers[1].node} are both inside"
+    assert diagram.title == f"{answers[0].node} and {answers[1].node} both hold the lock"
     assert [(event.kind, event.data["name"]) for event in answers] == [("reply", "enter")] * 2
     assert diagram.focus == diagram.marked[-1] == len(diagram.rows) - 1
 
@@ -158,7 +158,7 @@ def test_marks_follow_the_class(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
 
     run_cell("half_right", POLITE_TO_ALL)
     following = gs.lab("07").watch(shell.user_ns["Turn"])
-    assert "both inside" in repr(following)
+    assert "both hold the lock" in repr(following)
     shell.events.trigger("post_run_cell", None)
     assert shown == []
     run_cell("reference", (LABS / "07_mutual_exclusion" / "reference.py").read_text())
