@@ -76,7 +76,7 @@ def test_deliveries() -> None:
         str(gostore.check(swapped, "order"))
         == "Violated: total order. n2 delivered 2 before 1, but n1 delivered them in the opposite order. (at 0.500 s)"
     )
-    assert str(gostore.check(same[:3], "agreement")) == "0.000 s: n1 delivered 2, n2 did not"
+    assert str(gostore.check(same[:3], "agreement")) == "Violated: agreement. n1 delivered 2, n2 did not. (at 0.000 s)"
     assert "n1 delivered [1] twice" in str(gostore.check([Given("n1", [1]), Given("n1", [1])], "once"))
 
 
@@ -122,7 +122,10 @@ def test_an_invariant_over_all_nodes() -> None:
         return f"{' and '.join(leaders)} lead" if len(leaders) > 1 else None
 
     assert gostore.check(Cluster(n1="leader", n2=""), one_leader)
-    assert str(gostore.check(Cluster(n1="leader", n2="leader"), one_leader)) == "seed 3: n1 and n2 lead"
+    assert (
+        str(gostore.check(Cluster(n1="leader", n2="leader"), one_leader))
+        == "Violated: invariant one_leader. n1 and n2 lead. (seed 3)"
+    )
 
 
 def test_details_are_shown_as_lines() -> None:

@@ -312,7 +312,7 @@ def test_out_of_budget_is_unknown() -> None:
     result = check_linearizable(hard(12), steps_max=5_000)
     assert result.verdict is Verdict.UNKNOWN
     assert result.steps < 6_000
-    assert "no answer within" in result.text()
+    assert "undecided after" in result.text()
     assert check_linearizable(hard(12), memory_bytes_max=200_000).verdict is Verdict.UNKNOWN
     assert not result.fine
 
