@@ -101,7 +101,7 @@ def test_messages_behind_a_partition_die_with_their_sender(begin, channels):
         cluster.faults.heal_sync()
         cluster.faults.restart_sync("n1")
         cluster.ask_sync("n1", "send", 1)
-        cluster.eventually_sync(lambda nodes: nodes["n2"].got, within_s=120)
+        cluster.eventually_sync(lambda nodes: nodes["n2"].got != [], within_s=120)
         assert cluster.ask_sync("n2", "got") == [2]
 
 
