@@ -3,7 +3,7 @@
 import gostore as gs
 from gostore.lab.diagrams import outline
 
-NAMES = {"would you": "pre-vote?", "vote for me": "request vote", "yes": "granted", "I lead": "heartbeat"}
+NAMES = {"PreVote": "pre-vote?", "RequestVote": "request vote", "Vote": "granted", "Heartbeat": "heartbeat"}
 
 
 def draw(solution):
@@ -13,5 +13,5 @@ def draw(solution):
         _, leader = cluster.ask_sync("n1", "leader")
         crash_s = cluster.sim.now
         cluster.faults.power_cut_sync(leader)
-        cluster.events.wait_for_sync("recv", where=lambda event: event.data["function"] == "I lead")
+        cluster.events.wait_for_sync("recv", where=lambda event: event.data["function"] == "Heartbeat")
     return outline(cluster, NAMES, title="A follower succeeds the leader", since_s=crash_s)

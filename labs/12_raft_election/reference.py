@@ -21,14 +21,14 @@ class Leader:
         request.reply([self.term, self.leader])
 
     def wait(self):
-        self.me.timer("patience", 0.5 + 0.5 * self.me.random.random())
+        self.me.timer("election", 0.5 + 0.5 * self.me.random.random())
 
     def on_timer(self, name):
-        if name == "doubt":
+        if name == "leader silent":
             self.calm = False
-        elif name == "patience":
+        elif name == "election":
             self.leader = None
-            self.ask("would you", self.term + 1)
+            self.ask("PreVote", self.term + 1)
             self.wait()
         elif self.leader == self.me.name:
             self.lead()
@@ -40,11 +40,11 @@ class Leader:
 
     def lead(self):
         self.leader, self.calm = self.me.name, True
-        self.me.cancel("patience")
-        self.me.cancel("doubt")
+        self.me.cancel("election")
+        self.me.cancel("leader silent")
         for peer in self.me.peers:
-            self.me.send(peer, {"type": "I lead", "term": self.term})
-        self.me.timer("beat", 0.15)
+            self.me.send(peer, {"type": "Heartbeat", "term": self.term})
+        self.me.timer("heartbeat", 0.15)
 
     def enter(self, term, voted):
         self.term, self.voted = term, voted
@@ -52,13 +52,13 @@ class Leader:
 
     def on_message(self, sender, message):
         kind, term = message["type"], message["term"]
-        if kind == "would you":
+        if kind == "PreVote":
             if term <= self.term:
-                self.me.send(sender, {"type": "news", "term": self.term})
+                self.me.send(sender, {"type": "StaleTerm", "term": self.term})
             elif not self.calm:
-                self.me.send(sender, {"type": "yes", "to": kind, "term": term})
+                self.me.send(sender, {"type": "Vote", "to": kind, "term": term})
             return
-        if kind == "yes":
+        if kind == "Vote":
             self.count(sender, [message["to"], term])
             return
         if term > self.term:
@@ -69,14 +69,14 @@ class Leader:
                 self.wait()
             self.leader = None
         if term < self.term:
-            self.me.send(sender, {"type": "news", "term": self.term})
-        elif kind == "vote for me" and self.voted in (None, sender):
+            self.me.send(sender, {"type": "StaleTerm", "term": self.term})
+        elif kind == "RequestVote" and self.voted in (None, sender):
             self.enter(term, sender)
-            self.me.send(sender, {"type": "yes", "to": kind, "term": term})
+            self.me.send(sender, {"type": "Vote", "to": kind, "term": term})
             self.wait()
-        elif kind == "I lead":
+        elif kind == "Heartbeat":
             self.leader, self.calm = sender, True
-            self.me.timer("doubt", 0.5)
+            self.me.timer("leader silent", 0.5)
             self.wait()
 
     def count(self, sender, question):
@@ -86,9 +86,9 @@ class Leader:
         if len(self.yes) > (len(self.me.peers) + 1) // 2:
             asked, term = question
             self.question = None
-            if asked == "vote for me":
+            if asked == "RequestVote":
                 self.lead()
             elif term > self.term:
                 self.leader = None  # whoever led until now does not lead this term
                 self.enter(term, self.me.name)
-                self.ask("vote for me", term)
+                self.ask("RequestVote", term)

@@ -74,8 +74,8 @@ MISTAKES = [
     Mistake(
         "the returning node deposes the leader", "no_change_without_need",
         "A follower was cut off for a minute. How far has it raised its term?",
-        ('self.ask("would you", self.term + 1)',
-         'self.enter(self.term + 1, self.me.name)\n            self.ask("vote for me", self.term)'),
+        ('self.ask("PreVote", self.term + 1)',
+         'self.enter(self.term + 1, self.me.name)\n            self.ask("RequestVote", self.term)'),
     ),
     Mistake(
         "whoever hears a leader says yes to another", "no_change_without_need",
@@ -86,35 +86,35 @@ MISTAKES = [
     Mistake(
         "signs of life are too rare", "no_change_without_need",
         "No fault has occurred. Can an election timeout expire between two heartbeats?",
-        ('self.me.timer("beat", 0.15)', 'self.me.timer("beat", 0.95)'),
+        ('self.me.timer("heartbeat", 0.15)', 'self.me.timer("heartbeat", 0.95)'),
     ),
     Mistake(
         "the old leader does not listen", "a_leader_within_three_seconds",
         "The old leader has heard from the new one. What does it do with a message of a higher term?",
         ("        if term > self.term:\n            self.enter(term, None)",
-         "        if self.leader == self.me.name and kind in ('I lead', 'news'):\n            return\n"
+         "        if self.leader == self.me.name and kind in ('Heartbeat', 'StaleTerm'):\n            return\n"
          "        if term > self.term:\n            self.enter(term, None)"),
     ),
     Mistake(
         "nobody tells the old leader", "a_leader_within_three_seconds",
         "The old leader is reachable again. How does it learn of its successor?",
-        ('        if name == "doubt":\n', '        if name == "patience" and self.leader:\n'
-         '            self.gone = self.leader\n        if name == "doubt":\n'),
+        ('        if name == "leader silent":\n', '        if name == "election" and self.leader:\n'
+         '            self.gone = self.leader\n        if name == "leader silent":\n'),
         ("        self.yes = set()\n", "        self.yes = set()\n        self.gone = None\n"),
-        ('            self.me.send(peer, {"type": "I lead", "term": self.term})\n',
+        ('            self.me.send(peer, {"type": "Heartbeat", "term": self.term})\n',
          "            if peer != self.gone:\n"
-         '                self.me.send(peer, {"type": "I lead", "term": self.term})\n'),
+         '                self.me.send(peer, {"type": "Heartbeat", "term": self.term})\n'),
     ),
     Mistake(
         "a leader is believed in for ever", "a_leader_within_three_seconds",
         "All name a leader that they cannot reach. Who notices that it is silent, and after how long?",
-        ('            self.me.timer("doubt", 0.5)\n            self.wait()\n',
-         '            self.me.cancel("patience")\n'),
+        ('            self.me.timer("leader silent", 0.5)\n            self.wait()\n',
+         '            self.me.cancel("election")\n'),
     ),
     Mistake(
         "chatters", "messages_a_second_at_rest",
         "The cluster is idle. Which messages does it need, and how often?",
-        ('self.me.timer("beat", 0.15)', 'self.me.timer("beat", 0.02)'),
+        ('self.me.timer("heartbeat", 0.15)', 'self.me.timer("heartbeat", 0.02)'),
     ),
     Mistake(
         "waits long to be sure", "seconds_without_a_leader",
@@ -125,8 +125,8 @@ MISTAKES = [
         "answers before its vote is saved", "no_order_breaks_it",
         "Open the diagram at this moment. Who voted for each of the two?",
         ("            self.enter(term, sender)\n"
-         '            self.me.send(sender, {"type": "yes", "to": kind, "term": term})\n',
-         '            self.me.send(sender, {"type": "yes", "to": kind, "term": term})\n'
+         '            self.me.send(sender, {"type": "Vote", "to": kind, "term": term})\n',
+         '            self.me.send(sender, {"type": "Vote", "to": kind, "term": term})\n'
          "            self.enter(term, sender)\n"),
         origin="Ongaro and Ousterhout (2014), figure 2: persistent state is updated before responding",
     ),
@@ -135,8 +135,8 @@ MISTAKES = [
         "A vote arrives late. Does it belong to the present term and round of the election?",
         ("if question != self.question:", "if self.question is None or question[0] != self.question[0]:"),
         ("            self.question = None  # a late answer to it is no vote for this term\n", ""),
-        ('self.ask("would you", self.term + 1)',
-         'self.enter(self.term + 1, self.me.name)\n            self.ask("vote for me", self.term)'),
+        ('self.ask("PreVote", self.term + 1)',
+         'self.enter(self.term + 1, self.me.name)\n            self.ask("RequestVote", self.term)'),
         origin=GUIDE,
     ),
     Mistake(
@@ -155,14 +155,14 @@ MISTAKES = [
     Mistake(
         "the time of day is the term", "a_leader_within_three_seconds",
         "The nodes' clocks differ. Do you compare times from different nodes?",
-        ('self.ask("would you", self.term + 1)', 'self.ask("would you", int(self.me.now() * 10))'),
+        ('self.ask("PreVote", self.term + 1)', 'self.ask("PreVote", int(self.me.now() * 10))'),
         origin="Lamport: Time, Clocks, and the Ordering of Events (1978)",
     ),
     Mistake(
         "who starts stands at once", "no_change_without_need",
         "It has just started and knows no leader. Does it wait for a heartbeat first?",
         ("    def on_start(self):\n", "    def on_start(self):\n        self.enter(self.term + 1, self.me.name)\n"
-         '        self.ask("vote for me", self.term)\n'),
+         '        self.ask("RequestVote", self.term)\n'),
     ),
     Mistake(
         "an old answer counts although the leader has called", "one_name_for_each_term",
@@ -195,7 +195,7 @@ MISTAKES = [
         "Two of three nodes are connected again. How long are their timeouts by now?",
         ("        self.yes = set()\n", "        self.yes = set()\n        self.failures = 0\n"),
         ("0.5 + 0.5 * self.me.random.random()", "(0.5 + 0.5 * self.me.random.random()) * 1.2 ** self.failures"),
-        ('            self.ask("would you",', '            self.failures += 1\n            self.ask("would you",'),
+        ('            self.ask("PreVote",', '            self.failures += 1\n            self.ask("PreVote",'),
         ("            self.leader, self.calm = sender, True\n",
          "            self.leader, self.calm, self.failures = sender, True, 0\n"),
     ),
@@ -211,12 +211,12 @@ MISTAKES = [
     Mistake(
         "one pre-vote is enough", "no_change_without_need",
         "Two nodes were cut off together. Is one more vote enough to raise the term?",
-        (MAJORITY, f'{MAJORITY[:-1]} or question[0] == "would you":'),
+        (MAJORITY, f'{MAJORITY[:-1]} or question[0] == "PreVote":'),
     ),
     Mistake(
         "a restarted leader starts an election at once", "no_change_without_need",
         "A former leader has returned. Does it follow its successor?",
         ("    def on_start(self):\n", "    def on_start(self):\n        if self.voted == self.me.name:\n"
-         '            self.enter(self.term + 2, self.me.name)\n            self.ask("vote for me", self.term)\n'),
+         '            self.enter(self.term + 2, self.me.name)\n            self.ask("RequestVote", self.term)\n'),
     ),
 ]  # fmt: skip

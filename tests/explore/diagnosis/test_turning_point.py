@@ -62,11 +62,11 @@ LOOKED_AT = [
             ("            self.leader = None\n            self.ask", "            self.ask"),
             ("                self.wait()\n            self.leader = None\n", "                self.wait()\n"),
         ),
-        "n1", 'receives "vote for me term: 2" from n2', "self.me.send(sender", 1,
+        "n1", 'receives "RequestVote term: 2" from n2', "self.me.send(sender", 1,
     ),
     (
         lambda: leaders((" and self.voted in (None, sender)", "")),
-        "n1", 'receives "vote for me term: 1" from n2, and answers "yes', "self.me.send(sender", 3,
+        "n1", 'receives "RequestVote term: 1" from n2, and answers "Vote', "self.me.send(sender", 3,
     ),
 ]  # fmt: skip
 """The class, and what is to be seen of the turning point: the node, what it does, its line, and the steps after it."""
