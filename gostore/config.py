@@ -141,10 +141,10 @@ def _check(name: str, value: Any, hint: Any, allowed: Mapping[str, Any]) -> None
     low, high = allowed.get("low"), allowed.get("high")
     # Written this way to reject NaN.
     if (low is not None and not value >= low) or (high is not None and not value <= high):
-        raise ConfigError(f"{name} = {value!r}: allowed are values from {low} to {high}")
+        raise ConfigError(f"{name} must be between {low} and {high}, got {value!r}")
     choices = allowed.get("choices")
     if choices and value not in choices:
-        raise ConfigError(f"{name} = {value!r}: allowed are {', '.join(choices)}")
+        raise ConfigError(f"{name} must be one of {', '.join(choices)}, got {value!r}")
     matches = allowed.get("matches")
     if matches is not None and not matches.fullmatch(value):
         raise ConfigError(f"{name} = {value!r}: it must match {matches.pattern}")
@@ -409,7 +409,7 @@ class NodeConfig(Section):
             for name in ("read_quorum", "write_quorum"):
                 if getattr(self.db, name) > self.ring.replicas:
                     raise ConfigError(
-                        f"db.{name} = {getattr(self.db, name)}: allowed are values from 1 to {self.ring.replicas}, as "
+                        f"db.{name} must be between 1 and {self.ring.replicas}, got {getattr(self.db, name)}, as "
                         f"ring.replicas = {self.ring.replicas}"
                     )
         self._check_sizes()

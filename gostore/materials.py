@@ -31,7 +31,7 @@ _SKIPPED: Final = ("__pycache__", ".ipynb_checkpoints")
 def folder(kind: str) -> Path:
     """Return the directory in which ``notebooks``, ``labs`` or ``docs`` is installed. Raises ``NotFound``."""
     if kind not in KINDS:
-        raise BadRequest(f"kind = {kind!r}: allowed are {', '.join(KINDS)}")
+        raise BadRequest(f"kind must be one of {', '.join(KINDS)}, got {kind!r}")
     candidates = (PACKAGE_ROOT / "_materials" / kind, PACKAGE_ROOT.parent / kind)
     for candidate in candidates:
         if candidate.is_dir():

@@ -189,7 +189,7 @@ def test_backup_and_restore_of_a_running_cluster(running: dict[str, Any], tmp_pa
     assert cut.exit_code == 1
     assert json.loads(cut.stdout.splitlines()[-1])["error"] == "corrupt"
     missing = invoke("db", "backup", file, "--container", "nothing", *at)
-    assert "there is no container 'nothing'; there are kept, other" in missing.output
+    assert "container 'nothing' does not exist; existing containers: kept, other" in missing.output
 
 
 @pytest.mark.slow

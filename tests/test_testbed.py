@@ -152,7 +152,7 @@ def test_waiting_in_vain_names_the_node_and_shows_its_log(cluster: Testbed) -> N
         cluster.wait_state_sync("n2", "offline", timeout_s=0.2)
     message = caught.value.message
     assert message.startswith("not every node sees n2 as offline after 0.2 s: n1 sees n2 as online;")
-    with pytest.raises(BadRequest, match="there is no node 'n9'; there are n1, n2, n3, n4"):
+    with pytest.raises(BadRequest, match="node 'n9' does not exist; existing nodes: n1, n2, n3, n4"):
         cluster.wait_state_sync("n9", "offline")
     cluster.nodes["n2"].pause_sync()
     assert cluster.nodes["n2"].state == "paused"

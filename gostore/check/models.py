@@ -364,7 +364,7 @@ registers.
 def model_named(name: str) -> Model:
     """Return the built-in sequential specification ``name``, or raise a :class:`BadRequest` that lists the names."""
     if name not in MODELS:
-        raise BadRequest(f"there is no model {name!r}; there are {', '.join(MODELS)}")
+        raise BadRequest(f"model {name!r} does not exist; existing models: {', '.join(MODELS)}")
     return MODELS[name]
 
 

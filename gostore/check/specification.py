@@ -274,7 +274,7 @@ class Specification:
 
     def _nodes_called(self, argument: str, key: str) -> tuple[str, ...]:
         if not (members := self._members(key)):
-            raise ConfigError(f"{argument}: there is no node {key!r}; there are {', '.join(self.names)}")
+            raise ConfigError(f"{argument}: node {key!r} does not exist; existing nodes: {', '.join(self.names)}")
         return members
 
     def _members(self, key: str) -> tuple[str, ...]:
@@ -370,7 +370,7 @@ def _filled(roles: Mapping[str, Any], protocol: Any) -> Mapping[str, Any]:
 
 def _validate_budget(name: str, value: Any) -> None:
     if type(value) is not int or not 0 <= value <= BUDGET_MAX:
-        raise ConfigError(f"{name} = {value!r}: allowed are 0 to {BUDGET_MAX}")
+        raise ConfigError(f"{name} must be between 0 and {BUDGET_MAX}, got {value!r}")
 
 
 def normalize_checks(check: Any, always: Any) -> tuple[Any, Any]:

@@ -45,7 +45,7 @@ def demo(nodes: int, path: Path | None, kill: str | None) -> None:
     files = real_files(path or standard_library())
     cluster = gs.launch(nodes)
     if kill is not None and kill not in cluster.nodes:
-        raise BadRequest(f"--kill {kill}: there is no such node; there are {', '.join(cluster.nodes)}")
+        raise BadRequest(f"--kill {kill}: this node does not exist; existing nodes: {', '.join(cluster.nodes)}")
 
     async def job() -> Any:
         async with cluster:

@@ -61,6 +61,6 @@ def completion(shell: str) -> None:
     """
     completion_class = _Bash if shell == "bash" else get_completion_class(shell)
     if completion_class is None:
-        raise BadRequest(f"{shell}: allowed are {', '.join(SHELLS)}")
+        raise BadRequest(f"the shell must be one of {', '.join(SHELLS)}, got {shell!r}")
     main = click.get_current_context().find_root().command
     click.echo(completion_class(main, {}, "gostore", "_GOSTORE_COMPLETE").source())

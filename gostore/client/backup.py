@@ -233,7 +233,9 @@ class _Backup:
         missing = [name for name in self._wanted or () if name not in available]
         if missing:
             known_names = ", ".join(available) or "none"
-            raise NotFound(f"there is no container {missing[0]!r:.100}; there are {known_names}", asked=True)
+            raise NotFound(
+                f"container {missing[0]!r:.100} does not exist; existing containers: {known_names}", asked=True
+            )
         wanted = available if self._wanted is None else self._wanted
         return {name: catalogue[name] for name in wanted if not _STAGED.fullmatch(name)}
 

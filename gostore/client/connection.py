@@ -455,7 +455,7 @@ class Connection:
             with suppress(GoStoreError):
                 await self.refresh(PATIENCE_S)
         if node not in self.members:
-            raise BadRequest(f"there is no node {node!r}; known are {', '.join(self.members) or 'none yet'}")
+            raise BadRequest(f"node {node!r} does not exist; existing nodes: {', '.join(self.members) or 'none yet'}")
 
     async def _refresh_if_old(self, deadline_s: float) -> None:
         now_s = asyncio.get_running_loop().time()

@@ -338,7 +338,7 @@ class GoStoreFileSystem(CheckedMove, metaclass=_AbsoluteLocationMeta):
             raise FileExistsError(errno.EEXIST, "it exists", path)
         if mode in {"wb", "xb", "ab"}:
             return _Writer(self._fs_sync(), path, mode, deferred=not autocommit)
-        raise ValueError(f"mode = {mode!r}: allowed are rb, wb, xb and ab")
+        raise ValueError(f"mode must be one of rb, wb, xb, ab, got {mode!r}")
 
 
 def _describe(path: str, header: dict[str, Any]) -> dict[str, Any]:

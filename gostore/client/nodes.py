@@ -169,7 +169,9 @@ class Nodes(Mapping[str, NodeHandle]):
         try:
             return self._nodes[name]
         except KeyError:
-            raise UnknownNode(f"there is no node {name!r}; there are {', '.join(self._nodes)}{self.where()}") from None
+            raise UnknownNode(
+                f"node {name!r} does not exist; existing nodes: {', '.join(self._nodes)}{self.where()}"
+            ) from None
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._nodes)

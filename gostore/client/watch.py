@@ -107,7 +107,7 @@ class Watch(SyncTwins):
             if not isinstance(text, str | None):
                 raise BadRequest(f"watch: {name} = {text!r:.100} is not a string")
         if not timeout_s > 0:
-            raise BadRequest(f"watch: timeout_s = {timeout_s}: allowed are values above 0")
+            raise BadRequest(f"watch: timeout_s must be above 0, got {timeout_s}")
         self._runner = runner
         self._connection = connection
         self._what = (container, key, prefix)

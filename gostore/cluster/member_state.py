@@ -130,11 +130,11 @@ class Member:
         if not self.name:
             raise ValueError("a member needs a name")
         if not 0 <= self.rest_port <= 65_535:
-            raise ValueError(f"{self.name}: rest_port = {self.rest_port}: allowed are values from 0 to 65535")
+            raise ValueError(f"{self.name}: rest_port must be between 0 and 65535, got {self.rest_port}")
         if self.incarnation < 1 or self.joined < 0:
             raise ValueError(f"{self.name}: incarnation = {self.incarnation}, joined = {self.joined}: too small")
         if not (math.isfinite(self.weight) and 0.0 < self.weight <= WEIGHT_MAX):
-            raise ValueError(f"{self.name}: weight = {self.weight}: allowed are values above 0 up to {WEIGHT_MAX}")
+            raise ValueError(f"{self.name}: weight must be above 0 and at most {WEIGHT_MAX}, got {self.weight}")
 
     @property
     def replica(self) -> str:

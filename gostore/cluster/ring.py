@@ -114,7 +114,7 @@ class HashRing:
         holder: dict[int, str] = {}
         for name, weight in self.nodes.items():
             if not 0.0 < weight <= WEIGHT_MAX:
-                raise ValueError(f"{name}: weight = {weight}: allowed are values above 0 up to {WEIGHT_MAX}")
+                raise ValueError(f"{name}: weight must be above 0 and at most {WEIGHT_MAX}, got {weight}")
             for number in range(max(1, round(tokens_per_node * weight))):
                 # If two nodes have the same token, the first in name order keeps it, whatever the input order.
                 holder.setdefault(token_of(f"{name}#{number}".encode()), name)

@@ -101,7 +101,7 @@ class Endpoint:
         config: CommConfig,
     ) -> None:
         if incarnation < 1:
-            raise ConfigError(f"incarnation = {incarnation}: allowed are values from 1")
+            raise ConfigError(f"incarnation must be at least 1, got {incarnation}")
         self.env = env
         self.entry_counters: dict[bytes, Callable[[bytes], int]] = {}
         """For a route, the function that reads the field ``entries`` of a ``recv`` event from the frame's body."""

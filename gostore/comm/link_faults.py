@@ -30,7 +30,7 @@ class Links:
     def set(self, peer: str, fault: LinkFault, direction: str = "both") -> None:
         """Replace the faults between this endpoint and ``peer`` (``LinkFault(drop=1.0)`` is a partition)."""
         if direction not in DIRECTIONS:
-            raise BadRequest(f"direction = {direction!r}: allowed are {', '.join(DIRECTIONS)}")
+            raise BadRequest(f"direction must be one of {', '.join(DIRECTIONS)}, got {direction!r}")
         for name, faults in (("out", self.outgoing), ("in", self.incoming)):
             if direction in (name, "both"):
                 if fault == NO_FAULT:

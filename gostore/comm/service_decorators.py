@@ -225,7 +225,7 @@ def _parameters(name: str, function: Callable[..., Any]) -> tuple[Parameter, ...
             kinds = _kinds(hint)
         except TypeError:
             raise TypeError(
-                f"remote function {name}: {parameter.name}: {text} cannot be checked; allowed are "
+                f"remote function {name}: {parameter.name}: {text} cannot be checked; the supported types are "
                 f"{', '.join(kind.__name__ for kind in _SCALARS)}, Any, and unions of these and None"
             ) from None
         text = text.removeprefix("typing.")

@@ -532,7 +532,7 @@ class Events:
         """
         wanted = frozenset(CATEGORIES if categories is None else categories)
         if unknown := sorted(wanted - frozenset(CATEGORIES + ON_REQUEST)):
-            raise ValueError(f"no such categories: {unknown}; there are {', '.join(CATEGORIES)}")
+            raise ValueError(f"the categories {unknown} do not exist; existing categories: {', '.join(CATEGORIES)}")
         key = max(self._subscribers, default=0) + 1
         self._subscribers[key] = (subscriber, wanted)
         self._sum_up()

@@ -104,7 +104,7 @@ def check_probability(name: str, value: float) -> float:
     """Return ``value`` as a float. Raises :class:`BadRequest` unless it is between 0 and 1."""
     value = from_numpy_scalar(value)
     if not isinstance(value, (int, float)) or not 0.0 <= value <= 1.0:
-        raise BadRequest(f"{name} = {value!r}: allowed are values from 0 to 1")
+        raise BadRequest(f"{name} must be between 0 and 1, got {value!r}")
     return float(value)
 
 
@@ -112,7 +112,7 @@ def check_seconds(name: str, value: float) -> float:
     """Return ``value`` as a float. Raises :class:`BadRequest` unless it is between 0 and ``DELAY_S_MAX`` seconds."""
     value = from_numpy_scalar(value)
     if not isinstance(value, (int, float)) or not 0.0 <= value <= DELAY_S_MAX:
-        raise BadRequest(f"{name} = {value!r}: allowed are 0 to {DELAY_S_MAX:g} seconds")
+        raise BadRequest(f"{name} must be between 0 and {DELAY_S_MAX:g} seconds, got {value!r}")
     return float(value)
 
 

@@ -32,5 +32,5 @@ def accepted_arguments(function: Callable[..., Any], offered: Collection[str], w
     for parameter in parameters:
         needed = parameter.default is parameter.empty and parameter.kind is not parameter.VAR_POSITIONAL
         if needed and (parameter.name not in offered or parameter.kind is parameter.POSITIONAL_ONLY):
-            raise BadRequest(f"{what} takes {parameter.name!r}; there are {', '.join(offered)}")
+            raise BadRequest(f"{what} takes {parameter.name!r}; the available parameters are {', '.join(offered)}")
     return tuple(parameter.name for parameter in parameters if parameter.name in offered)

@@ -125,7 +125,7 @@ class SimulatedRun:
         **settings: Any,
     ) -> None:
         if seconds <= 0:
-            raise BadRequest(f"seconds = {seconds}: allowed are values above 0")
+            raise BadRequest(f"seconds must be above 0, got {seconds}")
         names = [f"n{number}" for number in range(1, nodes + 1)]
         drawn = draw(random.Random(f"nemesis {seed}"), names, seconds, profile) if schedule is None else list(schedule)
         self.run = Run(seed, nodes, float(seconds), profile, drawn, dict(settings))

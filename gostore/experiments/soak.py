@@ -135,7 +135,7 @@ def soak(
     replication mode other than Raft.
     """
     if jobs < 0:
-        raise BadRequest(f"jobs = {jobs}: allowed are 0 (one for each processor) and more")
+        raise BadRequest(f"jobs must be at least 0 (0 means one per CPU core), got {jobs}")
     return run_missing(
         partial(_run, hashed=hashed or file is not None), list(dict.fromkeys(seeds)), plan, jobs or processors(),
         known=[] if file is None else plan.reusable_rows(file), file=file, progress=progress,

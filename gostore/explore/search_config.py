@@ -149,7 +149,9 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
     """
     names = spec.names
     if len(names) > NODES_MAX:
-        raise ConfigError(f"nodes = {len(names)}: allowed are 1 to {NODES_MAX}; the number of states grows quickly")
+        raise ConfigError(
+            f"nodes must be between 1 and {NODES_MAX}, got {len(names)}; the number of states grows quickly"
+        )
     program, overrides, _ = prepare_nodes(spec.protocol, spec.others, spec.channels, names)
     requests = parse_client_requests(spec.ask, names)
     if spec.symmetric_groups and start is not None:
@@ -162,7 +164,7 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
         # Reserve the request numbers that the simulation has used, by adding clients without requests.
         requests = ((),) * (start.asked // REQUESTS_MAX + 1) + requests
     if unknown := [node for node in overrides if node not in names]:
-        raise ConfigError(f"others: there is no node {unknown[0]!r}; there are {', '.join(names)}")
+        raise ConfigError(f"others: node {unknown[0]!r} does not exist; existing nodes: {', '.join(names)}")
     classes = tuple(overrides.get(name, program) for name in names)
     if any(isinstance(one, Program) for one in classes):
         raise ConfigError(
@@ -218,8 +220,8 @@ def parse_client_requests(
         for node, _ in routed or [route_request(str(client), None, names)]:
             if node not in names:
                 raise ConfigError(
-                    f"ask: there is no node {node!r}; there are {', '.join(names)}. A client with a name of its own "
-                    f"begins each request with a node: {{{client!r}: [({names[0]!r}, 'read')]}}"
+                    f"ask: node {node!r} does not exist; existing nodes: {', '.join(names)}. "
+                    f"A named client begins each request with a node: {{{client!r}: [({names[0]!r}, 'read')]}}"
                 )
         clients.append(tuple(_ask(str(client), names.index(node), request) for node, request in routed))
     return tuple(clients)

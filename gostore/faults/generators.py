@@ -69,7 +69,7 @@ def draw(rng: Rng, nodes: Sequence[str], seconds: float, profile: str) -> list[S
     is down (killed, without power or paused) at a time. Raises :class:`BadRequest` for an unknown profile.
     """
     if profile not in PROFILES:
-        raise BadRequest(f"faults = {profile!r}: there is no such profile; there are {', '.join(PROFILES)}")
+        raise BadRequest(f"faults = {profile!r}: this profile does not exist; existing profiles: {', '.join(PROFILES)}")
     enabled = [kind for kind in PROFILES[profile] if rng.random() < 0.5] or list(PROFILES[profile])
     if profile == "disks":  # About every third fault is a disk fault; the others are a random subset as usual.
         others = [kind for kind in enabled if kind not in DISKS]
@@ -119,7 +119,7 @@ def check_alternating_kinds(words: Iterable[str]) -> tuple[str, ...]:
     """Return the kinds of fault as a tuple. Raises :class:`BadRequest` if one cannot be switched on and off."""
     kinds = tuple(words)
     if unknown := [kind for kind in kinds if kind not in ALTERNATING_KINDS]:
-        raise BadRequest(f"faults: there is no {unknown[0]!r}; there are {', '.join(ALTERNATING_KINDS)}")
+        raise BadRequest(f"faults: {unknown[0]!r} does not exist; existing faults: {', '.join(ALTERNATING_KINDS)}")
     return kinds
 
 

@@ -90,7 +90,7 @@ def unknown_fault(word: str) -> UnknownFault:
     """Return the error for an unknown fault name. It lists all faults, and suggests a similar name if there is one."""
     meant = get_close_matches(word, WORDS, 1)
     hint = f"did you mean {meant[0]}? " if meant else ""
-    return UnknownFault(f"there is no fault {word!r}; {hint}there are {', '.join(WORDS)}")
+    return UnknownFault(f"fault {word!r} does not exist; {hint}existing faults: {', '.join(WORDS)}")
 
 
 class Faults(SyncTwins, ABC):
@@ -152,7 +152,7 @@ class Faults(SyncTwins, ABC):
         if twice := [name for name in times if times[name] > 1]:
             raise BadRequest(f"partition: {twice[0]} is in two groups; a node can only be in one group")
         if not all(named):
-            raise BadRequest(f"partition: a group is empty; there are {', '.join(self._names())}")
+            raise BadRequest(f"partition: a group is empty; existing nodes: {', '.join(self._names())}")
 
         def links() -> list[Link]:
             sides = [named[0], [name for name in self._names() if name not in named[0]]] if is_against_all else named
@@ -174,7 +174,7 @@ class Faults(SyncTwins, ABC):
         """
         name = self._node(node)
         if direction not in ("out", "in", "both"):
-            raise BadRequest(f"direction = {direction!r}: allowed are out, in, both")
+            raise BadRequest(f"direction must be one of out, in, both, got {direction!r}")
 
         def links() -> list[Link]:
             others = [other for other in self._names() if other != name]
@@ -408,7 +408,7 @@ class Faults(SyncTwins, ABC):
     def _node(self, node: NodeLike) -> str:
         name = node if isinstance(node, str) else getattr(node, "name", None)
         if name not in self._names():
-            raise BadRequest(f"there is no node {node!r}; there are {', '.join(self._names())}")
+            raise BadRequest(f"node {node!r} does not exist; existing nodes: {', '.join(self._names())}")
         return str(name)
 
     def _group(self, group: Iterable[NodeLike] | NodeLike) -> list[str]:

@@ -65,7 +65,7 @@ def _check_step(step: Step, nodes: Collection[str]) -> None:
     named = step.arguments.get("group", [step.arguments["node"]] if "node" in step.arguments else [])
     for name in named:
         if name not in nodes:
-            raise BadRequest(f"there is no node {name!r}; there are {', '.join(nodes)}")
+            raise BadRequest(f"node {name!r} does not exist; existing nodes: {', '.join(nodes)}")
 
 
 class FaultTarget(Protocol):

@@ -54,7 +54,9 @@ def read_schedule(schedule: Any) -> list[PlannedStep]:
                     f"within {LASTING_S_MAX:.0f} s"
                 )
         if word != "ask" and word not in WORDS:
-            raise BadRequest(f"step {number}: there is no word {word!r}; there are ask, {', '.join(WORDS)}")
+            raise BadRequest(
+                f"step {number}: the action {word!r} does not exist; existing actions: ask, {', '.join(WORDS)}"
+            )
         steps.append(PlannedStep(float(at_s), word, tuple(arguments), options))
     return sorted(steps, key=lambda step: step.at_s)
 

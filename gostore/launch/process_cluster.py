@@ -132,7 +132,7 @@ class ProcessClusterBase(Cluster):
         :class:`ConfigError`.
         """
         if nodes is not None and (type(nodes) is not int or not 1 <= nodes <= NODES_MAX):
-            raise ConfigError(f"nodes = {nodes!r}: allowed are 1 to {NODES_MAX}")
+            raise ConfigError(f"nodes must be between 1 and {NODES_MAX}, got {nodes!r}")
         for reserved in ("name", "data_dir", "cluster", "join", "tcp_port", "udp_port", "policies"):
             if reserved in settings:
                 raise ConfigError(f"{reserved} = {settings[reserved]!r}: the launcher sets it for each node")

@@ -80,7 +80,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         self.faults.plain_messages = True
         self._subscriptions.append(("messages", ("message",), -1.0))
         if unknown := [node for node in self._others_run if node not in self.nodes]:
-            raise ConfigError(f"others: there is no node {unknown[0]!r}; there are {', '.join(self.nodes)}")
+            raise ConfigError(f"others: node {unknown[0]!r} does not exist; existing nodes: {', '.join(self.nodes)}")
         if (roles := self._roles) and Counter(role_of(node, roles.roles) for node in self.nodes) != Counter(
             role_of(node, roles.roles) for node in roles.names
         ):

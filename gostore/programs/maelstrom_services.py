@@ -53,7 +53,7 @@ class Store(Service):
     def answer(self, sender: str, body: dict[str, Any]) -> Any:
         kind = body["type"]
         if kind not in ("read", "write", "cas"):
-            return 10, f"there is no request {kind}; there are read, write and cas"
+            return 10, f"the request {kind} is not supported; supported requests: read, write and cas"
         key = json.dumps(body["key"], sort_keys=True)
         found, value = self.get(sender, key, body)
         if kind == "read":

@@ -42,7 +42,7 @@ def program(
         raise ConfigError(f"program({command!r:.100}): expected the program and its arguments, such as ['./node']")
     wanted = [services] if isinstance(services, str) else list(services)
     if unknown := [name for name in wanted if name not in SERVICES]:
-        raise ConfigError(f"services: there is no {unknown[0]!r}; there are {', '.join(SERVICES)}")
+        raise ConfigError(f"services: {unknown[0]!r} does not exist; existing services: {', '.join(SERVICES)}")
     folder = "" if logs is None else os.path.abspath(logs)
     return Program(_resolve_command([os.fspath(word) for word in words]), tuple(wanted), folder)
 

@@ -93,7 +93,7 @@ def programs(others: Mapping[str, Any] | None, channels: str) -> dict[str, Runna
     ``others`` maps a node name to the class that this node runs instead of the main one. Raises :class:`ConfigError`.
     """
     if channels not in CHANNELS:
-        raise ConfigError(f"channels = {channels!r}: allowed are {', '.join(CHANNELS)}")
+        raise ConfigError(f"channels must be one of {', '.join(CHANNELS)}, got {channels!r}")
     if others is not None and not isinstance(others, Mapping):
         raise ConfigError(f"others = {others!r:.100}: expected node -> class, e.g. {{'n4': Liar}}")
     return {name: prepare(other) for name, other in (others or {}).items()}

@@ -92,7 +92,9 @@ def roles_in(protocol: Any) -> dict[str, Role]:
         by_lowercase[name.lower()] = name
     total = sum(1 if one.count is None else one.count for one in roles.values())
     if not 1 <= total <= NODES_MAX:
-        raise ConfigError(f"the roles have {total:,} nodes: allowed are 1 to {NODES_MAX:,}, as in {_EXAMPLE}")
+        raise ConfigError(
+            f"the roles have {total:,} nodes, but must have between 1 and {NODES_MAX:,}, as in {_EXAMPLE}"
+        )
     return roles
 
 

@@ -125,7 +125,7 @@ class SimCluster(SimulatedCluster, Testbed):
         self, nodes: int, options: SimOptions, policies: Mapping[str, type], settings: Mapping[str, Any] | None = None
     ) -> None:
         if type(nodes) is not int or not 1 <= nodes <= NODES_MAX:
-            raise ConfigError(f"nodes = {nodes!r}: allowed are 1 to {NODES_MAX}")
+            raise ConfigError(f"nodes must be between 1 and {NODES_MAX}, got {nodes!r}")
         for reserved in _RESERVED:
             if reserved in (settings or {}):
                 raise ConfigError(f"{reserved}: the simulation sets it for each node")

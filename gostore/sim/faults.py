@@ -64,7 +64,7 @@ class SimFaults(Faults):
 
     async def _skew(self, name: str, offset_s: float, drift: float) -> None:
         if not -1 < drift <= 1:
-            raise BadRequest(f"drift = {drift!r}: allowed are values above -1 and up to 1")
+            raise BadRequest(f"drift must be above -1 and at most 1, got {drift!r}")
         clock = self._cluster.sim.node(name).clock
         clock.jump(offset_s)
         clock.drift(1.0 + drift)

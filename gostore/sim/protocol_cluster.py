@@ -104,7 +104,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         roles: RolePrograms | None = None,
     ) -> None:  # fmt: skip
         if type(nodes) is not int or not 1 <= nodes <= NODES_MAX:
-            raise ConfigError(f"nodes = {nodes!r}: allowed are 1 to {NODES_MAX}")
+            raise ConfigError(f"nodes must be between 1 and {NODES_MAX}, got {nodes!r}")
         world = options.world()
         names = names_of(program, nodes) if roles is None else roles.names
         if world.net.client in (*names, *(roles.roles if roles else ())):
@@ -151,7 +151,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         }
         self._names = NodeNames(self._places)
         if unknown := [node for node in others if node not in self.nodes]:
-            raise ConfigError(f"others: there is no node {unknown[0]!r}; there are {', '.join(self.nodes)}")
+            raise ConfigError(f"others: node {unknown[0]!r} does not exist; existing nodes: {', '.join(self.nodes)}")
 
     def _of(self, name: str) -> ProtocolNodeRecord:
         return self._places[name]

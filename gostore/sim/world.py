@@ -261,7 +261,9 @@ class World:
         node = self.nodes.get(name)
         if node is None:
             known = ", ".join(self.nodes) or "none"
-            raise SimulationError(f"there is no node {name!r}; there are: {known}", seed=self.seed, time_s=self.now)
+            raise SimulationError(
+                f"node {name!r} does not exist; existing nodes: {known}", seed=self.seed, time_s=self.now
+            )
         return node
 
     def client(self, name: str | None = None) -> SimNode:

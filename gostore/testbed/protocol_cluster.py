@@ -186,7 +186,7 @@ class ProtocolCluster(Cluster):
         Raises :class:`Timeout` if no reply arrives within ``timeout_s`` seconds; the request may still take effect.
         """
         if node not in self.nodes:
-            raise BadRequest(f"there is no node {node!r}; there are {', '.join(self.nodes)}")
+            raise BadRequest(f"node {node!r} does not exist; existing nodes: {', '.join(self.nodes)}")
         if not isinstance(kind, str):
             raise BadRequest(f"ask({node!r}, {kind!r}): the kind of a request is a string, such as 'enter'")
         check_number("timeout_s", timeout_s)

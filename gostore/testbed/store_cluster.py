@@ -146,9 +146,9 @@ class Testbed(Cluster):
         ``node`` may also be a node that has left the cluster. Raises :class:`Timeout`.
         """
         if node not in self.nodes and self._opinions.state_of(node) != "left":
-            raise BadRequest(f"there is no node {node!r}; there are {', '.join(self.nodes)}")
+            raise BadRequest(f"node {node!r} does not exist; existing nodes: {', '.join(self.nodes)}")
         if state not in STATES:
-            raise BadRequest(f"state = {state!r}: no such state; allowed are {', '.join(STATES)}")
+            raise BadRequest(f"state must be one of {', '.join(STATES)}, got {state!r}")
         await self.wait_until(
             wait_conditions.not_seen_as(node, state), f"not every node sees {node} as {state}", timeout_s
         )

@@ -106,7 +106,7 @@ def _check_arguments(
     if not isinstance(target, str) or not target:
         raise BadRequest(f"target = {target!r:.100}: expected a key, or a path that starts with /")
     if via is not None and via not in cluster.nodes:
-        raise BadRequest(f"via = {via!r}: there is no such node; there are {', '.join(cluster.nodes)}")
+        raise BadRequest(f"via = {via!r}: this node does not exist; existing nodes: {', '.join(cluster.nodes)}")
     if container is not None and value is NO_VALUE:
         raise BadRequest(f"container = {container!r} needs a value to write; without both, none of your objects change")
     if container is None and value is not NO_VALUE and not target.startswith("/"):

@@ -413,7 +413,7 @@ def select_indexes(
     wanted = None if categories is None else frozenset(categories)
     for category in sorted(wanted or ()):
         if category not in CATEGORIES:
-            raise BadRequest(f"there is no category {category!r}; there are {', '.join(CATEGORIES)}")
+            raise BadRequest(f"category {category!r} does not exist; existing categories: {', '.join(CATEGORIES)}")
     named = None if nodes is None else frozenset(nodes)
     return [
         index
@@ -432,5 +432,5 @@ def _check_kinds(kinds: Iterable[str] | None) -> frozenset[str] | None:
     wanted = frozenset(kinds)
     for kind in sorted(wanted):
         if kind not in KINDS:
-            raise BadRequest(f"there is no kind of event {kind!r}; there are {', '.join(sorted(KINDS))}")
+            raise BadRequest(f"event kind {kind!r} does not exist; existing kinds: {', '.join(sorted(KINDS))}")
     return wanted or None

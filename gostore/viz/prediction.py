@@ -63,7 +63,7 @@ class Prediction(FallbackWidget):
         Raises :class:`BadRequest` for an unknown answer.
         """
         if choice not in self.choices:
-            raise BadRequest(f"{choice!r} is not a choice; there are {', '.join(self.choices)}")
+            raise BadRequest(f"{choice!r} is not a choice; the choices are {', '.join(self.choices)}")
         if self.chosen >= 0:
             return
         self.chosen = self.choices.index(choice)

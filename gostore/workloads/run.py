@@ -135,7 +135,7 @@ def workload(
     if not _is_number(rate) or rate < 0:
         raise BadRequest(f"rate = {rate!r}: expected requests per second, 0 or more")
     if key_count > KEY_COUNT_MAX:
-        raise BadRequest(f"key_count = {key_count}: allowed are 1 to {KEY_COUNT_MAX}")
+        raise BadRequest(f"key_count must be between 1 and {KEY_COUNT_MAX}, got {key_count}")
     if availability is not None and not (_is_number(availability) and 0 <= availability <= 1):
         raise BadRequest(f"availability = {availability!r}: expected a fraction from 0 to 1")
     workers = kind.clients * nodes if concurrency is None else concurrency

@@ -60,5 +60,5 @@ def test_a_missing_spin_is_reported_before_anything_is_measured(monkeypatch, tmp
 
 
 def test_a_search_that_fails_gives_no_figures():
-    with pytest.raises(Unavailable, match="there is no node 'n3'"):
+    with pytest.raises(Unavailable, match="node 'n3' does not exist"):
         bench.measure(Instance("ABD", 2))

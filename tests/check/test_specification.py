@@ -49,7 +49,7 @@ def test_replace_validates_and_keeps_the_other_fields():
     other = spec.replace(crashes=1)
     assert (spec.crashes, other.crashes) == (0, 1)
     assert other.replace(crashes=0) == spec
-    with pytest.raises(ConfigError, match="crashes = -1"):
+    with pytest.raises(ConfigError, match="crashes must be .*got -1"):
         spec.replace(crashes=-1)
     with pytest.raises(dataclasses.FrozenInstanceError):
         spec.crashes = 1
@@ -64,8 +64,8 @@ def test_replace_validates_and_keeps_the_other_fields():
         ({"nodes": []}, "distinct names"),
         ({"nodes": ["a", "a"]}, "distinct names"),
         ({"nodes": ["a", ""]}, "distinct names"),
-        ({"timers": 51}, "0 to 50"),
-        ({"crashes": 1.0}, "0 to 50"),
+        ({"timers": 51}, "between 0 and 50"),
+        ({"crashes": 1.0}, "between 0 and 50"),
         ({"always": "lock"}, "expected a function"),
         ({"check": anything_goes, "always": anything_goes}, "only one of them"),
         ({"peek": "leader"}, "`always`, which is missing"),

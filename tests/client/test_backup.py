@@ -326,7 +326,7 @@ def test_what_cannot_be_backed_up_is_said(tmp_path: Path) -> None:
 
         async def scenario() -> None:
             await cluster.db.create_container("a")
-            with pytest.raises(NotFound, match="there is no container 'b'; there are a"):
+            with pytest.raises(NotFound, match="container 'b' does not exist; existing containers: a"):
                 await cluster.db.backup(tmp_path / "x", containers=["b"])
             with pytest.raises(BadRequest, match="a backup does not include files"):
                 await cluster.db.backup(tmp_path / "x", containers=["fs"])

@@ -28,7 +28,7 @@ def test_a_node_that_is_new_to_the_client_can_be_asked(cluster: SimCluster) -> N
         await connection.call("admin", "ping", via="n3")
         del connection.members["n3"]
         await connection.call_node("n3", "admin", "ping")
-        with pytest.raises(BadRequest, match="there is no node 'n9'; known are n1, n2, n3"):
+        with pytest.raises(BadRequest, match="node 'n9' does not exist; existing nodes: n1, n2, n3"):
             await connection.call_node("n9", "admin", "ping")
 
     cluster.run(scenario())

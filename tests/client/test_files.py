@@ -137,7 +137,7 @@ def test_one_error_among_many_is_raised_and_ends_the_rest(cluster: Testbed) -> N
 def test_wrong_paths_and_nodes_are_named(cluster: Testbed) -> None:
     with pytest.raises(BadRequest, match="relative"):
         cluster.fs.write_sync("relative", b"")
-    with pytest.raises(BadRequest, match="there is no node 'n9'; known are n1, n2, n3"):
+    with pytest.raises(BadRequest, match="node 'n9' does not exist; existing nodes: n1, n2, n3"):
         cluster.fs.read_sync("/x", via="n9")
     with pytest.raises(BadRequest, match="size = -2"):
         cluster.fs.read_sync("/x", size=-2)

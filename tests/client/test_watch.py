@@ -36,7 +36,7 @@ def world() -> Iterator[Testbed]:
         ({"key": "k", "since": "5"}, "expected a version"),
         ({"key": "k", "since": 1.0}, "expected a version"),
         ({"prefix": "", "since": {0: None}}, "expected a version"),
-        ({"key": "k", "timeout_s": 0}, "timeout_s = 0"),
+        ({"key": "k", "timeout_s": 0}, "timeout_s must be .*got 0"),
     ],
 )
 def test_what_makes_no_sense_is_refused_at_once(world: Testbed, what: dict[str, Any], says: str) -> None:
@@ -47,7 +47,7 @@ def test_what_makes_no_sense_is_refused_at_once(world: Testbed, what: dict[str, 
 @pytest.mark.parametrize(
     ("container", "what", "error", "says"),
     [
-        ("none", {"key": "k"}, NotFound, "there is no container"),
+        ("none", {"key": "k"}, NotFound, "does not exist"),
         ("t", {"key": ""}, BadRequest, "key"),
         ("t", {"key": "k" * 2000}, (BadRequest, TooLarge), "key"),
         ("t", {"key": "k", "since": 1_000_000}, BadRequest, "is only at version"),

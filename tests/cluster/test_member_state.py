@@ -135,7 +135,7 @@ def test_fields_at_their_bounds(field: str, least: object, most: object, outside
     for value in (least, most):
         assert getattr(Member(**{**fields, field: value}), field) == value  # type: ignore[arg-type]
     for value in outside:
-        with pytest.raises(ValueError, match=r"allowed|too small|needs a name"):
+        with pytest.raises(ValueError, match=r"must be|too small|needs a name"):
             Member(**{**fields, field: value})  # type: ignore[arg-type]
 
 

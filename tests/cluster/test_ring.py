@@ -315,7 +315,7 @@ def test_a_ring_knows_how_it_was_built() -> None:
     assert (list(ring.nodes.items()), ring.replicas, ring.tokens_per_node) == ([("a", 64.0), ("b", 1.0)], 1, 1)
     assert len(ring.tokens) == 65
     for weight in (0.0, -1.0, 64.001, float("nan"), float("inf")):
-        with pytest.raises(ValueError, match=f"weight = {weight}: allowed are values above 0 up to 64"):
+        with pytest.raises(ValueError, match=f"weight must be above 0 and at most 64.0, got {weight}"):
             HashRing({"a": weight}, 1, 1)
     for replicas, tokens in ((0, 1), (1, 0), (-1, 1), (1, -1)):
         with pytest.raises(ValueError, match=f"replicas = {replicas}, tokens_per_node = {tokens}: both must be"):

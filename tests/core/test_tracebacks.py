@@ -58,7 +58,7 @@ def test_a_notebook_shows_the_line_of_the_user_and_all_lines_of_a_defect() -> No
     assert done.returncode == 0, done.stderr[-2000:]
     refused, whole, mine, whole_mine, caught, defect = json.loads(done.stdout)
     for text, line, message in (
-        (refused, " gs.simulate(0)", "ConfigError: nodes = 0: allowed are 1 to 2000"),
+        (refused, " gs.simulate(0)", "ConfigError: nodes must be between 1 and 2000, got 0"),
         (mine, "     return [][3]", "IndexError: list index out of range"),
         (caught, '     raise gs.lab("99") from error', "NotFound: there is no lab '99' in "),
     ):

@@ -75,9 +75,9 @@ def test_a_lesson_is_a_function_of_its_seed() -> None:
 
 
 def test_bad_input() -> None:
-    with pytest.raises(BadRequest, match="no node 'n9'"):
+    with pytest.raises(BadRequest, match="node 'n9' does not exist"):
         run_scenario(1, [Step(1.0, 2.0, "kill", {"node": "n9"})])
-    with pytest.raises(ConfigError, match="db.write_quorum = 5"):
+    with pytest.raises(ConfigError, match="db.write_quorum must be .*got 5"):
         run_scenario(1, [], db={"replication": "quorum", "write_quorum": 5})
 
 

@@ -147,7 +147,7 @@ def test_errors_in_nodes_are_seen_though_clients_get_over_them(monkeypatch: pyte
 
 
 def test_wrong_arguments_are_told() -> None:
-    with pytest.raises(BadRequest, match="no such profile"):
+    with pytest.raises(BadRequest, match="this profile does not exist"):
         run_seed(1, profile="everything")
     with pytest.raises(BadRequest, match="seconds"):
         run_seed(1, seconds=0)

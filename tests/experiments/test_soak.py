@@ -118,7 +118,7 @@ def test_processes_give_what_one_gives(tmp_path: Path) -> None:
 
 
 def test_jobs_are_a_number() -> None:
-    with pytest.raises(BadRequest, match="jobs = -1"):
+    with pytest.raises(BadRequest, match="jobs must be .*got -1"):
         soak([1], SHORT, jobs=-1)
 
 

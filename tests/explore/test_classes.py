@@ -475,15 +475,15 @@ def test_messages_without_an_effect_are_mentioned():
 def test_wrong_arguments():
     turn = reference("07_mutual_exclusion", "Turn")
     for options, message in [
-        ({"ask": {"n9": VISIT}}, "no node 'n9'"),
+        ({"ask": {"n9": VISIT}}, "node 'n9' does not exist"),
         ({"ask": {"n1": "enter"}}, "expected a list"),
         ({"ask": {"n1": [3]}}, "is not a request"),
-        ({"timers": -1}, "allowed are 0 to"),
+        ({"timers": -1}, "must be between 0 and"),
         ({"always": "alone"}, "expected a function"),
         ({"always": len, "peek": 3}, "expected the name of a request"),
-        ({"channels": "radio"}, "allowed are lossy, fifo"),
+        ({"channels": "radio"}, "must be one of lossy, fifo"),
         ({"limit_s": 0}, "expected seconds"),
-        ({"others": {"n7": Breaks}}, "no node 'n7'"),
+        ({"others": {"n7": Breaks}}, "node 'n7' does not exist"),
     ]:
         with pytest.raises(ConfigError, match=message):
             gs.explore(turn, 3, **options)

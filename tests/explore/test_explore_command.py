@@ -53,7 +53,7 @@ def explore(tmp_path):
         ("--ask n1:enter --check order", 3, "no node delivers anything"),
         ("--ask n1:enter --check lokc", 2, "expected a function or one of"),
         ("--ask n1:enter --check {file}:Lax", 2, "needs a method step"),
-        ("--ask n9:enter --check lock", 2, "no node 'n9'"),
+        ("--ask n9:enter --check lock", 2, "node 'n9' does not exist"),
         ("--ask n1 --check lock", 2, "expected NODE:REQUEST"),
         ("--ask n1:add(amount=5) --check counter", 2, "expected NODE:REQUEST"),
         ("--ask n1/2:enter --ask n1/2:leave --check lock", 2, "named twice"),

@@ -65,13 +65,13 @@ def test_roles_stand_for_their_nodes():
 @pytest.mark.parametrize(
     ("steering", "message"),
     [
-        ({"timers": {"n4": 1}}, "timers: there is no node 'n4'"),
-        ({"timers": {"n1": -1}}, "allowed are 0 to 50"),
+        ({"timers": {"n4": 1}}, "timers: node 'n4' does not exist"),
+        ({"timers": {"n1": -1}}, "must be between 0 and 50"),
         ({"timers": {"n1": 30, "n2": 30}}, "the sum of timers"),
         ({"partition": ["n1", "n2"]}, "expected a list of groups"),
         ({"partition": [["n1"], ["n1", "n2"]]}, "n1 is in two groups"),
         ({"partition": [["n1", "n2", "n3"]]}, "its only group has all nodes"),
-        ({"partition": [["n9"]]}, "partition: there is no node 'n9'"),
+        ({"partition": [["n9"]]}, "partition: node 'n9' does not exist"),
         ({"prune": 3}, "expected a function"),
         ({"prune": lambda nodes: "too far"}, "must return True"),
     ],

@@ -237,7 +237,7 @@ def test_a_single_check_returns_or_raises_its_result(tmp_path: Path, capsys: pyt
         lab.searched(UNCOPYABLE)
     assert raised.value.result.outcome == "inconclusive"
     assert "see it" not in str(raised.value)
-    with pytest.raises(BadRequest, match="seeds = 0"):
+    with pytest.raises(BadRequest, match="seeds must be .*got 0"):
         lab.searched(STORE, seeds=0)
 
 

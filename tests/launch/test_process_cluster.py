@@ -220,10 +220,10 @@ def test_start_up_errors_are_one_clear_error(little: Little) -> None:
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ({"nodes": 0}, "nodes = 0: allowed are 1 to 64"),
-        ({"nodes": "5"}, "nodes = '5': allowed are 1 to 64"),
-        ({"nodes": True}, "nodes = True: allowed are 1 to 64"),
-        ({"db": {"shards": 0}}, r"db.shards = 0: allowed are values from 1 to 1024"),
+        ({"nodes": 0}, "nodes must be between 1 and 64, got 0"),
+        ({"nodes": "5"}, "nodes must be between 1 and 64, got '5'"),
+        ({"nodes": True}, "nodes must be between 1 and 64, got True"),
+        ({"db": {"shards": 0}}, r"db.shards must be between 1 and 1024, got 0"),
         ({"db": {"shard": 1}}, r"db.shard: there is no such setting"),
         ({"colour": 1}, "colour: there is no such setting"),
         ({"join": ("a:1",)}, "join = .*the launcher sets it"),

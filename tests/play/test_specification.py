@@ -182,7 +182,7 @@ def test_a_run_that_is_too_large_for_a_game_says_so() -> None:
         cluster.ask_sync("n1", "enter")
     situations = gs.check(cluster, "lock").situations()
     assert not situations.playable
-    with pytest.raises(BadRequest, match="nodes = 17"):
+    with pytest.raises(BadRequest, match="nodes must be .*got 17"):
         situations.make(1)
 
 

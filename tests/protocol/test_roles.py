@@ -243,7 +243,7 @@ def test_arguments_that_contradict_the_roles_are_refused(tmp_path: Path) -> None
         (lambda: gs.simulate(5, protocol=roles()), "already give the number"),
         (lambda: gs.explore(roles(), 5), "already give the number"),
         (lambda: gs.simulate(3, protocol=gs.role(Server, 3)), "needs a name"),
-        (lambda: gs.simulate(roles(), others={"n1": Server}), "there is no node 'n1'"),
+        (lambda: gs.simulate(roles(), others={"n1": Server}), "node 'n1' does not exist"),
         (lambda: gs.explore(roles(), ask={"server": ["read"]}), "begins each request with a node"),
         (lambda: gs.launch({"lock": Server}, path=tmp_path), "has a file of this name"),
     ):

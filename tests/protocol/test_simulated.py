@@ -146,7 +146,7 @@ def test_errors_of_requests() -> None:
     with gs.simulate(2, protocol=Counter, seed=1) as cluster:
         with pytest.raises(RequestFailed, match="n1 refused sub: add or get"):
             cluster.ask_sync("n1", "sub")
-        with pytest.raises(BadRequest, match="no node 'n9'"):
+        with pytest.raises(BadRequest, match="node 'n9' does not exist"):
             cluster.ask_sync("n9", "get")
         with pytest.raises(BadRequest, match="send list"):
             cluster.ask_sync("n1", "add", range(2))
@@ -282,7 +282,7 @@ def test_mistakes_are_told_before_anything_runs() -> None:
     for cls, told in ((Typo, "did you mean on_message"), (Waits, "contains `yield`"), (Takes, "sender, message")):
         with pytest.raises(PolicyError, match=told):
             gs.simulate(3, protocol=cls)
-    with pytest.raises(ConfigError, match="no node 'n7'"):
+    with pytest.raises(ConfigError, match="node 'n7' does not exist"):
         gs.simulate(3, protocol=Counter, others={"n7": Counter})
     with pytest.raises(ConfigError, match="lossy, fifo"):
         gs.simulate(3, protocol=Counter, channels="tcp")
@@ -352,7 +352,7 @@ def test_clients_of_a_notebook_wait_for_each_other(turn: type) -> None:
     ("step", "wrong"),
     [
         ((0.5, "ask", "n1"), "step 2, ask at 0.5 s: expected a node and a request"),
-        ((0.5, "kill", "n9"), "step 2, kill at 0.5 s: there is no node 'n9'"),
+        ((0.5, "kill", "n9"), "step 2, kill at 0.5 s: node 'n9' does not exist"),
     ],
 )
 def test_a_wrong_step_of_a_schedule_is_named(turn: type, step: tuple[Any, ...], wrong: str) -> None:

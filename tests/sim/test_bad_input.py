@@ -45,7 +45,9 @@ def test_the_vocabulary_is_what_can_be_said():
 
 @pytest.mark.parametrize("said", ["nonsense", "nonsense_sync"])
 def test_an_unknown_word(cluster, said):
-    with pytest.raises(UnknownFault, match=rf"^there is no fault 'nonsense'; there are .*copy_disks {WHERE}$"):
+    with pytest.raises(
+        UnknownFault, match=rf"^fault 'nonsense' does not exist; existing faults: .*copy_disks {WHERE}$"
+    ):
         getattr(cluster.faults, said)
     assert not hasattr(cluster.faults, said)  # completion and machinery go on as usual
     assert journal_answers(cluster)
@@ -61,10 +63,10 @@ def test_a_misspelt_word_is_told_the_one_that_was_meant(cluster):
 @pytest.mark.parametrize(
     ("step", "message"),
     [
-        (Step(1, 2, "nonsense"), "no fault 'nonsense'"),
+        (Step(1, 2, "nonsense"), "fault 'nonsense' does not exist"),
         (Step(1, 2, "kil", {"node": "n1"}), "did you mean kill"),
-        (Step(1, 2, "kill", {"node": "n9"}), "no node 'n9'; there are n1, n2, n3"),
-        (Step(1, 2, "one_way", {"group": ["n1", "n9"]}), "no node 'n9'"),
+        (Step(1, 2, "kill", {"node": "n9"}), "node 'n9' does not exist; existing nodes: n1, n2, n3"),
+        (Step(1, 2, "one_way", {"group": ["n1", "n9"]}), "node 'n9' does not exist"),
         (Step(1, 2, "kill", {"nod": "n1"}), "missing a required argument: 'node'"),
         (Step(1, 2, "partition", {"node": "n1"}), "`group`"),
         (Step(2, 1, "kill", {"node": "n1"}), "end after it has begun"),
@@ -86,7 +88,9 @@ def test_what_a_profile_draws_can_be_carried_out(cluster):
 
 
 def test_an_unknown_profile():
-    with pytest.raises(BadRequest, match="faults = 'nonsense': there is no such profile; there are none, crash,"):
+    with pytest.raises(
+        BadRequest, match="faults = 'nonsense': this profile does not exist; existing profiles: none, crash,"
+    ):
         run_seed(7, profile="nonsense")
 
 
@@ -112,7 +116,7 @@ def test_an_unknown_profile():
     ],
 )
 def test_a_node_that_does_not_exist(cluster, ask):
-    with pytest.raises((BadRequest, SimulationError), match=rf"^there is no node '?n?9'?; .*n1, n2, n3 {WHERE}$"):
+    with pytest.raises((BadRequest, SimulationError), match=rf"^node '?n?9'? does not exist; .*n1, n2, n3 {WHERE}$"):
         ask(cluster)
     assert cluster.faults.active == ()
     assert journal_answers(cluster)
@@ -123,21 +127,23 @@ def test_inside_the_world_the_same_is_said(cluster):
         await asyncio.sleep(1)
         await cluster.faults.kill("n9")
 
-    with pytest.raises(BadRequest, match=rf"no node 'n9'; there are n1, n2, n3 {WHERE}$") as caught:
+    with pytest.raises(BadRequest, match=rf"node 'n9' does not exist; existing nodes: n1, n2, n3 {WHERE}$") as caught:
         cluster.run(harness())
     assert caught.value.details["seed"] == 7
     assert 0 < caught.value.details["time_s"] <= cluster.sim.now
 
 
 def test_what_is_watched_are_categories(cluster):
-    with pytest.raises(BadRequest, match="no category of events 'n2', all nodes are watched; there are message, cls,"):
+    with pytest.raises(
+        BadRequest, match="category 'n2' does not exist, all nodes are watched; existing categories: message, cls,"
+    ):
         cluster.watch_sync("storage", "n2")
     cluster.watch_sync("storage")  # nothing of the refused one is left behind
 
 
 def test_a_misspelt_state_is_not_waited_for(cluster):
     before = cluster.sim.now
-    with pytest.raises(BadRequest, match=rf"state = 'onlin': .* allowed are joining, .*left {WHERE}$"):
+    with pytest.raises(BadRequest, match=rf"state must be one of joining, .*left, got 'onlin' {WHERE}$"):
         cluster.wait_state_sync("n2", "onlin")
     assert cluster.sim.now - before < 1
     assert list(STATES) == [str(state) for state in NodeState]
@@ -292,8 +298,8 @@ def test_a_policy_that_never_returns_is_refused_before_anything_starts():
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ({"nodes": "3"}, "nodes = '3': allowed are 1 to"),
-        ({"nodes": True}, "nodes = True: allowed are 1 to"),
+        ({"nodes": "3"}, "nodes must be between 1 and"),
+        ({"nodes": True}, "nodes must be between 1 and"),
         ({"seed": 1.5}, "seed = 1.5: expected an integer or a string"),
         ({"seed": None}, "seed = None"),
         ({"timeout_s": "long"}, "timeout_s = 'long': expected a number above 0"),

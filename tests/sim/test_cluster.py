@@ -172,7 +172,7 @@ def test_who_has_left_can_be_waited_for():
         cluster.nodes["n4"].remove_sync()
         assert "n4" not in cluster.nodes
         cluster.wait_state_sync("n4", "left")
-        with pytest.raises(BadRequest, match="there is no node 'n5'; there are n1, n2, n3"):
+        with pytest.raises(BadRequest, match="node 'n5' does not exist; existing nodes: n1, n2, n3"):
             cluster.wait_state_sync("n5", "left")
 
 
@@ -194,7 +194,7 @@ def test_rest_inside_the_world():
 
 
 def test_mistakes():
-    with pytest.raises(ConfigError, match="nodes = 0"):
+    with pytest.raises(ConfigError, match="nodes must be .*got 0"):
         simulate(0)
     with pytest.raises(ConfigError, match="tcp_port"):
         simulate(3, tcp_port=3)
@@ -203,7 +203,7 @@ def test_mistakes():
     with pytest.raises(PolicyError):
         simulate(3, placement=3)
     with simulate(3, seed=1) as cluster:
-        with pytest.raises(BadRequest, match="no node 'n9'"):
+        with pytest.raises(BadRequest, match="node 'n9' does not exist"):
             cluster.faults.kill_sync("n9")
         cluster.faults.kill_sync("n2")
         with pytest.raises(BadRequest, match="does not run"):

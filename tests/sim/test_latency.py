@@ -74,7 +74,7 @@ def test_faults_add_to_it_and_clients_keep_their_own():
         (-1, "0 or more"),
         (float("nan"), "0 or more"),
         ([], "at least one"),
-        (lambda distance: 1, "takes 'distance'; there are rng, sender, receiver, message"),
+        (lambda distance: 1, "takes 'distance'; the available parameters are rng, sender, receiver, message"),
         ({"eu": 1}, "a mapping of regions"),
         ({"eu": {"us": 1}}, "not one of the regions eu"),
         ({"eu": {"eu": 1}, "us": {"us": 1}}, "add latency['eu']['us']"),

@@ -119,7 +119,7 @@ def test_queries_follow_the_stamps() -> None:
     assert [e.stamp for e in j.recent(kinds=["suspect"], node="n2")] == [20]
     assert j.of_kind("suspect", where=lambda e: e.stamp > 10)[0].node == "n2"
     assert j.counts() == {"suspect": 2, "node_started": 1}
-    with pytest.raises(BadRequest, match="no kind of event 'suspicion'; there are .*suspect"):
+    with pytest.raises(BadRequest, match="event kind 'suspicion' does not exist; existing kinds: .*suspect"):
         j.of_kind("suspicion")
 
 

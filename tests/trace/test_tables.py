@@ -59,9 +59,9 @@ def test_rows_are_chosen_and_keep_their_place() -> None:
 
 
 def test_what_does_not_exist_is_refused() -> None:
-    with pytest.raises(BadRequest, match="no kind of event 'comit'"):
+    with pytest.raises(BadRequest, match="event kind 'comit' does not exist"):
         journal().table("comit")
-    with pytest.raises(BadRequest, match="no category 'dp'; there are message, cls"):
+    with pytest.raises(BadRequest, match="category 'dp' does not exist; existing categories: message, cls"):
         journal().table(categories=["dp"])
 
 

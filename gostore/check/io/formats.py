@@ -69,7 +69,7 @@ def _foreign_history(
     entries: list[HistoryLine], name: str, reading: HistoryReadOptions, models: tuple[str, ...], expected: str
 ) -> History:
     if isinstance(reading.model, str) and reading.model not in (*MODELS, TRANSACTIONS):
-        raise BadRequest(f"there is no model {reading.model!r}; there are {', '.join(MODELS)}")
+        raise BadRequest(f"model {reading.model!r} does not exist; existing models: {', '.join(MODELS)}")
     if not entries and reading.model is None:
         raise BadRequest(
             f"{name}: expected a history; it has no operation of a client (if that is right, name the model)"
@@ -162,7 +162,7 @@ def read_history(
     That includes a line that is too long or nested too deeply. Pass the open file, so that it is read in pieces.
     """
     if format != "auto" and format not in FORMATS:
-        raise BadRequest(f"there is no format {format!r}; there are auto, {', '.join(FORMATS)}")
+        raise BadRequest(f"format {format!r} does not exist; existing formats: auto, {', '.join(FORMATS)}")
     with LimitedInput(name, PLACE) as source, collection_paused():
         number, first, texts = _peek(_without_comments(source.text_lines(lines)))
         if not number:

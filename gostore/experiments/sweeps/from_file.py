@@ -121,4 +121,4 @@ def _run_toml(path: Path) -> None:
 def _known(path: Path, where: str, values: Mapping[str, Any], allowed: tuple[str, ...]) -> None:
     for name in values:
         if name not in allowed:
-            raise ConfigError(f"{path}: there is no setting {where}{name}; there are {', '.join(allowed)}")
+            raise ConfigError(f"{path}: setting {where}{name} does not exist; existing settings: {', '.join(allowed)}")

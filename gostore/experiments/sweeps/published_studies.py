@@ -67,7 +67,7 @@ def studies() -> dict[str, Study]:
 def study_of(name: str) -> Study:
     known = studies()
     if name not in known:
-        raise BadRequest(f"there is no study {name!r}; there are {', '.join(known)}")
+        raise BadRequest(f"study {name!r} does not exist; existing studies: {', '.join(known)}")
     return known[name]
 
 

@@ -166,7 +166,7 @@ class _Plan:
         _check_arguments(function, settings)
         rows = len(seeds) * math.prod(map(len, columns.values()))
         if rows > ROWS_MAX:
-            raise BadRequest(f"the sweep has {rows:,} rows; allowed are {ROWS_MAX:,}")
+            raise BadRequest(f"the sweep has {rows:,} rows; the limit is {ROWS_MAX:,}")
         combinations = [dict(zip(columns, values, strict=True)) for values in itertools.product(*columns.values())]
         self.whole = source_of(function, *filter(_is_code, settings.values()))
         self.name = str(getattr(function, "__qualname__", type(function).__name__))

@@ -134,7 +134,7 @@ def seed_range(lab: Lab, seed: int, seeds: int | None) -> range:
     """Return ``seeds`` seeds from ``seed`` on, by default as many as the lab sets. Raises :class:`BadRequest`."""
     numbers = range(seed, seed + (lab.seeds if seeds is None else seeds))
     if not 1 <= len(numbers) <= SEEDS_MAX:
-        raise BadRequest(f"seeds = {seeds}: allowed are 1 to {SEEDS_MAX:,}")
+        raise BadRequest(f"seeds must be between 1 and {SEEDS_MAX:,}, got {seeds}")
     return numbers
 
 

@@ -240,7 +240,7 @@ class OpenLab:
             if check.name == name:
                 return check
         raise NotFound(
-            f"lab {self.lab.name} has no check {name!r}; there are {', '.join(c.name for c in self.lab.checks)}"
+            f"lab {self.lab.name} has no check {name!r}; existing checks: {', '.join(c.name for c in self.lab.checks)}"
         )
 
     def _source(self, cls: Solution) -> PolicySource:

@@ -92,7 +92,7 @@ def check_name(name: str) -> None:
 
 
 def _unknown(name: str) -> NotFound:
-    return NotFound(f"there is no container {name!r:.100}: create it with create_container({name!r:.100})")
+    return NotFound(f"container {name!r:.100} does not exist: create it with create_container({name!r:.100})")
 
 
 class Catalogue:

@@ -121,8 +121,8 @@ class Database:
         """
         if consistency not in CONSISTENCIES or (consistency != LINEARIZABLE and snapshot):
             raise BadRequest(
-                f"consistency = {consistency!r:.50}: allowed are {', '.join(CONSISTENCIES)}, and with a snapshot only "
-                f"{LINEARIZABLE}"
+                f"consistency = {consistency!r:.50}: choose one of {', '.join(CONSISTENCIES)}, "
+                f"and with a snapshot only {LINEARIZABLE}"
             )
         check_text("key", key, self._config.key_size_bytes_max)
         check_path(path)
@@ -160,7 +160,7 @@ class Database:
         timeout_s: float | None = None,
     ) -> Page:
         if not 1 <= limit <= SCAN_LIMIT_MAX:
-            raise BadRequest(f"limit = {limit}: allowed are values from 1 to {SCAN_LIMIT_MAX}")
+            raise BadRequest(f"limit must be between 1 and {SCAN_LIMIT_MAX}, got {limit}")
         for name, text in (("prefix", prefix), ("start", start), ("end", end)):
             if text:
                 check_text(name, text, self._config.key_size_bytes_max + 4)

@@ -240,7 +240,7 @@ class DbService:
 
     def _shard(self, number: int) -> Shard:
         if not 0 <= number < len(self._shards):
-            raise BadRequest(f"shard = {number}: allowed are values from 0 to {len(self._shards) - 1}")
+            raise BadRequest(f"shard must be between 0 and {len(self._shards) - 1}, got {number}")
         if not self._started:
             raise Unavailable(f"db at {self._env.name} has not started or is stopping")
         return self._shards[number]
@@ -332,7 +332,9 @@ class DbService:
         remaining = dict(options or {})
         separator, replication = remaining.pop("separator", None), remaining.pop("replication", None)
         if remaining or not isinstance(separator, str | None) or not isinstance(replication, str | None):
-            raise BadRequest(f"options = {options!r:.200}: allowed are separator (null or a string) and replication")
+            raise BadRequest(
+                f"options = {options!r:.200}: the supported options are separator (null or a string) and replication"
+            )
         _check_not_files(name)
         await self.database.create_container(name, separator=separator, replication=replication)
 
@@ -415,7 +417,7 @@ class DbService:
         ...]: the client has seen all changes up to the log index, and ``skip`` more.
         """
         if not 0 <= wait_s <= WAIT_S_MAX:
-            raise BadRequest(f"wait_s = {wait_s}: allowed are values from 0 to {WAIT_S_MAX}")
+            raise BadRequest(f"wait_s must be between 0 and {WAIT_S_MAX}, got {wait_s}")
         if not self._started:
             raise Unavailable(f"db at {self._env.name} has not started or is stopping")
         now_s = asyncio.get_running_loop().time()

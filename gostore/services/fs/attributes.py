@@ -77,7 +77,7 @@ class Attributes:
         """
         for name, value in wire.items():
             if name not in _CHECKS:
-                raise BadRequest(f"{name!r:.50} is not an attribute; there are {', '.join(_CHECKS)}")
+                raise BadRequest(f"{name!r:.50} is not an attribute; existing attributes: {', '.join(_CHECKS)}")
             fits, allowed = _CHECKS[name]
             if value is not None and not fits(value):
                 raise BadRequest(f"{name} = {value!r:.100}: expected {allowed}")

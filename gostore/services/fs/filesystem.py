@@ -350,7 +350,7 @@ class FileSystem:
     async def prune(self, path: str, keep: int = 0, condition: Condition = ALWAYS) -> int:
         """Delete all but the newest ``keep`` previous versions of a file, and return the number deleted."""
         if keep < 0:
-            raise BadRequest(f"keep = {keep}: allowed are 0 and more")
+            raise BadRequest(f"keep must be at least 0, got {keep}")
         new, old = await self.tree.change(path, lambda header: replace(header, past=header.past[:keep]), condition)
         self.collector.want()
         return len(old.past) - len(new.past)

@@ -36,7 +36,7 @@ def parts(path: str, size_bytes_max: int = PATH_SIZE_BYTES_MAX) -> tuple[str, ..
         raise BadRequest(f"path = {path!r:.100}: expected a string")
     # A coarse first limit, at four bytes per character. The exact limit below applies after normalisation.
     if len(path) > 4 * size_bytes_max:
-        raise BadRequest(f"the path has {len(path)} characters; allowed are {size_bytes_max} bytes")
+        raise BadRequest(f"the path has {len(path)} characters; the limit is {size_bytes_max} bytes")
     if not path.lstrip(" ").startswith("/"):
         raise BadRequest(f"path = {path!r:.100}: expected an absolute path, one that begins with '/'")
     if "\0" in path:
@@ -63,10 +63,10 @@ def _check_sizes(path: str, names: list[str], size_bytes_max: int) -> None:
         except UnicodeEncodeError:
             raise BadRequest(f"path = {path!a:.100}: the name {name!a:.100} cannot be written in UTF-8") from None
         if size > NAME_SIZE_BYTES_MAX:
-            raise BadRequest(f"the name {name!r:.60}... has {size} bytes; allowed are {NAME_SIZE_BYTES_MAX}")
+            raise BadRequest(f"the name {name!r:.60}... has {size} bytes; the limit is {NAME_SIZE_BYTES_MAX}")
         total += size + 1
     if total > size_bytes_max:
-        raise BadRequest(f"path = {path!r:.60}... has {total} bytes; allowed are {size_bytes_max}")
+        raise BadRequest(f"path = {path!r:.60}... has {total} bytes; the limit is {size_bytes_max}")
 
 
 def normalise(path: str, size_bytes_max: int = PATH_SIZE_BYTES_MAX) -> str:

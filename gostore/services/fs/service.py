@@ -181,7 +181,7 @@ class FsService(FileSystem):
         """
         if offset < 0 or size < -1 or version < 0:
             raise BadRequest(
-                f"offset = {offset}, size = {size}, version = {version}: allowed are 0 and more, and -1 as size"
+                f"offset = {offset}, size = {size}, version = {version}: none may be negative, except -1 as size"
             )
         size = READ_SIZE_BYTES_MAX if size == -1 else min(size, READ_SIZE_BYTES_MAX)
         header, data = await (
@@ -203,7 +203,7 @@ class FsService(FileSystem):
             raise BadRequest(f"parts: expected a list of 1 to {KEYS_MAX}")
         wanted = [_part(part) for part in parts]
         if sum(high - low for _, low, high in wanted) > READ_SIZE_BYTES_MAX:
-            raise BadRequest(f"parts: allowed are {READ_SIZE_BYTES_MAX} bytes together")
+            raise BadRequest(f"the parts may have at most {READ_SIZE_BYTES_MAX} bytes together")
         try:
             data = await self.read_parts(wanted)
         except (Unavailable, Corrupt):
@@ -440,5 +440,5 @@ def _part(part: Any) -> tuple[Chunk, int, int]:
 
 def _place(offset: Any, cut: Any) -> WritePosition:
     if offset is not None and (type(offset) is not int or offset < 0):
-        raise BadRequest(f"offset = {offset!r:.50}: allowed are 0 and more, or null for the end of the file")
+        raise BadRequest(f"offset must be at least 0, or null for the end of the file, got {offset!r:.50}")
     return WritePosition(offset, bool(cut))

@@ -37,7 +37,7 @@ async def retire(
     member = state.view.members.get(name)
     if member is None:
         known = [other for other, record in state.view.members.items() if record.state is not NodeState.LEFT]
-        raise NotFound(f"there is no node {name!r}; there are {', '.join(known)}")
+        raise NotFound(f"node {name!r} does not exist; existing nodes: {', '.join(known)}")
     if member.state is NodeState.LEFT:
         return True
     if not [other for other in state.view.online if other != name]:

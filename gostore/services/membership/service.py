@@ -343,7 +343,7 @@ class MembershipService:
         """Record that the calling member is disconnecting, is leaving or has left, and return the membership epoch."""
         departures = (NodeState.DISCONNECTING, NodeState.LEAVING, NodeState.LEFT)
         if state not in departures:
-            raise BadRequest(f"state = {state!r}: allowed are {', '.join(departures)}")
+            raise BadRequest(f"state must be one of {', '.join(departures)}, got {state!r}")
         leads = self._state.leads
         if state == NodeState.LEFT and leads and self.group.configuration.is_voter(call.source):
             # The masters' group could not continue if its last voter left.

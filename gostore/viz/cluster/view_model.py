@@ -313,7 +313,7 @@ def node_ids(names: Sequence[Hashable]) -> dict[Hashable, str]:
 def _positions(graph: nx.Graph, names: Sequence[Hashable], layout: str) -> tuple[list[tuple[float, float]], bool]:
     """Return the (x, y) at which to draw each node of a graph, and whether a force layout computed these positions."""
     if layout not in LAYOUTS:
-        raise ValueError(f"layout = {layout!r}: allowed are {', '.join(LAYOUTS)}")
+        raise ValueError(f"layout must be one of {', '.join(LAYOUTS)}, got {layout!r}")
     positions = [position for name in names if (position := _given_position(graph.nodes[name])) is not None]
     if layout == "auto" and names and len(positions) == len(names):
         # Flip the y axis, which points down on screen. A cluster's graph already uses screen coordinates.

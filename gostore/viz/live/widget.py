@@ -154,7 +154,7 @@ class GraphView(PictureView):
         Raises ``ValueError`` for another kind or an unknown node.
         """
         if kind not in ("call", "copy", "gossip", "drop"):
-            raise ValueError(f"kind = {kind!r}: allowed are call, copy, gossip and drop")
+            raise ValueError(f"kind must be one of call, copy, gossip, drop, got {kind!r}")
         for node in (start, end):
             if node not in self._graph:
                 raise ValueError(f"{node!r} is not in the graph")

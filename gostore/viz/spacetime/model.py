@@ -280,7 +280,7 @@ def _select(
 
 def _within(name: str, value: int, low: int, high: int) -> None:
     if not low <= value <= high:
-        raise BadRequest(f"{name} = {value}: allowed are {low} to {high}")
+        raise BadRequest(f"{name} must be between {low} and {high}, got {value}")
 
 
 def _causality(source: Journal | Causality | Iterable[Event]) -> Causality:

@@ -141,7 +141,7 @@ def test_what_is_no_history_at_all() -> None:
             read_history(empty, "log.txt")
     with pytest.raises(BadRequest, match="log.txt:1: expected text in UTF-8"):
         read_history([b"\xff\xfe\n"], "log.txt")
-    with pytest.raises(BadRequest, match="no format 'edn'; there are auto, gostore"):
+    with pytest.raises(BadRequest, match="format 'edn' does not exist; existing formats: auto, gostore"):
         read_history([], "log.txt", "edn")
     with pytest.raises(BadRequest, match="log.txt:1: expected INFO jepsen.util"):
         read_history(lines(GET), "log.txt", "jepsen")

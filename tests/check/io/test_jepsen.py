@@ -245,7 +245,7 @@ def test_a_history_without_clients_needs_a_model() -> None:
     assert judge(read_history([text], model="register")).fine
     with pytest.raises(BadRequest, match="name the model"):
         read_history([text])
-    with pytest.raises(BadRequest, match="there is no model"):
+    with pytest.raises(BadRequest, match="model .* does not exist"):
         read_history([text], model="registre")
 
 

@@ -456,5 +456,5 @@ def test_what_a_read_taught_is_not_forgotten() -> None:
 
 def test_empty_and_wrong_input() -> None:
     assert check_linearizable(History("register")).verdict is Verdict.LINEARIZABLE
-    with pytest.raises(BadRequest, match="no model"):
+    with pytest.raises(BadRequest, match="model .* does not exist"):
         check_linearizable(History("stack"))

@@ -51,7 +51,7 @@ def test_a_mistake_in_the_figure_is_named_before_the_work(tmp_path):
     (tmp_path / "reads_for_a_figure.py").write_text(FUNCTION)
     text = 'function = "reads_for_a_figure.py:reads"\nfile = "rows.jsonl"\nsettings.nodes = 3\nplot.colour = "red"\n'
     (tmp_path / "reads.toml").write_text(text)
-    assert "there is no setting plot.colour" in run(tmp_path / "reads.toml").output
+    assert "setting plot.colour does not exist" in run(tmp_path / "reads.toml").output
     assert not (tmp_path / "rows.jsonl").exists()
 
 
@@ -64,7 +64,7 @@ def test_a_python_file_is_a_script(tmp_path):
 @pytest.mark.parametrize(
     ("name", "text", "says"),
     [
-        ("a.toml", "functions = 1", "there is no setting functions"),
+        ("a.toml", "functions = 1", "setting functions does not exist"),
         ("a.toml", "seeds = 3", "expected FILE.py:NAME"),
         ("a.toml", "function = 'json:nothing'", "json has no function 'nothing'"),
         ("a.toml", "function = ", "a.toml"),

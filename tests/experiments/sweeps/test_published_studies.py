@@ -47,7 +47,7 @@ def test_the_command_lists_them_and_names_a_mistake():
     assert [study["name"] for study in json.loads(listed.output.splitlines()[-1])["studies"]] == list(studies())
     wrong = CliRunner().invoke(main, ["reproduce", "paxos"])
     assert wrong.exit_code == 1
-    assert "there is no study 'paxos'; there are raft-elections" in wrong.output
+    assert "study 'paxos' does not exist; existing studies: raft-elections" in wrong.output
     with pytest.raises(BadRequest):
         study_of("")
 

@@ -515,7 +515,7 @@ def test_the_source_of_a_notebook_cell_travels_with_its_class():
         ({"seeds": "abc"}, "expected a number of seeds"),
         ({"nodes": 3, "jobs": 0}, "jobs = 0"),
         ({"nodes": 3, "token": 3}, "call the setting something else"),
-        ({"nodes": range(10**6), "seeds": 100}, "rows; allowed are"),
+        ({"nodes": range(10**6), "seeds": 100}, "rows; the limit is"),
     ],
 )
 def test_what_is_no_sweep_is_refused(arguments, says):

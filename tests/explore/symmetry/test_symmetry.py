@@ -206,8 +206,8 @@ def test_the_time_limit_also_ends_the_verification():
     [
         ({"symmetric": True}, "expected a role, interchangeable nodes"),
         ({"symmetric": [1, 2]}, "expected a role, interchangeable nodes"),
-        ({"symmetric": ["n1", "n9"]}, "there is no node.* 'n9'"),
-        ({"symmetric": "server"}, "there is no node.* 'server'"),
+        ({"symmetric": ["n1", "n9"]}, "(node 'n9' does not exist|there is no node.* 'n9')"),
+        ({"symmetric": "server"}, "(node 'server' does not exist|there is no node.* 'server')"),
         ({"symmetric": ["n1"]}, "name at least two"),
         ({"symmetric": [["n1", "n2"], ["n2", "n3"]]}, "n2 is named twice"),
         ({"symmetric": ALL, "others": {"n2": Forgetful}}, "n1 runs Election, but n2 runs Forgetful"),

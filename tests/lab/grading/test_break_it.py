@@ -53,7 +53,7 @@ def test_what_is_no_schedule_is_refused() -> None:
         ("ask n1", "a schedule is a list"),
         ([("ask", "n1")], "step 1, .*expected \\(seconds, word"),
         ([(500.0, "heal")], "within 120 s"),
-        ([(0.0, "heal"), (0.1, "explode")], "step 2: there is no word 'explode'"),
+        ([(0.0, "heal"), (0.1, "explode")], "step 2: the action 'explode' does not exist"),
         ([(0.0, "heal")] * 201, "at most 200"),
     ):
         with pytest.raises(BadRequest, match=message):

@@ -54,9 +54,9 @@ def test_agrees_with_posix_where_it_stays_below_the_root(pieces: list[str]) -> N
         ("/a/../..", "above the root"),
         ("/a\0b", "NUL"),
         ("/\ud800", "UTF-8"),
-        ("/" + "é" * 128, "256 bytes; allowed are 255"),
-        ("/" + "/".join(["x" * 99] * 50), "5000 bytes; allowed are 4096"),
-        ("/" * 20_000, "allowed are 4096 bytes"),
+        ("/" + "é" * 128, "256 bytes; the limit is 255"),
+        ("/" + "/".join(["x" * 99] * 50), "5000 bytes; the limit is 4096"),
+        ("/" * 20_000, "the limit is 4096 bytes"),
         (7, "expected a string"),
     ],
 )

@@ -601,7 +601,7 @@ def test_requests_that_make_no_sense_are_answered(run: Run) -> None:
             await ask("n1", "cls", "join", ["x"], 0, 1, 1.0, "")
         with pytest.raises(BadRequest, match="weight"):
             await ask("n1", "cls", "join", Address("127.0.0.1", 1, 2).to_wire(), 0, 2000, -1.0, second.cls._state.disk)
-        with pytest.raises(BadRequest, match="allowed are disconnecting, leaving, left"):
+        with pytest.raises(BadRequest, match="must be one of disconnecting, leaving, left"):
             await ask("n1", "cls", "depart", 1, "asleep")
         with pytest.raises(BadRequest, match="not a policy"):
             await ask("n1", "cls", "install_placement", {"name": 1})

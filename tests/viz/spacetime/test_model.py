@@ -186,11 +186,11 @@ def test_repeated_names_are_drawn_over_the_arrows_and_a_row_is_one_thing_to_choo
 
 def test_nonsense_is_refused() -> None:
     story, violation = lost_write()
-    with pytest.raises(BadRequest, match="events_max = 0: allowed are 1 to 2000"):
+    with pytest.raises(BadRequest, match="events_max must be between 1 and 2000, got 0"):
         space_time(story.events, events_max=0)
-    with pytest.raises(BadRequest, match="width_px = 20: allowed are 480"):
+    with pytest.raises(BadRequest, match="width_px must be between 480 and"):
         space_time(story.events, width_px=20)
-    with pytest.raises(BadRequest, match="no category 'dp'; there are message, cls"):
+    with pytest.raises(BadRequest, match="category 'dp' does not exist; existing categories: message, cls"):
         space_time(story.events, categories=["dp"])
     with pytest.raises(BadRequest, match="is not in this journal"):
         space_time(story.events[:-1], violation)

@@ -461,5 +461,5 @@ class ChunkService:
 
 def _bounded(keys: Sequence[Any]) -> list[str]:
     if len(keys) > KEYS_MAX:
-        raise BadRequest(f"{len(keys)} chunks in one message; allowed are {KEYS_MAX}")
+        raise BadRequest(f"{len(keys)} chunks in one message; the limit is {KEYS_MAX}")
     return [checked_key(key) for key in keys]

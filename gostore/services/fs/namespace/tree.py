@@ -233,7 +233,7 @@ class Tree:
         ``BadRequest`` unless ``limit`` is between 1 and :data:`LIST_LIMIT_MAX`.
         """
         if not 1 <= limit <= LIST_LIMIT_MAX:
-            raise BadRequest(f"limit = {limit}: allowed are values from 1 to {LIST_LIMIT_MAX}")
+            raise BadRequest(f"limit must be between 1 and {LIST_LIMIT_MAX}, got {limit}")
         names = self.parts(path)
         await self.ready()
         where = paths.join(names)

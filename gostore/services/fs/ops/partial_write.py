@@ -79,7 +79,7 @@ async def splice(store: ChunkStore, old: Content | None, offset: int | None, cut
 def check_size(size: int, chunk_size_bytes: int) -> None:
     """Raise ``TooLarge`` if ``size`` exceeds the maximum file size for this chunk size."""
     if size > CHUNKS_MAX * chunk_size_bytes:
-        raise TooLarge(f"the file would have {size} bytes; allowed are {CHUNKS_MAX} chunks of {chunk_size_bytes}")
+        raise TooLarge(f"the file would have {size} bytes; the limit is {CHUNKS_MAX} chunks of {chunk_size_bytes}")
 
 
 async def _rest(store: ChunkStore, old: Content, start: int, end: int) -> _RetainedContent:

@@ -19,7 +19,7 @@ def choice(request: web.BaseRequest, name: str, allowed: Sequence[str]) -> str:
     """Return the query parameter ``name``, which must be in ``allowed`` and defaults to its first item."""
     text = request.rel_url.query.get(name, allowed[0])
     if text not in allowed:
-        raise BadRequest(f"{name} = {text!r:.50}: allowed are {', '.join(allowed)}")
+        raise BadRequest(f"{name} must be one of {', '.join(allowed)}, got {text!r:.50}")
     return text
 
 
@@ -32,7 +32,7 @@ def number(request: web.BaseRequest, name: str, default: int, low: int = 0, high
     if text is None:
         return default
     if not (text.isascii() and text.isdecimal()) or len(text) > 19 or not low <= int(text) <= high:
-        raise BadRequest(f"{name} = {text!r:.50}: allowed are values from {low} to {high}")
+        raise BadRequest(f"{name} must be between {low} and {high}, got {text!r:.50}")
     return int(text)
 
 

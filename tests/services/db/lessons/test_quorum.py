@@ -322,9 +322,9 @@ def test_quorums_must_fit_the_ring(name: str) -> None:
 
     for value in (1, 2, 3):
         assert getattr(make(value).db, name) == value
-    with pytest.raises(ConfigError, match=rf"db\.{name} = 4: allowed are values from 1 to 3.*ring\.replicas = 3"):
+    with pytest.raises(ConfigError, match=rf"db\.{name} must be between 1 and 3, got 4.*ring\.replicas = 3"):
         make(4)
-    with pytest.raises(ConfigError, match=rf"{name} = 0: allowed are values from 1"):
+    with pytest.raises(ConfigError, match=rf"{name} must be between 1 and"):
         make(0)
     with pytest.raises(ConfigError, match="expected int"):
         make("2")
