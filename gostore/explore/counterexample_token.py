@@ -129,7 +129,9 @@ class Token:
                 tuple(PlannedRequest(a, b, c, tuple(unpack_embedded(args))) for a, b, c, args in client)
                 for client in asks
             )
-            parsed_steps = tuple((str(step), int(node), at, int(cut)) for step, node, at, cut in steps)
+            parsed_steps = tuple(
+                (str(step), int(node), at, int(cut), *map(int, draws)) for step, node, at, cut, *draws in steps
+            )
             properties = TokenProperties.from_wire(dict(*more))
             if not all(0 <= ask.node < len(classes) for client in requests for ask in client):
                 raise ValueError("a request has no node")

@@ -19,13 +19,11 @@ from gostore.core.verdict import CheckCoverage
 from gostore.explore.limits import SearchLimits
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.liveness.stop_states import LivenessSearch
-from gostore.explore.model.fixed_random import KINDS
 from gostore.explore.model.global_state import Budget
 from gostore.explore.model.network import Network
 from gostore.explore.model.observations import Observations
 from gostore.explore.report import INTERRUPTED, SearchReport
 from gostore.explore.result import Exploration
-from gostore.explore.search.random_independence import is_random_independent
 from gostore.explore.search_config import Setup
 from gostore.explore.token_properties import TokenProperties
 from gostore.explore.vacuity import NO_EXCEPTION
@@ -191,19 +189,12 @@ def _check_liveness(config: Setup, end_s: float, worlds_max: int) -> Exploration
 
 
 def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchLimits) -> Exploration:
-    """Search with each sequence of random numbers that makes the nodes behave differently."""
     budget, searches = Budget(config.spec.timer_budget, config.spec.crashes), list[LivenessSearch]()
-    found = previous = None
+    found = None
     with limits.applied():
-        for answers in KINDS:
-            rules = config.rules(Network.of(config.channels), budget, answers)
-            if previous is not None and is_random_independent(previous, rules.nodes, looks_inside=config.peek is None):
-                continue
-            searches.append(LivenessSearch(FairModel(rules, predicate), predicate.subject, limits))
-            previous = rules.nodes
-            found = searches[-1].run()
-            if found is not None or searches[-1].undecided or not rules.nodes.is_random():
-                break
+        rules = config.rules(Network.of(config.channels), budget)
+        searches.append(LivenessSearch(FairModel(rules, predicate), predicate.subject, limits))
+        found = searches[-1].run()
     report = SearchReport(config, budget, [one for search in searches for one in search.searches], limits.worlds)
     peek_error = _failed_peek(config)
     if found is not None and not (peek_error and found[1].kind == "eventually"):

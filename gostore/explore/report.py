@@ -12,10 +12,9 @@ from gostore.core.errors import PolicyError
 from gostore.core.plural import plural
 from gostore.core.verdict import VIOLATED, CheckCoverage
 from gostore.explore.counterexample_token import Token
-from gostore.explore.diagnosis.step_text import describe_steps
+from gostore.explore.diagnosis.step_text import describe_first_draws, describe_steps
 from gostore.explore.diagnosis.trace_events import JournalContinuation
 from gostore.explore.inherited_history import history_after
-from gostore.explore.model.fixed_random import KINDS
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.monitors import DeliveryMonitor, RequestMonitor
 from gostore.explore.result import Exploration
@@ -76,8 +75,6 @@ class SearchReport:
         covered = rules.network if repeats else "growing"
         verdict = f"Inconclusive: {reason}. Searched" if reason else "No order of messages breaks it"
         sentence = f"{verdict}: {self._limits()}; {_NETWORKS[covered]}. {self._size()}, complete."
-        if rules.nodes.answers.used:
-            sentence += f" Random numbers were the same in each callback; {len(KINDS)} kinds were tried."
         warning = never or ("" if reason else coverage.agreement_scope()) or coverage.ignored_messages()
         if warning not in reason:
             sentence += f" But {warning}."
@@ -87,12 +84,7 @@ class SearchReport:
         result = Exploration(None, (), self.worlds, True, sentence, never=never, checked=checked)
         result.reason, result.vacuous = reason, vacuous
         result._scope = f"{self._limits()}; {_NETWORKS[covered]}. {self._size()}, complete"
-        by_chance = rules.nodes.answers.kind != KINDS[0]  # another sequence has needed a search of its own
-        result._doubt = (
-            coverage.pruned_start()
-            or rules.nodes.approximations.text()
-            or by_chance * f"only {len(KINDS)} sequences of random numbers were tried"
-        )
+        result._doubt = coverage.pruned_start() or rules.nodes.approximations.text()
         return self._without_violation(result)
 
     def liveness(
@@ -260,4 +252,6 @@ class SearchReport:
                 history = history_after(config.start, rules, failure.steps)
                 judged = judged_history(history, config.check, **spec.check_options)
                 result.found = result.sentence = judged.violation if judged.outcome == VIOLATED else violation
+        if first_draws := describe_first_draws(rules, failure.steps):
+            result.sentence += f". {first_draws}"
         return result

@@ -21,7 +21,6 @@ from gostore.explore.counterexample_token import budget_of
 from gostore.explore.diagnosis.shortening import shrink_counterexample
 from gostore.explore.limits import TIME_IS_OVER, taken_bytes, too_large
 from gostore.explore.model.broadcast_monitor import BroadcastMonitor
-from gostore.explore.model.fixed_random import KINDS
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.network import Network
 from gostore.explore.model.transitions import CallbackLimitReached
@@ -36,7 +35,6 @@ from gostore.explore.search.duplicating_search import DuplicatingSearch
 from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
 from gostore.explore.search.live_messages import LiveMessageSearch
 from gostore.explore.search.message_idempotence import is_duplicate_independent
-from gostore.explore.search.random_independence import is_random_independent
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.selection import can_pack, safety_search, unpacked_search
 from gostore.explore.search.state_checker import StateChecker
@@ -158,36 +156,28 @@ class _SearchSession:
     _look_worlds: int = 1
 
     def run(self) -> Exploration:
-        """Run the searches for each sequence of random numbers that the nodes may draw, and return the result.
+        """Run the searches, and return the result.
 
-        The sequences are a fixed pseudo-random one, and two that start with the lowest and the highest value. If this
-        raises :class:`~gostore.explore.model.object_states.HiddenStateFound`, the caller tracks more state and calls it
-        again.
+        If this raises :class:`~gostore.explore.model.object_states.HiddenStateFound`, the caller tracks more state and
+        calls it again.
         """
         self.worlds, self.stopped, self.repeats, self.deadlocks_open = 0, "", True, ""
         self._memory = data_bytes() or 0
-        ended: AnySearch | None = None
+        self.searches = self._begin()
         try:
-            for kind in KINDS:
-                if ended is not None and self._is_the_same(ended.rules, kind):
-                    continue
-                self.worlds, self.searches = self._searched() if ended else 0, self._begin(kind)
-                ended = self._advance()
-                if ended is None:
-                    return self._unfinished()
-                if ended.failure is not None:
-                    return self._failure(ended, ended.failure)
-                if ended.rules.judges_end and (deadlock := self._deadlock(ended)) is not None:
-                    return self._failure(*deadlock)
-                if not self.stopped and (lost := self._lost_broadcast(ended)) is not None:
-                    return self._report().violation(*lost)
-                if self.stopped:
-                    return self._unfinished()
-                if not ended.rules.nodes.answers.used:
-                    break
+            ended = self._advance()
+            if ended is None:
+                return self._unfinished()
+            if ended.failure is not None:
+                return self._failure(ended, ended.failure)
+            if ended.rules.judges_end and (deadlock := self._deadlock(ended)) is not None:
+                return self._failure(*deadlock)
+            if not self.stopped and (lost := self._lost_broadcast(ended)) is not None:
+                return self._report().violation(*lost)
+            if self.stopped:
+                return self._unfinished()
         finally:
             self._line.clear()
-        assert ended is not None, "there is a first kind of answers"
         if self.deadlocks_open:
             return self._report().unfinished(self.deadlocks_open)
         return self._report(ended).complete(ended.rules, repeats=self.repeats)
@@ -203,21 +193,10 @@ class _SearchSession:
             return self._failure(self._exact, self._exact.waits)
         return self._report().unfinished(self.stopped)
 
-    def _is_the_same(self, rules: Rules, answers: str) -> bool:
-        """Return whether the nodes would behave as in the completed search of ``rules`` with other random numbers.
-
-        ``answers`` selects those random numbers: ``any``, ``lowest`` or ``highest``. If the result is true, they need
-        no search of their own.
-        """
-        others = self.config.rules(rules.network, self._safety_budget, answers).nodes
-        reads_nodes = self.always is not None or self.config.spec.reads_nodes
-        looks_inside = reads_nodes and self.config.peek is None
-        return is_random_independent(rules.nodes, others, looks_inside=looks_inside)
-
-    def _begin(self, answers: str) -> list[AnySearch]:
+    def _begin(self) -> list[AnySearch]:
         """Create one search for each applicable network model, with the one that is likely to finish first in front."""
         config, always, budget = self.config, self.always, self._safety_budget
-        rules = config.rules(Network.of(config.channels), budget, answers)
+        rules = config.rules(Network.of(config.channels), budget)
         symmetry = None
         if groups := config.spec.symmetric_groups:
             symmetry = Symmetry(rules, groups, config.parts)

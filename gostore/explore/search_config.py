@@ -16,6 +16,7 @@ from gostore.explore.inherited_history import earlier_requests, summarize_initia
 from gostore.explore.model.agreement import AgreementRules
 from gostore.explore.model.broadcast_monitor import BroadcastMonitor
 from gostore.explore.model.clients import REQUESTS_MAX, Clients, InitialHistory, route_request
+from gostore.explore.model.fixed_random import BRANCHING
 from gostore.explore.model.global_state import PEEK, Budget, Rules
 from gostore.explore.model.history_monitor import HistoryMonitor
 from gostore.explore.model.monitors import AgreementMonitor, Check, PlannedRequest, PropertyMonitor, make_monitor
@@ -65,10 +66,10 @@ class Setup:
         object.__setattr__(self, "classes", classes)
         object.__setattr__(self, "asks", tuple(map(tuple, asks)))
 
-    def rules(self, network: str, budget: Budget, answers: str = "any") -> Rules:
+    def rules(self, network: str, budget: Budget, answers: str = BRANCHING) -> Rules:
         """Build the transition rules that the model checker searches, for a network model and a fault budget.
 
-        ``answers`` selects the random numbers that the nodes draw: ``any``, ``lowest`` or ``highest``. The rules may
+        ``answers`` is the kind of the nodes' random generator, for which an old token names another. The rules may
         raise :class:`HiddenStateFound`, so use them within :meth:`settled`.
         """
         numbered = {

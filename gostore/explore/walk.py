@@ -10,8 +10,8 @@ from typing import Any
 from gostore.core.errors import BadRequest
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 
-TokenStep = tuple[str, int, Any, int]
-"""A step in the search-independent form that a replay token stores: (kind, node, what, cut)."""
+TokenStep = tuple[str, int, Any, int, *tuple[int, ...]]
+"""A step in the search-independent form that a replay token stores: (kind, node, what, cut, *draws)."""
 
 
 class Walk:
@@ -37,7 +37,7 @@ class Walk:
         return clone
 
     def told(self, step: Step) -> TokenStep:
-        """Convert an enabled step to the tuple (kind, node, what, cut) that a replay token stores.
+        """Convert an enabled step to the tuple (kind, node, what, cut, *draws) that a replay token stores.
 
         The fields are those of :class:`Step`, except that a message becomes [sender, index among the sender's
         messages], and a timer becomes its index among the node's pending timers.
@@ -51,14 +51,14 @@ class Walk:
         elif step.kind == "timer":
             timers = self.rules.nodes.states[self.world.nodes[step.node]].timers
             what = next(index for index, (name, _) in enumerate(timers) if name == what)
-        return step.kind, step.node, what, step.cut
+        return step.kind, step.node, what, step.cut, *step.draws
 
     def step_of(self, told: TokenStep) -> Step:
         """Convert a replay token's step to a :class:`Step` in the current state, and mark its message as delivered.
 
         Raises :class:`BadRequest` if the message or timer does not exist.
         """
-        kind, node, what, cut = told
+        kind, node, what, cut, *draws = told
         try:
             if kind in ("message", "double", "lose"):
                 sender, index = what
@@ -68,7 +68,7 @@ class Walk:
                 what = self.rules.nodes.states[self.world.nodes[node]].timers[what][0]
             elif kind == "start":
                 what = tuple(map(tuple, what))
-            return Step(kind, node, what, cut)
+            return Step(kind, node, what, cut, tuple(draws))
         except (IndexError, TypeError, ValueError):
             raise BadRequest(
                 "these steps do not fit the class: it is not the one that the token was made for"
@@ -104,8 +104,16 @@ def encode_steps(rules: Rules, steps: Iterable[Step]) -> tuple[TokenStep, ...]:
     return tuple(encoded)
 
 
-def follow(rules: Rules, steps: Iterable[TokenStep]) -> None:
-    """Execute the steps of a replay token from the initial global state, stopping at the first violation."""
+def draws_by_incarnation(rules: Rules, steps: Iterable[TokenStep]) -> dict[tuple[int, int], list[int]]:
+    """Return the random draws that each (node, incarnation number) makes in the steps of a replay token, in order."""
+    lives = [1] * rules.count
+    draws = {(node, 1): list(outcome.draws) for node, outcome in enumerate(rules.first_starts())}
     walk = Walk(rules)
-    for _ in walk.along(map(walk.step_of, steps)):
-        pass
+    for step in walk.along(map(walk.step_of, steps)):
+        node, own = step.node, rules.outcome(walk.world, step).draws
+        lives[node] += step.kind == "restart"
+        draws[node, lives[node]] = [*(() if step.kind == "start" else draws.get((node, lives[node]), ())), *own]
+        for restart in rules.effects(walk.world, step)[1:]:
+            lives[node] += 1
+            draws[node, lives[node]] = list(restart.draws)
+    return draws

@@ -16,16 +16,17 @@ from gostore.core.errors import BadRequest, PolicyError
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.diagnosis.shortening import shrink_counterexample
-from gostore.explore.diagnosis.step_text import cut_text, text_of
+from gostore.explore.diagnosis.step_text import cut_text, draws_text, text_of
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.liveness.trace_verdict import stall_at_end
+from gostore.explore.model.fixed_random import BRANCHING
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.network import Network
 from gostore.explore.model.object_states import HiddenStateFound
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant, violation_in
 from gostore.explore.search_config import Setup
-from gostore.explore.walk import Walk, encode_steps
+from gostore.explore.walk import TokenStep, Walk, encode_steps
 from gostore.protocol.message_labels import text_of as content_text
 from gostore.protocol.values import unpack
 
@@ -34,7 +35,7 @@ ORDER: Final = ("request", "message", "timer", "double", "lose", "crash", "resta
 """The order in which a node's options are listed. Duplication, loss and crash variants appear next to their step."""
 
 
-GameTokenStep = tuple[str, int, Any, int]
+GameTokenStep = TokenStep
 """A step in the form that a replay token stores, which is valid in any search or game of the same class."""
 
 T = TypeVar("T")
@@ -107,7 +108,7 @@ class Game:
     search when a counterexample is played. Raises :class:`PolicyError` if a node fails while it starts.
     """
 
-    def __init__(self, found: Setup, budget: Budget, always: Invariant | None = None, answers: str = "any") -> None:
+    def __init__(self, found: Setup, budget: Budget, always: Invariant | None = None, answers: str = BRANCHING) -> None:
         self.found = with_invariant(found, always)
         self.always = self.found.spec.always
         self.positions: list[Position] = []
@@ -172,7 +173,7 @@ class Game:
         """Go back to the initial state and execute the steps of a replay token, stopping at the first violation."""
         steps = list(steps)
         self.at = 0
-        for index, (kind, node, what, cut) in enumerate(steps):
+        for index, (kind, node, what, cut, *draws) in enumerate(steps):
             if self.now.wrong:
                 return
             # A token from the ``growing`` network does not mark duplicates, so look for a later delivery of the same
@@ -180,7 +181,7 @@ class Game:
             again = kind == "message" and any(
                 later[0] in ("message", "double") and later[2] == what for later in steps[index + 1 :]
             )
-            self.take(("double" if again else kind, node, what, cut))
+            self.take(("double" if again else kind, node, what, cut, *draws))
 
     def _after(self, positions: list[Position], after: int, told: GameTokenStep) -> Position:
         """Return the position that the step ``told`` reaches from the position ``after``; it extends ``positions``."""
@@ -289,9 +290,10 @@ class Game:
         rules, world = walk.rules, walk.world
         steps = list(rules.steps(world))
         for step in () if self.now.after_loss else rules.start_cuts(self.steps()):
-            yield Option(step.node, "start", "⚡ in the first start", step, hint=self._sentence(rules, world, step))
+            words = ("⚡ in the first start" if step.cut else "first start") + draws_text(rules.outcome(world, step))
+            yield Option(step.node, "start", words, step, hint=self._sentence(rules, world, step))
         for step in steps:
-            words = self._words(rules, world, step)
+            words = self._words(rules, world, step) + draws_text(rules.outcome(world, step))
             if step.cut:
                 kind = "cut_copy" if step.kind == "double" else "cut"
                 yield Option(step.node, kind, words, step, hint=self._sentence(rules, world, step))
@@ -312,7 +314,7 @@ class Game:
                     else "no more copies"
                 )
                 yield Option(step.node, "double", words, double, off)
-                if rules.network.is_lossy:
+                if rules.network.is_lossy and not step.draws:
                     yield Option(step.node, "lose", words, step._replace(kind="lose"))
             elif step.kind != "double":
                 yield Option(step.node, step.kind, words, step)
@@ -338,7 +340,8 @@ class Game:
         text, _, sender = self._words(rules, world, step).rpartition(" ← ")
         verb = {"message": "gets", "double": "gets", "lose": "never gets"}[step.kind]
         copy = ", and a copy stays in flight" if step.kind == "double" else ""
-        cut = cut_text(rules.outcome(world, step), step.cut)
+        outcome = rules.outcome(world, step)
+        cut = draws_text(outcome) + cut_text(outcome, step.cut)
         return f'{self.names[step.node]} {verb} "{text}" from {sender}{copy}{cut}'
 
     def _words(self, rules: Rules, world: GlobalState, step: Step) -> str:

@@ -15,6 +15,7 @@ from gostore.core.events import Event
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.diagnosis.turning_point import TurningPoint, turning_point
 from gostore.explore.liveness.trace_verdict import CYCLE_LANDMARK, REACHED_LANDMARK
+from gostore.explore.model.fixed_random import BRANCHING
 from gostore.explore.model.global_state import Budget
 from gostore.explore.replay.to_schedule import schedule_of
 from gostore.explore.search.subsumption_search import Invariant
@@ -73,7 +74,7 @@ class Player(DebuggerWidget):
     """
 
     def __init__(
-        self, found: Setup, budget: Budget, always: Invariant | None, title: str, answers: str = "any", *,
+        self, found: Setup, budget: Budget, always: Invariant | None, title: str, answers: str = BRANCHING, *,
         not_checked: str = "",
     ) -> None:  # fmt: skip
         self.game = Game(found, budget, always, answers)
@@ -346,7 +347,7 @@ def open_failure(found: Setup, token: Token, always: Invariant | None = None, st
 
 
 def make_player(
-    found: Setup, always: Invariant | None = None, answers: str = "any", *, timers: int = TIMERS,
+    found: Setup, always: Invariant | None = None, answers: str = BRANCHING, *, timers: int = TIMERS,
     crashes: int = CRASHES, not_checked: str = "",
 ) -> Player:  # fmt: skip
     """Return the widget for a new game with the nodes, clients and properties of ``found.spec``.
@@ -555,7 +556,7 @@ def play(
     if not is_given:
         spec = with_defaults(spec, infers_check=ask is None or run is not None)
     config = setup_for(spec.with_timers(timers).replace(crashes=min(crashes, BUDGET_MAX)))
-    answers = "any" if parsed is None else parsed.answers
+    answers = BRANCHING if parsed is None else parsed.answers
     player = make_player(config, answers=answers, timers=timers, crashes=crashes, not_checked=not_checked)
     if run is not None:
         player._draw(player.load(_shrunk_run(player, run)))

@@ -43,8 +43,12 @@ def test_it_turns_a_vacuous_pass_into_a_violation():
 def test_a_state_that_may_lie_beyond_the_search_is_inconclusive():
     assert gs.explore(Unelectable, 3, sometimes=has_leader, worlds_max=50).outcome == "inconclusive"
     assert "prune is true in the initial state" in gs.explore(OneShot, 2, sometimes=confirmed, prune=bool).reason
+
+
+def test_it_finds_a_state_that_needs_different_draws():
     two_know = gs.explore(Gossip, 3, sometimes=lambda nodes: nodes["n2"].is_done and nodes["n3"].is_done)
-    assert "sequences of random numbers" in two_know.reason
+    assert two_know.outcome == "holds"
+    assert "(draws choice() = 'n3')" in str(two_know)
 
 
 def test_it_works_with_peek_beside_a_check_and_from_a_simulation():

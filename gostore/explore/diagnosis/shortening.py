@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound, opening_of
 from gostore.explore.search.subsumption_search import Failure, Invariant, violation_in
 
 STEPS_MAX: Final = 150_000
@@ -59,11 +59,11 @@ def _still_wrong(rules: Rules, steps: list[Step], failure: Failure, always: Inva
 def is_enabled(rules: Rules, world: GlobalState, step: Step, taken: Sequence[Step]) -> bool:
     """Return whether ``step`` can follow the steps ``taken``, which have led to the global state ``world``."""
     if step.kind == "start":
-        return step in rules.start_cuts(taken)
+        return all(one.kind == "start" for one in taken) and opening_of([*taken, step])[-1] == step
     if rules.network.is_lossy:  # listing the deliveries of all other messages would take most of the time
         message = 1 << step.what if step.kind in ("message", "double") else 0
         world = world._replace(under_way=world.under_way & message)
-    return step in rules.steps(world)
+    return (step if step.cut else step._replace(draws=())) in rules.steps(world)  # any draws are possible
 
 
 class _Shortener:

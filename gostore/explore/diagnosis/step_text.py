@@ -56,7 +56,21 @@ def text_of(rules: Rules, world: GlobalState, step: Step) -> str:
         case _:
             running = rules.nodes.states[world.nodes[step.node]].app >= 0
             text = f"{name} loses its power and starts again" if running else f"{name} starts again"
-    return text + cut_text(rules.outcome(world, step), step.cut)
+    outcome = rules.outcome(world, step)
+    return text + draws_text(outcome) + cut_text(outcome, step.cut)
+
+
+def draws_text(outcome: Outcome) -> str:
+    """Return a remark such as " (draws choice() = 'heads')" if a callback's outcome depends on its random draws."""
+    return f" (draws {outcome.drawn})" if outcome.drawn else ""
+
+
+def describe_first_draws(rules: Rules, steps: Iterable[Step]) -> str:
+    """Return a sentence with the draws of those first starts that are not among ``steps``, or ""."""
+    shown = {step.node for step in steps if step.kind == "start"}
+    starts = enumerate(rules.first_starts())
+    parts = [f"{rules.nodes.names[node]} draws {one.drawn}" for node, one in starts if one.drawn and node not in shown]
+    return f"At the start, {'; '.join(parts)}." if parts else ""
 
 
 def cut_text(outcome: Outcome, cut: int) -> str:
@@ -101,6 +115,7 @@ def describe_step(rules: Rules, world: GlobalState, step: Step) -> str:
     if step.kind in ("message", "double"):
         message = rules.nodes.messages[step.what]
         text = f'{name} receives "{_quoted(message.data)}" from {rules.nodes.names[message.sender]}'
+        text += draws_text(rules.outcome(world, step))
     else:
         done = f"{name} {done}" if done else ""
     return f"{text}, and {done}" if done else text

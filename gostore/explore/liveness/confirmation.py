@@ -1,7 +1,7 @@
 """Decides whether a fair cycle of the model is a cycle of the protocol, or may be due to an abstraction.
 
-Two abstractions can close a cycle that a real run would leave. A callback draws the same random numbers each time, so a
-node that gossips to a random peer always chooses the same one. And the model knows the order of timers but not their
+Two abstractions can close a cycle that a real run would leave. A cycle repeats its random draws, so a
+node that gossips to a random peer may always choose the same one. And the model knows the order of timers but not their
 exact times, so a watchdog of a minute can expire after a single tick of a second.
 
 A cycle is confirmed if it draws no random number and fits the exact durations of its timers. Any other cycle is
@@ -47,10 +47,10 @@ def doubt_about(model: FairModel, first: FairState, cycle: Sequence[Step]) -> st
         states.append(model.after(states[-1], step))
     is_punctual = _fits_durations(model, states, cycle)
     with transitions.drawing_from(rng):
-        before = transitions.answers.source_draws
+        before = transitions.redraws
         for state, step in zip(states, cycle, strict=False):
             model.outcome(state, step)
-        draws = transitions.answers.source_draws > before
+        draws = transitions.redraws > before
         if (is_punctual and not draws) or not _escapes(model, model.state(*first[:3]), rng):
             return ""
     return RANDOM_NUMBERS if draws else LATE_TIMERS

@@ -30,8 +30,6 @@ from gostore.explore.model.transitions import Event, Outcome
 CIRCULATION_STATES_MAX: Final = 3_000
 """The number of states that are searched for deliveries which lead back to a state."""
 
-_START: Final = Event("start")
-
 Timer = tuple[int, Hashable]
 """The index of a node and the name of one of its timers."""
 
@@ -102,7 +100,14 @@ class FairModel:
         steps = self.urgent_steps(state)
         if not steps or (circulating and self._is_circulating(state)):
             steps += self.expiries(state)
-        return steps
+        return self._branches(state, steps)
+
+    def _branches(self, state: FairState, steps: list[Step]) -> list[Step]:
+        return [
+            step._replace(draws=draws) if draws else step
+            for step in steps
+            for draws, _ in self.outcome(state, step).branches()
+        ]
 
     def expiries(self, state: FairState) -> list[Step]:
         """Return the expiry of each timer whose deadline may be the earliest."""
@@ -132,7 +137,7 @@ class FairModel:
     def _leads_back(self, first: FairState) -> bool:
         queue, seen = [first], set()
         for state in queue:
-            for step in self.urgent_steps(state):
+            for step in self._branches(state, self.urgent_steps(state)):
                 try:
                     after = self.after(state, step)
                 except ViolationFound:
@@ -155,7 +160,8 @@ class FairModel:
 
     def served(self, state: FairState, step: Step) -> set[Step]:
         """Return the pending steps whose wait ``step`` ends: itself, and the timers that it restarts."""
-        return {step, *(Step("timer", step.node, name) for name, _ in self.outcome(state, step).timers_set)}
+        restarted = (Step("timer", step.node, name) for name, _ in self.outcome(state, step).timers_set)
+        return {step._replace(draws=()), *restarted}
 
     def time_left(self, state: FairState) -> dict[Timer, float]:
         """Return an upper bound on the seconds that each pending timer has left."""
@@ -166,14 +172,16 @@ class FairModel:
 
     def outcome(self, state: FairState, step: Step) -> Outcome:
         """Return the outcome of ``step`` at its node."""
-        kind, node, what, _ = step
+        kind, node, what = step[:3]
         if kind == "request":
             what = self.rules.clients.request(state.clients, what)
-        return self._transitions.after(state.nodes[node], _START if kind == "restart" else Event(kind, what))
+        return self._transitions.after(
+            state.nodes[node], Event("start" if kind == "restart" else kind, what, step.draws)
+        )
 
     def after(self, state: FairState, step: Step, outcome: Outcome | None = None) -> FairState:
         """Return the state that follows ``step``, whose ``outcome`` may be known. Raises :class:`ViolationFound`."""
-        (nodes, clients, in_flight, timers), (kind, node, what, _), rules = state, step, self.rules
+        (nodes, clients, in_flight, timers), (kind, node, what), rules = state, step[:3], self.rules
         outcome = outcome or self.outcome(state, step)
         if outcome.failed is not None:
             raise ViolationFound(rules.explain(node, outcome.failed), "failed")

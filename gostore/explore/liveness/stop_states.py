@@ -43,7 +43,7 @@ UNDECIDED_WORLDS: Final = 30_000
 
 
 class LivenessSearch:
-    """Searches for a violation of ``eventually`` with one sequence of random numbers.
+    """Searches for a violation of ``eventually``.
 
     ``model`` has the goal, whose name is ``name``, and rules that track each copy of a message. ``covered`` is
     the network model whose states have all been checked, once there is one.

@@ -1,29 +1,49 @@
-"""The random generator that nodes use during model checking: it yields the same sequence in every callback.
+"""The random generator that nodes use during model checking and in the replay of a counterexample.
 
-A callback must depend only on its node's state and on the event, so that its result can be memoized.
+A callback's result must depend only on its node's state, on the event and on a list of *draws*, so that it can be
+memoized and replayed. A draw is the index of the result in its range, or one of the negative codes below. A range of
+more than :data:`TICKS` values, such as that of ``random()``, is divided into that many parts.
 
-Draws from a very large range are an exception. They serve as unique IDs ("names") of messages, requests or nodes, and
-protocols assume that they never collide. Each such draw therefore returns a new value, and the number of IDs drawn is
-part of the node's state.
+Integers from a very large range serve as unique IDs of messages, requests or nodes, and protocols assume that they
+never collide. Each is therefore a new value, and the number of IDs drawn is part of the node's state.
+
+:mod:`gostore.explore.model.random_branches` finds the lists of draws that lead to different results.
 """
 
 from __future__ import annotations
 
-import random
-from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import Any, Final
+import functools
+import math
+from collections.abc import Callable, Iterable
+from random import Random
+from typing import Any, Final, Protocol
+
+from gostore.explore.model.symbolic_draws import NAMES_MIN, Symbol
+from gostore.protocol.value_text import stable_repr
+
+BRANCHING: Final = "branching"
+"""The kind of generator whose draws the search chooses."""
 
 KINDS: Final = ("any", "lowest", "highest")
-"""The random sequences that a search tries.
+"""The kinds that the tokens of earlier releases name. They give every callback the same sequence of numbers.
 
 ``any`` is a fixed pseudo-random sequence. ``lowest`` and ``highest`` start each callback with that extreme value.
 """
 
-NAMES_MIN: Final = 1 << 16
-"""A draw from a range of at least this many values is treated as a unique ID, and returns a new value each time."""
+TICKS: Final = 1 << 53
 
-_ROW: Final = tuple(map(random.Random.random, [random.Random(1)] * 256))
+UNIQUE: Final = -1
+"""The draw of a pseudo-random value that this node has not had before."""
+LOWEST: Final = -2
+HIGHEST: Final = -3
+"""The draws of the extreme values. Those of different nodes differ slightly, if the range is large enough."""
+_IN_SEQUENCE: Final = -4
+
+SHOWN_CHARACTERS: Final = 60
+
+Draws = tuple[int, ...]
+
+_ROW: Final = tuple(map(Random.random, [Random(1)] * 256))
 _FIRST: Final = {"lowest": 0.0, "highest": 1.0 - 2**-53}
 _APART: Final = 1e-9
 """The offset between the extreme values of successive nodes, so that two nodes never draw the same extreme."""
@@ -38,77 +58,155 @@ def first_unique_id(place: int, life: int) -> int:
     return (place << 20 | life) << 20
 
 
-class FixedRandom(random.Random):
-    """A ``random.Random`` that returns the same sequence in every callback, so that callbacks are deterministic.
+class DrawChooser(Protocol):
+    """Chooses the draws of one run of a callback."""
 
-    ``used`` records whether the protocol drew any random number other than a unique ID. ``place`` is the index of the
-    node whose callback is running, and ``names`` holds the counter for its next unique ID. While ``source`` is set,
-    the numbers come from that generator instead, and ``source_draws`` counts them; ``draws`` lists those of the
-    present callback. While ``original`` is set, this generator behaves exactly as that one does.
+    @property
+    def has_symbols(self) -> bool:
+        """Whether the callback has received a :class:`Symbol`."""
+
+    def choose(self, size: int, *, can_be_id: bool, is_seed: bool) -> tuple[int, Symbol | None]:
+        """Return the next draw from ``range(size)``, and the symbol that the callback gets in its place, if any."""
+
+
+def _shown(method: Callable[..., Any]) -> Any:
+    """Wrap a method of the generator so that its result is listed in :attr:`FixedRandom.shown`."""
+
+    @functools.wraps(method)
+    def wrapper(self: FixedRandom, *args: Any, **options: Any) -> Any:
+        self.depth += 1
+        try:
+            result = method(self, *args, **options)
+        finally:
+            self.depth -= 1
+        if not self.depth and not (self.chooser and self.chooser.has_symbols):
+            value = args[0] if result is None and args else result  # shuffle works in place
+            self.shown.append(f"{method.__name__}() = {stable_repr(value, SHOWN_CHARACTERS)}")
+        return result
+
+    return wrapper
+
+
+class FixedRandom(Random):
+    """A ``random.Random`` whose results are given by a ``script`` of draws, and are pseudo-random after its end.
+
+    ``place`` is the index of the node whose callback is running, and ``names`` holds the counter for its next unique
+    ID. While ``chooser`` is set, it replaces the script. ``draws`` lists the draws of the present callback, and
+    ``shown`` describes them. While ``original`` is set, this generator behaves as that one does.
     """
 
     STATE: Final = "answers"
     """The tag that starts the result of :meth:`getstate`, by which another process recognises this generator."""
 
-    def __init__(self, kind: str = "any", place: int = 0, name: int = 0) -> None:
-        self.used = False
+    def __init__(self, kind: str = BRANCHING, place: int = 0, name: int = 0, script: Iterable[int] = ()) -> None:
         self.kind = kind
         self.place = place
         self.names = {"next": name}
-        self.source: random.Random | None = None
-        self.source_draws = 0
-        self.draws: list[float] = []
-        self.original: random.Random | None = None
-        self._repeated: Iterator[float] | None = None
-        self._drawn = 0
+        self.draws: list[int] = []
+        self.shown: list[str] = []
+        self.depth = 0
+        """The number of running methods of this generator. Only the outermost is shown."""
+        self.chooser: DrawChooser | None = None
+        self.original: Random | None = None
+        self.follow(tuple(script))
         super().__init__(0)
 
+    def follow(self, script: Draws) -> None:
+        """Take the next draws from ``script``."""
+        self._script, self._position = script, 0
+        self._continuation: Random | None = None
+        self.begin()
+
     def begin(self) -> None:
-        """Restart the sequence at the beginning of a callback."""
+        """Note the beginning of a callback."""
         self._drawn = 0
         self.gauss_next = None
         self.draws.clear()
+        self.shown.clear()
 
-    @contextmanager
-    def repeating(self, draws: tuple[float, ...]) -> Iterator[None]:
-        """Give a callback that runs again its earlier numbers: ``draws``, or the fixed sequence if there are none."""
-        source, self.source, self._repeated = self.source, None, iter(draws) if draws else None
-        try:
-            yield
-        finally:
-            self.source, self._repeated = source, None
+    def _next(self, size: int, *, can_be_id: bool = False, is_seed: bool = False) -> tuple[int, Symbol | None]:
+        """Return the next draw from ``range(size)``, and its symbol if a chooser gives one."""
+        symbol = None
+        if self.chooser is not None:
+            draw, symbol = self.chooser.choose(size, can_be_id=can_be_id, is_seed=is_seed)
+        elif self._position < len(self._script):
+            draw = self._script[self._position]
+            draw, self._position = draw % size if draw >= 0 else draw, self._position + 1
+        elif self.kind in KINDS and not self._script:
+            draw = UNIQUE if can_be_id else _IN_SEQUENCE
+        else:
+            self._continuation = self._continuation or Random(f"{self.place} {self.names} {self._script}")
+            draw = self._continuation.randrange(size)
+        self.draws.append(draw)
+        return draw, symbol
 
-    def random(self) -> float:
-        if self.original is not None:
-            return self.original.random()
-        self.used = True
-        if self._repeated is not None:
-            return next(self._repeated, 0.0)
-        if self.source is not None:
-            self.source_draws += 1
-            self.draws.append(number := self.source.random())
-            return number
+    def _fraction(self, code: int) -> float:
+        """Return the number from 0 to 1 for which a negative draw stands."""
+        if code == UNIQUE:
+            return self._unique().random()
+        if code != _IN_SEQUENCE:
+            offset = (self.place + 1) * _APART
+            return offset if code == LOWEST else 1.0 - offset
         self._drawn = drawn = self._drawn + 1
-        # Only the first draw is extreme, so that a loop that retries until it gets a different number terminates.
-        if drawn == 1 and self.kind != "any":
+        # Only the first draw of a sequence is extreme, so that a loop that retries for a different number terminates.
+        if drawn == 1 and self.kind in _FIRST:
             return abs(_FIRST[self.kind] - self.place * _APART)
         return _ROW[(drawn * 7 + drawn // 256 + self.place * 37) % 256]
 
-    def getrandbits(self, k: int) -> int:
-        if self.original is not None:
-            return self.original.getrandbits(k)
-        if 1 << k >= NAMES_MIN:
-            self.names["next"] = name = self.names["next"] + 1
-            return random.Random(name).getrandbits(k)
-        return int(self.random() * 2**k)
+    def _unique(self) -> Random:
+        self.names["next"] = name = self.names["next"] + 1
+        return Random(name)
 
-    def _randbelow(self, n: int) -> int:
+    def _integer(self, count: int, bits: int, *, is_seed: bool = False) -> Any:
+        """Return an integer from ``range(count)``, or its symbol. A unique ID is made of ``bits`` random bits."""
+        draw, symbol = self._next(min(count, TICKS), can_be_id=count >= NAMES_MIN, is_seed=is_seed)
+        if draw == UNIQUE:
+            return self._unique().getrandbits(bits) % count
+        if draw < 0:
+            return int(self._fraction(draw) * TICKS) * count // TICKS
+        if count <= TICKS:
+            return draw if symbol is None else symbol
+        spread = functools.partial(_spread, count)
+        return spread(draw) if symbol is None else symbol.mapped(spread)
+
+    @_shown
+    def random(self) -> Any:
         if self.original is not None:
-            return self.original.randrange(n)
-        return self.getrandbits(n.bit_length() + 64) % n if n >= NAMES_MIN else int(self.random() * n)
+            return self.original.random()
+        draw, symbol = self._next(TICKS)
+        return self._fraction(draw) if draw < 0 else (draw if symbol is None else symbol) / TICKS
+
+    @_shown
+    def getrandbits(self, k: int) -> Any:
+        return self._integer(1 << k, k) if self.original is None else self.original.getrandbits(k)
+
+    def _randbelow(self, n: int) -> Any:
+        return self._integer(n, n.bit_length() + 64) if self.original is None else self.original.randrange(n)
+
+    def seed_bits(self, k: int) -> Any:
+        """Return ``k`` bits with which another generator is seeded. A search cannot follow that one's draws."""
+        return self._integer(1 << k, k, is_seed=True) if self.original is None else self.original.getrandbits(k)
+
+    @_shown
+    def expovariate(self, lambd: float = 1.0) -> Any:
+        def inverse(fraction: float) -> float:
+            return -math.log(1.0 - fraction) / lambd
+
+        fraction = self.random()
+        return fraction.mapped(inverse) if type(fraction) is Symbol else inverse(fraction)
+
+    choice, choices = _shown(Random.choice), _shown(Random.choices)
+    randrange, randint = _shown(Random.randrange), _shown(Random.randint)
+    shuffle, sample = _shown(Random.shuffle), _shown(Random.sample)
+    uniform, gauss = _shown(Random.uniform), _shown(Random.gauss)
 
     def getstate(self) -> tuple[Any, ...]:
-        return self.STATE, (self.kind, self.place, self.names["next"]), None
+        return self.STATE, (self.kind, self.place, self.names["next"], self._script[self._position :]), None
 
     def seed(self, *args: Any, **options: Any) -> None:
-        """Ignore the seed, because the sequence is fixed."""
+        """Ignore the seed, because the script decides."""
+
+
+def _spread(count: int, tick: int) -> int:
+    """Return a pseudo-random value from the part ``tick`` of ``range(count)``."""
+    return tick * count // TICKS + Random(tick).randrange(count // TICKS)

@@ -10,8 +10,8 @@ budget. Each transition is a :class:`Step`. The search and the interactive game 
 :class:`Network` lists the network models. In a lossy one, downtime is the same as message loss, so a node that crashes
 restarts within the same step. It stays down only to be able to crash again during a save of its ``on_start``.
 
-All nodes have started in the initial state. A crash during a save of the first ``on_start`` is a step that replaces
-that start, and can occur only at the beginning of an execution; see :meth:`Rules.start_cuts`.
+All nodes have started in the initial state. A first ``on_start`` with other random draws, or with a crash during a
+save, is a step that replaces that start at the beginning of an execution; see :meth:`Rules.start_cuts`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, product
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from gostore.explore.model.approximations import Cause
 from gostore.explore.model.clients import Clients
+from gostore.explore.model.fixed_random import Draws
 from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.network import Network
 from gostore.explore.model.rescue import RescueSearch
@@ -45,8 +47,8 @@ class Step(NamedTuple):
 
     ``kind`` is ``message``, ``double`` (a message arrives and a copy stays in flight), ``lose``, ``timer``,
     ``request``, ``crash``, ``restart`` (which first crashes the node if it is running), or ``start`` (the node's first
-    start, which is a step only if a crash interrupts it). ``what`` is the message number, timer name or client index;
-    for ``start``, it holds the (node, cut) pairs of the earlier steps.
+    start, if it differs from that of the initial state). ``what`` is the message number, timer name or client index;
+    for ``start``, it holds (node, cut, *draws) for each earlier step. ``draws`` selects a branch of the callback.
 
     If ``cut`` is not 0, the node crashes at one of the step's saves: ``abs(cut)`` selects one of the outcome's
     ``cuts``, counted from 1. The node restarts if ``cut`` is positive, and stays down if it is negative.
@@ -56,6 +58,7 @@ class Step(NamedTuple):
     node: int
     what: Any = None
     cut: int = 0
+    draws: Draws = ()
 
 
 class Budget(NamedTuple):
@@ -172,43 +175,54 @@ class Rules:
         If the search starts from a running simulation, return the state of that simulation instead. Raises
         :class:`ViolationFound`.
         """
-        return self._started({}) if self._start is None else self._moment(self._empty(), self._start)
+        return self._started(()) if self._start is None else self._moment(self._empty(), self._start)
 
     def _empty(self) -> GlobalState:
         queues: Any = tuple(() for _ in range(self.count**2)) if self.network is Network.FIFO else 0
         return GlobalState((-1,) * self.count, self.clients.first, queues, self.budget, self.steering.timers or ())
 
-    def _started(self, cuts: dict[int, int]) -> GlobalState:
+    def _started(self, starts: Iterable[tuple[int, ...]]) -> GlobalState:
         """Return the global state after the first start of all nodes.
 
-        ``cuts`` maps each node that crashes during its start to the crash point, encoded as in :attr:`Step.cut`.
+        ``starts`` holds (node, cut, *draws), as in a :class:`Step`, for each node that crashes or takes another branch.
         """
-        world = self._empty()
+        world, chosen = self._empty(), {node: (cut, tuple(draws)) for node, cut, *draws in starts}
         for node in range(self.count):
-            world = self._finish(world, node, self.nodes.start(node), cuts.get(node, 0))
+            cut, draws = chosen.get(node, (0, ()))
+            world = self._finish(world, node, self.nodes.start(node, draws), cut)
         return world
 
     def start_cuts(self, taken: Sequence[Step]) -> Iterator[Step]:
-        """Yield the steps in which a node crashes during its first start, and that can follow the steps ``taken``.
+        """Yield the steps that can follow ``taken``, in which a node's first start crashes or takes another branch.
 
-        They come before all other steps, in the order of the nodes. This loses no execution, because a node's crash
-        during its start commutes with the steps of the other nodes.
+        They come before all other steps, in the order of the nodes. This loses no execution, because a node's start
+        commutes with the steps of the other nodes.
         """
         if self._start is not None or any(step.kind != "start" for step in taken):
             return
-        earlier = tuple((step.node, step.cut) for step in taken)
+        earlier = tuple(map(_start_entry, taken))
         for node in range(taken[-1].node + 1 if taken else 0, self.count):
-            for cut in self.cuts(self.nodes.start(node), self.budget.crashes - len(taken)):
-                yield Step("start", node, earlier, cut)
+            for draws, outcome in self.nodes.start(node).branches():
+                if draws:
+                    yield Step("start", node, earlier, 0, draws)
+                for cut in self.cuts(outcome, self.budget.crashes - cuts_in(taken)):
+                    yield Step("start", node, earlier, cut, draws)
+
+    def first_starts(self) -> list[Outcome]:
+        """Return the first branch of each node's first start; none if the search starts from a running simulation."""
+        return [self.nodes.start(node) for node in range(self.count)] if self._start is None else []
 
     def openings(self) -> Iterator[tuple[Step, ...]]:
-        """Yield every non-empty sequence of crashes during first starts that can begin an execution, shortest first."""
-        queue: deque[tuple[Step, ...]] = deque([()])
-        while queue:
-            taken = queue.popleft()
-            for step in self.start_cuts(taken):
-                queue.append((*taken, step))
-                yield queue[-1]
+        """Yield every non-empty sequence of first starts that can begin an execution, with the fewest crashes first."""
+        for crashes in range(min(self.budget.crashes, self.count) + 1):
+            queue: deque[tuple[Step, ...]] = deque([()])
+            while queue:
+                taken = queue.popleft()
+                for step in self.start_cuts(taken):
+                    if cuts_in(opening := (*taken, step)) <= crashes:
+                        queue.append(opening)
+                    if cuts_in(opening) == crashes:
+                        yield opening
 
     def _moment(self, world: GlobalState, cluster: SimProtocolCluster) -> GlobalState:
         """Return the global state that corresponds to the current state of a simulated cluster."""
@@ -254,24 +268,24 @@ class Rules:
         left = world.left
         for node, number in enumerate(world.nodes):
             if not self.nodes.states[number].is_up:
-                yield from self._with_cuts(world, Step("restart", node))
+                yield from self.variants(world, Step("restart", node))
                 if not self.network.is_lossy:
                     yield from self._losses(world, node)
                 continue
             for message in self._arriving(world, node):
-                yield from self._with_cuts(world, Step("message", node, message))
+                yield from self.variants(world, Step("message", node, message))
                 if left.doubles:
-                    yield from self._with_cuts(world, Step("double", node, message))
+                    yield from self.variants(world, Step("double", node, message))
             for step in self.expiries(world, node):
-                yield from self._with_cuts(world, step)
+                yield from self.variants(world, step)
             if left.crashes and self.network.is_lossy:
-                yield Step("restart", node)
+                yield from (Step("restart", node, draws=draws) for draws, _ in self.nodes.branches(number, _START))
             if left.crashes and self._may_stay_down(number, left.crashes):
                 yield Step("crash", node)
         for client in self.clients.can_ask(world.clients):
             node = self.clients.next_request(world.clients, client).node
             if self.nodes.states[world.nodes[node]].is_up:
-                yield from self._with_cuts(world, Step("request", node, client))
+                yield from self.variants(world, Step("request", node, client))
 
     def expiries(self, world: GlobalState, node: int) -> Iterator[Step]:
         """Yield the expiry of each timer of ``node`` that may be its next, and that the budget allows."""
@@ -307,11 +321,12 @@ class Rules:
         """Return whether a crash in ``state`` can have an effect that it lacks if the node restarts at once."""
         return not self.network.is_lossy or (crashes > 1 and self.may_cut_restart(state))
 
-    def _with_cuts(self, world: GlobalState, step: Step) -> Iterator[Step]:
-        yield step
-        if world.left.crashes:
-            for cut in self.cuts(self.outcome(world, step), world.left.crashes):
-                yield step._replace(cut=cut)
+    def variants(self, world: GlobalState, step: Step) -> Iterator[Step]:
+        """Yield ``step`` for each branch of its callback, and for each crash that can interrupt that branch."""
+        for draws, outcome in self.outcome(world, step).branches():
+            yield step._replace(draws=draws) if draws else step
+            for cut in self.cuts(outcome, world.left.crashes) if world.left.crashes else ():
+                yield step._replace(cut=cut, draws=draws)
 
     def cuts(self, outcome: Outcome, crashes: int) -> Iterator[int]:
         """Yield the ways in which a crash can interrupt a step with this outcome, as values of :attr:`Step.cut`.
@@ -321,7 +336,8 @@ class Rules:
         for number in self.crash_points(outcome) if crashes > 0 else ():
             if self.network.is_lossy:
                 yield number
-            if self._may_stay_down(outcome.cuts[number - 1].state, crashes):
+            down = outcome.cuts[number - 1].state
+            if self._may_stay_down(down, crashes) or self.has_random_restart(down):
                 yield -number
 
     def crash_points(self, outcome: Outcome) -> list[int]:
@@ -337,7 +353,11 @@ class Rules:
 
     def may_cut_restart(self, state: int) -> bool:
         """Return whether a node that crashes in ``state`` saves a value when it starts again."""
-        return bool(self.nodes.after(state, _START).cuts)
+        return any(outcome.cuts for _, outcome in self.nodes.branches(state, _START))
+
+    def has_random_restart(self, state: int) -> bool:
+        """Return whether the restart after a crash in ``state`` has branches, so that it needs a step of its own."""
+        return bool(self.nodes.after(state, _START).others)
 
     def _arriving(self, world: GlobalState, node: int) -> Iterator[int]:
         if self.network is Network.FIFO:
@@ -356,7 +376,7 @@ class Rules:
         if step.kind in ("crash", "lose"):
             return Outcome(self.nodes.crash(state) if step.kind == "crash" else state, ())
         if step.kind == "start":
-            return self.nodes.start(step.node)
+            return self.nodes.start(step.node, step.draws)
         return self.nodes.after(state, self.event(world, step))
 
     def effects(self, world: GlobalState, step: Step) -> tuple[Outcome, ...]:
@@ -377,19 +397,19 @@ class Rules:
         """Return the event that ``step`` passes to its node."""
         match step.kind:
             case "message" | "double":
-                return Event("message", self.nodes.original(step.what))
+                return Event("message", self.nodes.original(step.what), step.draws)
             case "request":
-                return Event("request", self.clients.request(world.clients, step.what))
+                return Event("request", self.clients.request(world.clients, step.what), step.draws)
             case "restart" | "start":
-                return _START
-        return Event(step.kind, step.what)
+                return Event("start", None, step.draws)
+        return Event(step.kind, step.what, step.draws)
 
     def after(self, world: GlobalState, step: Step) -> GlobalState:
         """Return the global state that follows ``step``. Raises :class:`ViolationFound` if the step causes a
         violation.
         """
         if step.kind == "start":
-            return self._started({**dict(step.what), step.node: step.cut})
+            return self._started([*step.what, _start_entry(step)])
         outcome = self.outcome(world, step)
         nodes, clients, under_way, left, node_timers = world
         state = self.nodes.states[nodes[step.node]]
@@ -505,9 +525,9 @@ class Rules:
         resent = messages if self.network is Network.GROWING else set()
         for state, message in product(states, messages):
             if self.nodes.messages[message].to == self.nodes.states[state].node:
-                outcome = self.nodes.after(state, Event("message", message))
-                if outcome.state != state or any(outcome.told) or not resent.issuperset(outcome.sent):
-                    return False
+                for _, outcome in self.nodes.branches(state, Event("message", message)):
+                    if outcome.state != state or any(outcome.told) or not resent.issuperset(outcome.sent):
+                        return False
         return True
 
     def is_restarting(self, nodes: Sequence[int]) -> bool:
@@ -541,6 +561,8 @@ class Rules:
         The option ``peek`` names that request. The result is None unless the node replies immediately and successfully.
         """
         outcome, observed = self.nodes.after(state, Event("request", PEEK)), self.clients.judge.observed
+        if any(other.told != outcome.told for other in outcome.others):
+            observed.approximations.add(Cause.RANDOMNESS, f"the reply to peek={self._peek!r} depends on a random draw")
         if outcome.failed is not None and not observed.peek_error:
             observed.peek_error = self.explain(self.nodes.states[state].node, outcome.failed).partition("\n")[0]
         answer = next(
@@ -561,6 +583,21 @@ class Rules:
             for name, number in zip(self.nodes.names, world.nodes, strict=True)
             if self.nodes.states[number].is_up
         }
+
+
+def cuts_in(steps: Iterable[Step]) -> int:
+    """Return the number of ``steps`` that a crash interrupts."""
+    return sum(bool(step.cut) for step in steps)
+
+
+def opening_of(starts: Iterable[Step]) -> list[Step]:
+    """Put first starts of different nodes into the order of the nodes, and let each list the earlier ones."""
+    ordered = sorted(starts, key=lambda step: step.node)
+    return [step._replace(what=tuple(map(_start_entry, ordered[:count]))) for count, step in enumerate(ordered)]
+
+
+def _start_entry(step: Step) -> tuple[int, ...]:
+    return step.node, step.cut, *step.draws
 
 
 def bits(number: int) -> Iterator[int]:

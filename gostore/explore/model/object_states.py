@@ -7,14 +7,14 @@ numbers and serializable values, so it can run in a separate process, as it does
 from __future__ import annotations
 
 import functools
-import random
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from typing import Any, Final, NamedTuple, Protocol, cast, runtime_checkable
 
 from gostore.core.errors import PolicyError
 from gostore.explore.model.approximations import Approximation, Cause
-from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
+from gostore.explore.model.fixed_random import KINDS, Draws, FixedRandom, first_unique_id
 from gostore.explore.model.node_instance import CALLS, CLOCK, NAMES, HiddenStateFound, NodeInstance
+from gostore.explore.model.random_branches import Batches, Probe, TimerRange, branches_of
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
 from gostore.explore.model.state_copy import UncomparableValue
 from gostore.explore.model.state_recipes import (
@@ -37,6 +37,9 @@ __all__ = [
 ]  # fmt: skip
 
 NODES_MAX: Final = 16
+
+SHOWN_DRAWS_MAX: Final = 8
+"""The number of a callback's random draws that the description of its step lists."""
 
 NOT_DETERMINISTIC: Final = (
     "{} acted differently when it got the same inputs again, so the search cannot rebuild its suspended coroutines and "
@@ -61,34 +64,39 @@ class CallbackResult(NamedTuple):
     ``app`` is the number of that state, or -1 if the node has failed. ``batches`` groups the actions: each batch is
     released when the save in the previous batch is on disk. ``approximations`` says which other results the callback
     might have had.
+
+    ``draws`` lists the callback's random draws, ``drawn`` describes them, and ``timer_ranges`` has the timers whose
+    durations they decide. ``others`` holds the results for other draws.
     """
 
     app: int
     batches: list[list[Action]]
     facts: StateFacts = StateFacts()
     approximations: tuple[Approximation, ...] = ()
+    draws: Draws = ()
+    drawn: str = ""
+    timer_ranges: tuple[TimerRange, ...] = ()
+    others: tuple[CallbackResult, ...] = ()
 
 
 class Callbacks(Protocol):
     """The interface through which a search runs the protocol's callbacks. :class:`LocalCallbacks` implements it
     in-process.
+
+    If ``draws`` is empty, :meth:`start` and :meth:`run` return the results for all random draws.
     """
 
     def start(
-        self, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
+        self, draws: Draws, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
     ) -> CallbackResult: ...
     def run(
-        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+        self, draws: Draws, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> CallbackResult: ...
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int: ...
     def acts(
-        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+        self, draws: Draws, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> list[TracedEffect]:
         """Run a protocol callback, and return its sends, saves, replies and deliveries with their source lines."""
-        ...
-
-    def reseed(self, seed: int | None) -> bool:
-        """Let callbacks draw new numbers from ``seed``, or the fixed ones for None. Return whether any drew one."""
         ...
 
     def view(self, app: int, saved: bytes | None, life: int) -> Any: ...
@@ -104,8 +112,8 @@ class RemoteProgramHost(Protocol):
     def callbacks(self, answers: str, shared: set[tuple[str, str]], clock: bool) -> Callbacks:
         """Return the object through which the model checker runs this program's callbacks in the other process.
 
-        ``answers`` selects the random numbers that the nodes draw: ``any``, ``lowest`` or ``highest``. The other
-        arguments are as for :class:`LocalCallbacks`.
+        ``answers`` is the kind of the nodes' :class:`FixedRandom`. The other arguments are as for
+        :class:`LocalCallbacks`.
         """
         ...
 
@@ -147,35 +155,73 @@ class LocalCallbacks:
         return self._constant_values.setdefault(instance.constant_values, len(self._constant_values))
 
     def start(
-        self, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
+        self, draws: Draws, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
     ) -> CallbackResult:
         """Create a node's protocol object, run its ``on_start``, and return the resulting state and actions.
 
         Raises :class:`HiddenStateFound` and :class:`PolicyError`.
         """
-        notes: list[str] = []
         load = functools.partial(self._load, node, name, peers, life, saved, clock_s)
-        core = load(notes.append)
-        actions = [*map(Note, notes), *core.start()]
+
+        def execute(draws: Probe | Draws) -> tuple[Batches, Callable[[], CallbackResult]]:
+            printed: list[str] = []
+            core = load(draws, printed.append)
+            notes, loading = [*map(Note, printed)], len(self._answers.draws)
+            batches = self._batches(core, [*notes, *core.start()])
+            drawn = tuple(self._answers.draws)
+            step = NodeInput("start", (), saved, life, clock_s, drawn[loading:])
+            return batches, lambda: self._started(node, core, functools.partial(load, drawn), step, batches)
+
+        return self._branches(draws, execute)
+
+    def _started(
+        self, node: int, core: Core, load: Callable[[], Core], step: NodeInput, batches: Batches
+    ) -> CallbackResult:
+        """Store the state of a ``core`` that has just started with the input ``step``, and return the result."""
         if core.app is None:
-            return CallbackResult(-1, [_checked(actions)])
-        instance, batches = NodeInstance(node, core, self._shared, self._answers, load), self._batches(core, actions)
+            return CallbackResult(-1, batches)
+        instance = NodeInstance(node, core, self._shared, self._answers, load)
         if core.failed or self._freeze(instance) is not None:
             return self._finish(instance, batches, None)
         # This state needs a recipe, which has to begin with the variables as they are before the start.
-        instance, step = self._unstarted(node, load), NodeInput("start", (), saved, life, clock_s)
+        instance = self._unstarted(node, load)
         before = self._freeze(instance)
-        batches = self._apply(instance, step)
-        result = self._finish(instance, batches, (before, step))
-        return result._replace(batches=[[*map(Note, notes), *batches[0]], *batches[1:]])
+        return self._finish(instance, self._apply(instance, step, step.draws), (before, step))._replace(batches=batches)
+
+    def _branches(
+        self, draws: Draws, execute: Callable[[Probe | Draws], tuple[Batches, Callable[[], CallbackResult]]]
+    ) -> CallbackResult:
+        """Return the result of a callback for ``draws``, or its distinct results for all draws if there are none."""
+        answers = self._answers
+
+        def run(draws: Probe | Draws) -> tuple[Batches, Callable[[], CallbackResult]]:
+            batches, finish = execute(draws)
+            if not answers.draws:
+                return batches, finish
+            drawn, text = tuple(answers.draws), ", ".join(answers.shown[:SHOWN_DRAWS_MAX])
+            return batches, lambda: finish()._replace(draws=drawn, drawn=text)
+
+        if draws or answers.kind in KINDS:
+            return run(draws)[1]()
+        results: dict[Hashable, CallbackResult] = {}
+        approximations: dict[Approximation, None] = {}
+        for result, timer_ranges, gap in branches_of(run):
+            if not result.draws:
+                return result
+            gaps = [Approximation(Cause.RANDOMNESS, gap)] if gap else []
+            approximations |= dict.fromkeys([*result.approximations, *gaps])
+            key = result.app, timer_ranges, *map(tuple, result.batches)
+            results.setdefault(key, result._replace(timer_ranges=timer_ranges))
+        first, *others = results.values()
+        return first._replace(others=tuple(others), approximations=tuple(approximations))
 
     def _load(
         self, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float,
-        note: Callable[[str], None] = lambda text: None,
+        draws: Probe | Draws = (), note: Callable[[str], None] = lambda text: None,
     ) -> Core:  # fmt: skip
         """Load a fresh copy of a node's class, and return its core, which has not started."""
         self._answers.names = {"next": first_unique_id(node, life)}
-        self._begin(node, clock_s)
+        self._begin(node, clock_s, draws)
         core = self._programs[node].core(
             name, peers, life=life, rng=self._answers, clock=self._now, saved=saved, note=note
         )
@@ -187,7 +233,7 @@ class LocalCallbacks:
         return NodeInstance(node, load(), self._shared, self._answers, load)
 
     def run(
-        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+        self, draws: Draws, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> CallbackResult:
         """Run one event on the protocol object in the stored state numbered ``app``; return its next state and actions.
 
@@ -198,9 +244,14 @@ class LocalCallbacks:
         call = answered_call(args[1]) if type(stored) is Recipe and callback == "message" else None
         if call is not None and (call[0] != life or (args[0], call[1]) not in cast(Recipe, stored).awaited):
             return CallbackResult(app, [[]], self._facts[app])
-        self._restore(instance, stored)
         step = NodeInput(callback, args, saved, life, clock_s)
-        return self._finish(instance, self._apply(instance, step), (stored, step))
+
+        def execute(draws: Probe | Draws) -> tuple[Batches, Callable[[], CallbackResult]]:
+            self._restore(instance, stored)
+            batches = self._apply(instance, step, draws)
+            return batches, lambda: self._finish(instance, batches, (stored, step))
+
+        return self._branches(draws, execute)
 
     def _restore(self, instance: NodeInstance, stored: StoredState) -> None:
         """Put the live node into a stored state, replaying inputs from the nearest state that it holds or can thaw."""
@@ -215,34 +266,34 @@ class LocalCallbacks:
             if isinstance(recipe.step, SimulatedPast):
                 self._replay_past(instance, recipe.step)
                 continue
-            with self._answers.repeating(recipe.step.draws):
-                if checksum_of(self._apply(instance, recipe.step)) != recipe.checksum:
-                    raise PolicyError(NOT_DETERMINISTIC.format(instance.core.cls.__name__))
+            if checksum_of(self._apply(instance, recipe.step, recipe.step.draws)) != recipe.checksum:
+                raise PolicyError(NOT_DETERMINISTIC.format(instance.core.cls.__name__))
         if recipes:
             instance.holds = recipes[0]
 
-    def _apply(self, instance: NodeInstance, step: NodeInput) -> list[list[Action]]:
+    def _apply(self, instance: NodeInstance, step: NodeInput, draws: Probe | Draws) -> Batches:
         """Give an input to the live node, complete its saves, and return its actions as in :class:`CallbackResult`."""
         core = instance.core
         instance.begin_callback()
         core.saved, core.life, core.failed = step.saved, step.life, False
         self._answers.names = instance.names
-        self._begin(instance.node, step.clock_s)
+        self._begin(instance.node, step.clock_s, draws)
         return self._batches(core, getattr(core, step.callback)(*step.args))
 
     def _batches(self, core: Core, actions: list[Action]) -> list[list[Action]]:
+        batches = [_checked(actions)]
+        while any(isinstance(action, Write) for action in batches[-1]):
+            batches.append(core.written())
+        self._answers.chooser = None  # an invariant or a finalizer may draw too
         if self._answers.names["next"] != self._named and NAMES not in self._shared:
             raise HiddenStateFound(NAMES)
         if core.tasks is not None and core.tasks.counts and CALLS not in self._shared:
             raise HiddenStateFound(CALLS)
-        batches = [_checked(actions)]
-        while any(isinstance(action, Write) for action in batches[-1]):
-            batches.append(core.written())
         return batches
 
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int:
         """Copy the state of a running simulated node, without modifying it, and return the number of that state."""
-        first = self.start(node, core.name, core.peers, life, saved, 0.0)
+        first = self.start((), node, core.name, core.peers, life, saved, 0.0)
         if first.app < 0:
             raise PolicyError(f"{core.name} cannot be copied: its class fails when it is started again")
         instance = self._states[first.app][0]
@@ -282,21 +333,17 @@ class LocalCallbacks:
         finally:
             self._past_reads = None
 
-    def reseed(self, seed: int | None) -> bool:
-        """Let callbacks draw new numbers from ``seed``, or the fixed ones for None. Return whether any drew one."""
-        self._answers.source = None if seed is None else random.Random(seed)
-        return self._answers.used
-
     def record(self, cause: Cause, text: str) -> None:
         """Record that the running callback has other possible results, which the search does not explore."""
         self._approximations[Approximation(cause, text)] = None
 
-    def _begin(self, node: int, clock_s: float) -> None:
+    def _begin(self, node: int, clock_s: float, draws: Probe | Draws) -> None:
         self._clock_s = clock_s
         self._approximations.clear()
         self._answers.place = node
         self._named = self._answers.names["next"]
-        self._answers.begin()
+        self._answers.chooser = draws if isinstance(draws, Probe) else None
+        self._answers.follow(() if isinstance(draws, Probe) else draws)
 
     def _now(self) -> float:
         if self._past_reads is not None:
@@ -358,13 +405,13 @@ class LocalCallbacks:
         return number
 
     def acts(
-        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+        self, draws: Draws, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> list[TracedEffect]:
         """Run a protocol callback, and return its sends, saves, replies and deliveries with their source lines."""
         instance, stored = self._states[app]
         self._restore(instance, stored)
         step = NodeInput(callback, args, saved, life, clock_s)
-        return trace_effects(lambda: self._apply(instance, step), self._programs[instance.node].source.filename)
+        return trace_effects(lambda: self._apply(instance, step, draws), self._programs[instance.node].source.filename)
 
     def attributes(self, app: int, saved: bytes | None, life: int) -> list[list[str]]:
         """Return the attributes of the protocol object in the stored state numbered ``app``, as (name, short text)."""

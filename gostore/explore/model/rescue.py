@@ -4,7 +4,7 @@ A *rescue* is a continuation that produces a reply. It delivers each message exa
 requests, and may use any number of timers. Three attempts decide whether there is one:
 
 1. A long random run finds a rescue that needs many timer expiries. If the protocol draws random numbers, a second
-   run gives each callback new ones, as a simulation does; everywhere else, each callback draws the same.
+   run gives each callback new ones, as a simulation does. The exhaustive searches take every branch.
 2. An exhaustive search in which timers expire only while no message is in flight. Periodic messages cannot pile up in
    it, so it ends for protocols with heartbeats. If it finds no rescue, there is an infinite execution in which every
    message arrives and every timer expires, and yet the request waits.
@@ -112,7 +112,7 @@ class RescueSearch:
             return False
         try:
             self._run(first, RUN_STEPS_MAX)
-            if self._nodes.answers.used:
+            if self._nodes.is_random():
                 with self._nodes.drawing_from(self._rng):
                     self._run(first, CHANCE_STEPS_MAX)
             if self._search(first):
@@ -153,13 +153,13 @@ class RescueSearch:
                 moves = self._timers(situation, only_soonest=True) or moves
             if not moves or revisits == REVISITS_MAX:
                 return
-            draws = self._nodes.answers.source_draws
+            draws = self._nodes.redraws
             try:
                 situation = self._after(situation, rng.choice(moves))
             except _Rescued:
                 self._rescued |= visited
                 raise
-            revisits = revisits + 1 if situation in visited and draws == self._nodes.answers.source_draws else 0
+            revisits = revisits + 1 if situation in visited and draws == self._nodes.redraws else 0
             visited.add(situation)
 
     def _search(self, first: _Situation) -> bool:
@@ -197,13 +197,20 @@ class RescueSearch:
             moves = self._deliveries(situation)
             if timers_overtake or not moves:
                 moves += self._timers(situation)
-            for move in moves:
+            for move in self._branches(situation, moves):
                 following = self._after(situation, move)
                 graph[situation].append(following)
                 if following not in graph:
                     graph[following] = []
                     queue.append(following)
         return graph
+
+    def _branches(self, situation: _Situation, moves: list[_Move]) -> list[_Move]:
+        return [
+            (node, event._replace(draws=draws))
+            for node, event in moves
+            for draws, _ in self._nodes.branches(situation.nodes[node], event)
+        ]
 
     def _deliveries(self, situation: _Situation) -> list[_Move]:
         messages = self._nodes.messages

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from gostore.explore.model.fixed_random import FixedRandom
+from gostore.explore.model.fixed_random import Draws, FixedRandom
 from gostore.protocol.node import Action, Core, Deliver, Reply, Send, Write
 from gostore.protocol.suspending_core import InputHistory
 from gostore.protocol.values import unpack
@@ -32,7 +32,7 @@ class FrozenState(NamedTuple):
 class NodeInput(NamedTuple):
     """A call of the method ``callback`` of a node's core, with everything that the node can read during it.
 
-    ``draws`` holds the random numbers, if they did not come from the fixed sequence.
+    ``draws`` holds its random draws.
     """
 
     callback: str
@@ -40,7 +40,7 @@ class NodeInput(NamedTuple):
     saved: bytes | None
     life: int
     clock_s: float
-    draws: tuple[float, ...] = ()
+    draws: Draws = ()
 
 
 class SimulatedPast(NamedTuple):

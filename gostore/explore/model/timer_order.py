@@ -12,6 +12,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from gostore.explore.model.durations import longest, shortest
+
 TimerBounds = tuple[tuple[float, ...], ...]
 """One row of bounds in seconds for each pending timer, oldest first."""
 
@@ -25,7 +27,7 @@ def may_expire(bounds: TimerBounds) -> Iterator[int]:
 
 def with_timer(bounds: TimerBounds, seconds: float) -> TimerBounds:
     """Return the upper bounds on the deadlines of a node's pending timers after a new timer is set."""
-    return (*((*row, max(round(row[0] - seconds, 9), 0.0)) for row in bounds), (seconds,))
+    return (*((*row, max(round(row[0] - shortest(seconds), 9), 0.0)) for row in bounds), (longest(seconds),))
 
 
 def without_timer(bounds: TimerBounds, index: int) -> TimerBounds:

@@ -8,6 +8,9 @@ code runs a few thousand times for millions of steps.
 crash points: before the value reaches the disk, and after that but before the actions that waited for it take effect.
 :attr:`Outcome.cuts` holds the outcomes of such crashes.
 
+**Random draws** give an event several outcomes, its *branches*; see :mod:`gostore.explore.model.random_branches`. An
+event without ``draws`` stands for the first branch.
+
 **Timers** have no absolute expiry time here, only an order; see :mod:`gostore.explore.model.timer_order`.
 """
 
@@ -20,8 +23,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.core.policy_slots import PolicySource
-from gostore.explore.model.approximations import Approximations
-from gostore.explore.model.fixed_random import FixedRandom
+from gostore.explore.model.approximations import Approximations, Cause
+from gostore.explore.model.durations import Duration
+from gostore.explore.model.fixed_random import BRANCHING, TICKS, UNIQUE, Draws, FixedRandom
 from gostore.explore.model.object_states import (
     CALLS,
     CLOCK,
@@ -54,11 +58,12 @@ class CallbackLimitReached(Exception):
 class Event(NamedTuple):
     """An input to one node. ``kind`` is ``message``, ``timer``, ``request``, ``crash`` or ``start``.
 
-    ``what`` is the number of the message or request, or the name of the timer.
+    ``what`` is the number of the message or request, or the name of the timer. ``draws`` selects a branch.
     """
 
     kind: str
     what: Any = None
+    draws: Draws = ()
 
 
 _START: Final = Event("start")
@@ -104,6 +109,26 @@ class Outcome:
     """In a cut after a write, the actions that were waiting for that write. It is empty if the write is lost."""
     timers_set: tuple[tuple[Hashable, float], ...] = ()
     """The name and duration of each timer that the callback has set. Restarting one may leave the state unchanged."""
+    draws: Draws = ()
+    """All random draws of the callback."""
+    drawn: str = ""
+    """A description of the draws if others would give another outcome; otherwise ""."""
+    others: tuple[Outcome, ...] = ()
+    """In the first branch of an event, the other branches."""
+    is_sampled: bool = False
+    """In the first branch of an event, whether there are further branches than ``others``."""
+
+    def branches(self) -> Iterator[tuple[Draws, Outcome]]:
+        """Yield this first branch and all others, each with the value of :attr:`Event.draws` that selects it."""
+        yield (), self
+        for other in self.others:
+            yield other.draws, other
+
+    def random_draws(self, rng: random.Random) -> Draws:
+        """Return the value of :attr:`Event.draws` for a random one of the branches, of which this is the first."""
+        if self.is_sampled:
+            return _fresh_draws(rng)
+        return rng.choice([draws for draws, _ in self.branches()]) if self.others else ()
 
     def is_idle_in(self, state: int) -> bool:
         """Return whether this outcome of an event in ``state`` has no effect at all."""
@@ -175,7 +200,7 @@ class NodeTransitions:
         names: list[str],
         requests: Mapping[int, tuple[str, tuple[Any, ...]]],
         parts: TrackedStateParts,
-        answers: str = "any",
+        answers: str = BRANCHING,
         approximations: Approximations | None = None,
     ) -> None:
         self.names = names
@@ -186,6 +211,11 @@ class NodeTransitions:
         self.callbacks = 0
         self.callbacks_max = float("inf")
         self.answers = FixedRandom(answers)
+        self.source: random.Random | None = None
+        """The generator of all draws within :meth:`drawing_from`."""
+        self.redraws = 0
+        """The number of callbacks that have drawn from a ``source``."""
+        self._is_random = False
         self.unidentified = ""
         """Describes a kind of node state that is kept distinct from all others because it has no key, or is ""."""
         self._shapes: dict[tuple[int, int], int] = {}
@@ -197,26 +227,20 @@ class NodeTransitions:
         self._next_copies: dict[int, int] = {}
         """Maps a message number to the number of its next copy."""
         self._known: dict[tuple[int, Event], Outcome] = {}
-        self._restarts: dict[tuple[int, bytes | None, int, float], Outcome] = {}
+        self._restarts: dict[tuple[Draws, int, bytes | None, int, float], Outcome] = {}
         self._indexes = {name: index for index, name in enumerate(names)}
         local_apps = LocalCallbacks(programs, self.answers, parts.shared, parts.clock)
         remote_apps = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
                      if isinstance(program, RemoteProgramHost)}  # fmt: skip
-        self._remote = list(remote_apps.values())
-        self._redrawing: list[Callbacks] = []
-        """Those of the other processes that now draw new random numbers. Each of their callbacks may have drawn one."""
         self._apps: list[Callbacks] = [remote_apps.get(id(program), local_apps) for program in programs]
         names_life = any("life" in program.source.source for program in programs)
         parts.life = names_life or NAMES in parts.shared or CALLS in parts.shared
 
     # events
 
-    def start(self, node: int) -> Outcome:
+    def start(self, node: int, draws: Draws = ()) -> Outcome:
         """Return the outcome of the first start of a node."""
-        outcome = self._known.get((-1 - node, _START))
-        if outcome is None:
-            outcome = self._known[-1 - node, _START] = self._start(node, None, 1, 0.0)
-        return outcome
+        return NodeTransitions.after(self, -1 - node, Event("start", None, draws))
 
     def adopt(self, node: int, driver: Driver) -> int:
         """Copy the current state of a running simulated node into the model, and return its number."""
@@ -232,30 +256,38 @@ class NodeTransitions:
         Raises :class:`HiddenStateFound` and :class:`PolicyError`.
         """
         outcome = self._known.get((state, event))
-        if outcome is None:
-            draws = self.answers.source_draws
+        if outcome is not None:
+            return outcome
+        if self.source is not None:
+            outcome = self._run(state, event._replace(draws=_fresh_draws(self.source)))
+            if outcome.draws:
+                self.redraws += 1
+                return outcome
+        elif event.draws:  # an enumerated branch covers the ranges of its timers, so it takes precedence
+            others = NodeTransitions.after(self, state, event._replace(draws=())).others
+            outcome = next((other for other in others if other.draws == event.draws), None) or self._run(state, event)
+        else:
             outcome = self._run(state, event)
-            self.answers.source_draws += len(self._redrawing)
-            if self.answers.source_draws == draws:
-                self._known[state, event] = outcome
+            for other in outcome.others:
+                self._known[state, event._replace(draws=other.draws)] = other
+        self._known[state, event] = outcome
         return outcome
+
+    def branches(self, state: int, event: Event) -> Iterator[tuple[Draws, Outcome]]:
+        """Yield the outcome of ``event`` in ``state`` for each way in which its random draws can turn out."""
+        return self.after(state, event).branches()
 
     @contextmanager
     def drawing_from(self, source: random.Random) -> Iterator[None]:
-        """Let callbacks draw new random numbers each time. The memoized transitions are neither used nor extended.
+        """Let callbacks draw from ``source`` as in a simulation, with exact durations and without branches.
 
-        With the fixed sequence, a node that gossips to a random peer would choose the same peer for ever.
+        The memoized transitions are neither used nor extended.
         """
-        known, self._known, self.answers.source = self._known, {}, source
-        self._redrawing = [apps for apps in self._remote if apps.reseed(None)]
-        for apps in self._redrawing:
-            apps.reseed(source.getrandbits(32))
+        known, self._known, self.source = self._known, {}, source
         try:
             yield
         finally:
-            self._known, self.answers.source = known, None
-            while self._redrawing:
-                self._redrawing.pop().reseed(None)
+            self._known, self.source = known, None
 
     @property
     def reads_clock(self) -> bool:
@@ -263,8 +295,8 @@ class NodeTransitions:
         return self._parts.clock
 
     def is_random(self) -> bool:
-        """Return whether any callback has drawn a random number, in this process or in another."""
-        return self.answers.used or any(apps.reseed(None) for apps in self._remote)
+        """Return whether any callback has drawn a random number other than a unique ID."""
+        return self._is_random
 
     def down(self, node: int, machine: SimNode) -> int:
         """Return the state number for a simulated node that is down, based on the contents of its disk."""
@@ -280,18 +312,21 @@ class NodeTransitions:
         return any(self.states[cut.state].disk != disk for cut in outcome.cuts if cut.write > 1)
 
     def _run(self, number: int, event: Event) -> Outcome:
+        if number < 0:
+            return self._start(event.draws, -1 - number, None, 1, 0.0)
         before = self.states[number]
         if event.kind == "start":
-            return self._restart(before)
+            return self._restart(before, event.draws)
         assert before.app >= 0, "a node that is down gets no events"
         effects = _EffectCollector.continuing(before)
         args = self._arguments(effects, event)
         self._count()
-        result = self._apps[before.node].run(before.app, before.disk, before.life, effects.clock_s, event.kind, *args)
-        if result.app == before.app and event.kind == "message" and not any(result.batches):
+        apps, inputs = self._apps[before.node], (before.app, before.disk, before.life, effects.clock_s)
+        result = apps.run(event.draws, *inputs, event.kind, *args)
+        if result.app == before.app and event.kind == "message" and not any(result.batches) and not result.draws:
             self.approximations.extend(result.approximations)
             return Outcome(number, ())  # the common case: the message is ignored
-        return self._perform(effects, result)
+        return self._perform_all(effects, result, is_chosen=bool(event.draws))
 
     def _count(self) -> None:
         if self.callbacks >= self.callbacks_max:
@@ -308,22 +343,38 @@ class NodeTransitions:
             return (event.what,)
         return event.what, *self._requests[event.what]
 
-    def _restart(self, before: State) -> Outcome:
+    def _restart(self, before: State, draws: Draws) -> Outcome:
         """Return the outcome of a restart. It loads the class anew, which is slow, but depends on little of a state."""
-        inputs = before.node, before.disk, before.life + 1, before.clock_s
-        if self.answers.source is not None:
+        inputs = draws, before.node, before.disk, before.life + 1, before.clock_s
+        if self.source is not None:
             return self._start(*inputs)
         if inputs not in self._restarts:
             self._restarts[inputs] = self._start(*inputs)
         return self._restarts[inputs]
 
-    def _start(self, node: int, disk: bytes | None, life: int, clock_s: float) -> Outcome:
+    def _start(self, draws: Draws, node: int, disk: bytes | None, life: int, clock_s: float) -> Outcome:
         peers = tuple(name for name in self.names if name != self.names[node])
         self._count()
-        result = self._apps[node].start(node, self.names[node], peers, life, disk, clock_s)
-        return self._perform(_EffectCollector(node, disk, life, clock_s), result)
+        result = self._apps[node].start(draws, node, self.names[node], peers, life, disk, clock_s)
+        return self._perform_all(_EffectCollector(node, disk, life, clock_s), result, is_chosen=bool(draws))
 
     # outcomes
+
+    def _perform_all(self, effects: _EffectCollector, ran: CallbackResult, *, is_chosen: bool) -> Outcome:
+        """Return the first branch of a callback, with the others. ``is_chosen`` says that its draws were given."""
+        if not ran.draws:
+            return self._perform(effects, ran)
+        is_sampled = any(cause is Cause.RANDOMNESS for cause, _ in ran.approximations)
+        outcomes = []
+        for result in (ran, *ran.others):
+            outcome = self._perform(effects.copy(), result._replace(batches=_with_durations(result)))
+            outcome.draws = result.draws
+            outcome.drawn = result.drawn if ran.others or is_sampled or is_chosen else ""
+            outcomes.append(outcome)
+        self.callbacks += len(ran.others)
+        self._is_random |= is_sampled or any(draw != UNIQUE for draw in ran.draws)
+        outcomes[0].others, outcomes[0].is_sampled = tuple(outcomes[1:]), is_sampled
+        return outcomes[0]
 
     def _perform(self, effects: _EffectCollector, ran: CallbackResult) -> Outcome:
         """Turn a callback's actions into an :class:`Outcome`: the node's next state, messages and other effects.
@@ -413,7 +464,10 @@ class NodeTransitions:
         before = self.states[state]
         effects = _EffectCollector.continuing(before)
         args = self._arguments(effects, event)
-        return self._apps[before.node].acts(before.app, before.disk, before.life, effects.clock_s, event.kind, *args)
+        draws = self.after(state, event).draws
+        return self._apps[before.node].acts(
+            draws, before.app, before.disk, before.life, effects.clock_s, event.kind, *args
+        )
 
     def without_call_numbers(self, numbers: tuple[int, ...]) -> Hashable | None:
         """Return a key for the states of all nodes that ignores how many calls they have made so far.
@@ -434,8 +488,9 @@ class NodeTransitions:
         before = self.states[state]
         effects = _EffectCollector.continuing(before)
         args, apps = self._arguments(effects, event), self._apps[before.node]
+        draws = NodeTransitions.after(self, state, event).draws
         return trace_lines(
-            lambda: apps.run(before.app, before.disk, before.life, effects.clock_s, event.kind, *args),
+            lambda: apps.run(draws, before.app, before.disk, before.life, effects.clock_s, event.kind, *args),
             self.source_of(before.node).filename,
         )[1]
 
@@ -467,6 +522,23 @@ class NodeTransitions:
         return view
 
 
+def _fresh_draws(rng: random.Random) -> Draws:
+    """Return a random first draw. It is the seed of the callback's further draws."""
+    return (rng.randrange(TICKS),)
+
+
+def _with_durations(result: CallbackResult) -> list[list[Action]]:
+    """Return the actions of a callback, in which each timer with a random duration has its range."""
+    durations = {timer_range[0]: Duration(*timer_range) for timer_range in result.timer_ranges}
+    return [
+        [
+            SetTimer(one.name, durations.get(one.seconds, one.seconds)) if isinstance(one, SetTimer) else one
+            for one in batch
+        ]
+        for batch in result.batches
+    ]
+
+
 class _EffectCollector:
     """Accumulates the effects of a callback's actions while its :class:`Outcome` is built."""
 
@@ -486,6 +558,12 @@ class _EffectCollector:
         """Create an accumulator for the effects of a callback that runs in the node state ``state``."""
         effects = cls(state.node, state.disk, state.life, state.clock_s)
         effects.timers, effects.bounds = list(state.timers), state.bounds
+        return effects
+
+    def copy(self) -> _EffectCollector:
+        """Return an independent accumulator. This one must not have taken any action yet."""
+        effects = _EffectCollector(self.node, self.disk, self.life, self.clock_s)
+        effects.timers, effects.bounds = list(self.timers), self.bounds
         return effects
 
     def fire(self, name: Hashable) -> None:

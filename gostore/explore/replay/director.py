@@ -27,7 +27,7 @@ from gostore.explore.model.transitions import Outcome
 from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search.subsumption_search import Invariant, evaluate_invariant, violation_in
 from gostore.explore.search_config import Setup
-from gostore.explore.walk import Walk, follow
+from gostore.explore.walk import Walk, draws_by_incarnation
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.node import Action, CancelTimer, Core, SetTimer, Write
 from gostore.protocol.state_observer import Observation
@@ -140,7 +140,8 @@ class _DirectedProgram:
         if saved != director.disks.get(name):
             director.strayed = True
         index = list(director.names).index(name)
-        answers = FixedRandom(director.token.answers, index, first_unique_id(index, options["life"]))
+        script = director.draws.get((index, options["life"]), ())
+        answers = FixedRandom(director.token.answers, index, first_unique_id(index, options["life"]), script)
         options |= {"rng": answers, "clock": lambda: director.clocks.get(name, 0.0)}
         inner = self._program.core(name, peers, saved=saved, **options)
         core = _DirectedCore(inner, answers, director, observe(inner, self._program))
@@ -182,16 +183,18 @@ class Director:
         if token.kind in ("waits", "failed", *_OF_NODES) and found.observed.conflicts_last is None:
             found.observed.conflicts_last = False  # the search has tolerated any conflict of deliveries on this path
         # Do a dry run first: only running the steps reveals which variables belong to a node's state.
-        found.settled(lambda: follow(found.rules(token.network, budget, token.answers), token.steps))
+        self.draws = found.settled(
+            lambda: draws_by_incarnation(found.rules(token.network, budget, token.answers), token.steps)
+        )
         self.stall: Stall | None = None
         """How the steps violate ``eventually``, if they are a counterexample of it."""
         if token.kind == "eventually" and (goal := found.spec.eventually) is not None:
             self.stall = found.settled(lambda: stall_of(found.rules(token.network, budget, token.answers), goal, token))
         self._walk = Walk(found.rules(token.network, budget, token.answers))
         self.halts: dict[str, Outcome] = {
-            self.names[node]: self._walk.rules.nodes.start(node).cuts[abs(cut) - 1]
-            for kind, node, _, cut in self._steps
-            if kind == "start"
+            self.names[node]: self._walk.rules.nodes.start(node, tuple(draws)).cuts[abs(cut) - 1]
+            for kind, node, _, cut, *draws in self._steps
+            if kind == "start" and cut
         }
         """Maps a node to the crash point at which it halts, for crashes that a timed power cut cannot hit."""
         self._carrier = ManualNetwork()

@@ -42,7 +42,7 @@ def schedule_of(token: Token, found: Setup, always: Invariant | None = None) -> 
     if (
         found.peek is not None
         or token.kind == "eventually"
-        or any(kind == "timer" or cut for kind, _, _, cut in token.steps)
+        or any(kind == "timer" or cut for kind, _, _, cut, *_ in token.steps)
     ):
         return None
     steps = _build_schedule(token, found)
@@ -55,7 +55,7 @@ def _build_schedule(token: Token, config: Setup) -> Steps:
     last = len(token.steps)
     arrives: dict[tuple[int, int], list[int]] = {}
     """Maps a message, as (sender, index among its messages), to the numbers of the steps in which it arrives."""
-    for number, (kind, _, what, _) in enumerate(token.steps, 1):
+    for number, (kind, _, what, *_) in enumerate(token.steps, 1):
         if kind in ("message", "double"):
             arrives.setdefault((what[0], what[1]), []).append(number)
     schedule: Steps = []
@@ -88,7 +88,7 @@ def _build_schedule(token: Token, config: Setup) -> Steps:
 
 def _entries_for(token: Token, walk: Walk, step: Step) -> Steps:
     """Return the schedule entries, without times, for a step's client request, crash or restart."""
-    kind, node, what, _ = step
+    kind, node, what = step[:3]
     rules, world, name = walk.rules, walk.world, walk.rules.nodes.names[node]
     if kind == "request":
         ask = token.asks[what][rules.clients.fronts[world.clients].at[what] // 2]

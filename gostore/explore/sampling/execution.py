@@ -11,7 +11,8 @@ from collections.abc import Callable
 from random import Random
 from typing import Final
 
-from gostore.explore.model.global_state import GlobalState, Rules, Step
+from gostore.explore.model.durations import Duration
+from gostore.explore.model.global_state import GlobalState, Rules, Step, cuts_in
 from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.network import Network
 from gostore.explore.model.transitions import Event, Outcome, State
@@ -42,9 +43,9 @@ class Execution:
 
     def __init__(self, rules: Rules, world: GlobalState, steps: list[Step], *, is_wrong: bool = False) -> None:
         self.nodes, self.clients, self.steps = list(world.nodes), world.clients, steps
-        self.is_wrong, self.is_calm = is_wrong, not steps
+        self.is_wrong, self.is_calm = is_wrong, not cuts_in(steps)
         self.is_at_target = False
-        self.cost = len(steps)
+        self.cost = cuts_in(steps)
         self._rules, self._transitions = rules, rules.nodes
         self._is_fifo, self._is_lossy = rules.network is Network.FIFO, rules.network.is_lossy
         self._in_flight = rules.in_flight(world)
@@ -207,6 +208,8 @@ class Execution:
         if transitions.states[state].app < 0:
             return False
         outcome = transitions.after(state, event)
+        if outcome.others or outcome.is_sampled:
+            return True
         if outcome.state != state or outcome.failed is not None or any(outcome.told) or (outcome.sent and not hops):
             return True
         for number in self._rules.travelling(outcome.sent):
@@ -227,7 +230,7 @@ class Execution:
             return None
         if phase.patient:
             outcome = self._transitions.after(state, Event("request", clients.request(self.clients, client)))
-            if outcome.state == state and not outcome.sent:
+            if outcome.state == state and not outcome.sent and not outcome.draws:
                 return None
         return Step("request", node, client)
 
@@ -246,49 +249,51 @@ class Execution:
 
     def _take(self, step: Step, phase: Phase, rng: Random) -> None:
         """Execute ``step``, whose message has left the network. A crash may interrupt it at one of its saves."""
-        kind, node, what, _ = step
+        kind, node, what = step[:3]
         transitions, clients, state = self._transitions, self._rules.clients, self.nodes[node]
         if kind == "message":
-            outcome = transitions.after(state, Event("message", what))
+            event: Event | None = Event("message", what)
         elif kind == "timer":
             self._now_s = max(self._now_s, self._deadlines[node, what])
             if not transitions.states[state].is_instant(what):
                 self.cost += 1
                 self._timers -= 1
                 self._node_timers[node] -= 1
-            outcome = transitions.after(state, Event("timer", what))
+            event = Event("timer", what)
         elif kind == "request":
-            outcome = transitions.after(state, Event("request", clients.request(self.clients, what)))
+            event = Event("request", clients.request(self.clients, what))
             self.clients = clients.asked(self.clients, what)
             self._requests -= 1
-            self.cost += outcome.state == state and not outcome.sent
         else:
-            outcome = self._faulty_outcome(step, state)
+            event = self._faulty_event(step, state)
+        if event is None:
+            outcome = Outcome(transitions.crash(state) if kind == "crash" else state, ())
+        elif (outcome := transitions.after(state, event)).draws and (draws := outcome.random_draws(rng)):
+            step, outcome = step._replace(draws=draws), transitions.after(state, event._replace(draws=draws))
+        self.cost += kind == "request" and outcome.state == state and not outcome.sent
         is_cut = outcome.cuts and self._crashes and rng.random() < phase.crash
         if is_cut and (cuts := [*self._rules.cuts(outcome, self._crashes)]):
-            self._take_cut(step._replace(cut=rng.choice(cuts)), outcome)
+            self._take_cut(step._replace(cut=rng.choice(cuts)), outcome, rng)
         else:
             self.steps.append(step)
-            self._apply(node, outcome)
+            self._apply(node, outcome, rng)
 
-    def _faulty_outcome(self, step: Step, state: int) -> Outcome:
-        transitions = self._transitions
+    def _faulty_event(self, step: Step, state: int) -> Event | None:
+        """Count a duplicate, loss, crash or restart, and return the event for its node if a callback runs."""
         self.is_calm = False
         if step.kind == "double":
-            return transitions.after(state, Event("message", step.what))
-        if step.kind == "lose":
-            return Outcome(state, ())
-        if transitions.states[state].app >= 0:
+            return Event("message", step.what)
+        if step.kind != "lose" and self._transitions.states[state].app >= 0:
             self._count_crash(step.node)
-        return Outcome(transitions.crash(state), ()) if step.kind == "crash" else transitions.after(state, _START)
+        return _START if step.kind == "restart" else None
 
-    def _take_cut(self, step: Step, outcome: Outcome) -> None:
+    def _take_cut(self, step: Step, outcome: Outcome, rng: Random) -> None:
         self.steps.append(step)
         until = outcome.cuts[abs(step.cut) - 1]
-        self._apply(step.node, until)
+        self._apply(step.node, until, rng)
         self._count_crash(step.node)
         if step.cut > 0 and not self.is_wrong:
-            self._apply(step.node, self._transitions.after(until.state, _START))
+            self._apply(step.node, self._transitions.after(until.state, _START), rng)
 
     def _lose_unsent(self, sender: int, rng: Random) -> None:
         """Lose some messages that a crashed node has sent on reliable channels: the latest, if these are FIFO."""
@@ -310,10 +315,11 @@ class Execution:
         self.is_calm = False
         self.clients = self._rules.clients.ended(self.clients, node)
 
-    def _apply(self, node: int, outcome: Outcome) -> None:
+    def _apply(self, node: int, outcome: Outcome, rng: Random) -> None:
         self.nodes[node] = outcome.state
         for name, seconds in outcome.timers_set:
-            self._deadlines[node, name] = self._now_s + seconds
+            drawn = rng.uniform(seconds.shortest, seconds.longest) if isinstance(seconds, Duration) else seconds
+            self._deadlines[node, name] = self._now_s + drawn
         if outcome.sent:
             self._in_flight += self._rules.travelling(outcome.sent)
         if outcome.failed is not None:

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Final, Generic, TypeVar
 
-from gostore.explore.model.global_state import Rules, Step, ViolationFound
+from gostore.explore.model.global_state import Rules, Step, ViolationFound, opening_of
 from gostore.explore.sampling.execution import Execution
 from gostore.explore.sampling.scheduler import Phase
 
@@ -117,11 +117,22 @@ class RandomSearch:
         return execution
 
     def _begin(self) -> Execution:
-        rules, world, steps = self.rules, self._first, list[Step]()
-        while rules.budget.crashes and self._rng.random() < CUT_START_SHARE and (cuts := [*rules.start_cuts(steps)]):
-            steps.append(self._rng.choice(cuts))
+        rules, rng = self.rules, self._rng
+        crashed: list[Step] = []
+        while rules.budget.crashes and rng.random() < CUT_START_SHARE:
+            if not (cuts := [step for step in rules.start_cuts(crashed) if step.cut]):
+                break
+            crashed.append(rng.choice(cuts))
+        starts = {
+            node: Step("start", node, draws=draws)
+            for node, outcome in enumerate(rules.first_starts())
+            if (draws := outcome.random_draws(rng))
+        }
+        world, steps = self._first, list[Step]()
+        for step in opening_of((starts | {step.node: step for step in crashed}).values()):
+            steps.append(step)
             try:
-                world = rules.after(world, steps[-1])
+                world = rules.after(world, step)
             except ViolationFound:
                 return Execution(rules, world, steps, is_wrong=True)
         return Execution(rules, world, steps)

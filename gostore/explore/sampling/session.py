@@ -12,7 +12,6 @@ from gostore.explore.limits import SearchLimits
 from gostore.explore.liveness.counterexample import build_counterexample
 from gostore.explore.liveness.cycle_search import CycleSearch
 from gostore.explore.liveness.fair_model import FairModel
-from gostore.explore.model.fixed_random import KINDS
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.network import Network
 from gostore.explore.properties import negation_of, witness_of
@@ -26,9 +25,6 @@ from gostore.explore.witness import Witness
 
 TIMERS: Final = 200
 """The timer budget if the user gives none. A failover behind heartbeats takes dozens of expiries."""
-
-OTHER_NUMBERS_SHARE: Final = 0.15
-"""The share of executions for each of the two extreme sequences of random numbers, if the protocol draws any."""
 
 Counterexample = tuple[Rules, Failure]
 
@@ -46,8 +42,8 @@ class RandomSession:
     def __init__(self, config: Setup, budget: Budget, seed: int | str, limits: SearchLimits) -> None:
         self._config, self._budget, self._seed, self._limits = config, budget, seed, limits
         self._rng = Random(seed)
-        self._searches: dict[str, RandomSearch] = {}
-        self._cycles: dict[str, CycleSearch] = {}
+        self._search: RandomSearch | None = None
+        self._cycles: CycleSearch | None = None
         self._is_seeking = config.spec.sometimes is not None
         """Whether a state that satisfies ``sometimes`` is still to be found."""
         self._reached: tuple[Rules, list[Step]] | None = None
@@ -55,18 +51,19 @@ class RandomSession:
     @property
     def executions(self) -> int:
         """The number of executions so far."""
-        return sum(search.executions for search in self._searches.values())
+        return self._search.executions if self._search else 0
 
     def run(self) -> Exploration:
         """Run executions until one is wrong, a limit is reached, or the only property has its witness."""
         spec, found = self._config.spec, None
         only_seeks = self._is_seeking and spec.check is None and spec.always is None and spec.eventually is None
         with self._limits.applied():
+            found = self._begin()
             while found is None and (self._is_seeking or not only_seeks):
                 found = self._sample()
         report, witness = self._report(self._config), self._witness()
         if found is None:
-            undecided = next((cycles.undecided for cycles in self._cycles.values() if cycles.undecided), "")
+            undecided = self._cycles.undecided if self._cycles else ""
             result = report.sampled(self.executions, self._limits.stopped, witness, undecided)
         else:
             result = report.violation(*found)
@@ -74,30 +71,26 @@ class RandomSession:
         return result
 
     def _report(self, config: Setup) -> SearchReport:
-        rules = [search.rules for search in self._searches.values()]
+        rules = [self._search.rules] if self._search else []
         return SearchReport(config, self._budget, [], self._limits.worlds, random_rules=rules, seed=self._seed)
 
     def _sample(self) -> Counterexample | None:
         """Run one execution, and return its counterexample if it has one."""
-        answers = KINDS[0]
-        if self._searches and self._searches[answers].rules.nodes.is_random():
-            (answers,) = self._rng.choices(KINDS, (1 - 2 * OTHER_NUMBERS_SHARE, *[OTHER_NUMBERS_SHARE] * 2))
-        if answers not in self._searches and (failed := self._begin(answers)):
-            return failed
-        search = self._searches[answers]
+        search = self._search
+        assert search is not None, "the session has begun"
         before, execution = search.worlds, search.sample()
-        found = self._violation(search.rules, execution) or self._stall(answers, execution)
+        found = self._violation(search.rules, execution) or self._stall(search, execution)
         if found is None:
             self._limits.count(search.worlds - before)
         else:
             self._limits.worlds += search.worlds - before
         return found
 
-    def _begin(self, answers: str) -> Counterexample | None:
-        """Create the search for one sequence of random numbers, or return the violation of the nodes' first start."""
+    def _begin(self) -> Counterexample | None:
+        """Create the search, or return the violation of the nodes' first start."""
         config, spec = self._config, self._config.spec
         network = Network.of(config.channels)
-        rules = config.rules(network, self._budget._replace(doubles=STEPS_MAX * network.is_lossy), answers)
+        rules = config.rules(network, self._budget._replace(doubles=STEPS_MAX * network.is_lossy))
         rules.rescue.end_s = self._limits.end_s
 
         def is_target(nodes: tuple[int, ...]) -> bool:
@@ -105,11 +98,11 @@ class RandomSession:
 
         try:
             reads_nodes = spec.always is not None or spec.sometimes is not None
-            self._searches[answers] = RandomSearch(rules, self._rng, is_target if reads_nodes else None)
+            self._search = RandomSearch(rules, self._rng, is_target if reads_nodes else None)
         except ViolationFound as error:
             return rules, Failure(str(error), error.kind, [])
         if spec.eventually is not None:
-            self._cycles[answers] = CycleSearch(FairModel(rules, spec.eventually), self._limits.count, shallow=True)
+            self._cycles = CycleSearch(FairModel(rules, spec.eventually), self._limits.count, shallow=True)
         return None
 
     def _is_unsafe(self, rules: Rules, nodes: tuple[int, ...]) -> bool:
@@ -150,13 +143,13 @@ class RandomSession:
         what = "" if always is None else violation_in(rules, always, _last_state(rules, steps).nodes)
         return rules, Failure(what, "always", steps)
 
-    def _stall(self, answers: str, execution: Execution) -> Counterexample | None:
+    def _stall(self, search: RandomSearch, execution: Execution) -> Counterexample | None:
         """Let faults stop at the end of an execution, and look for a violation of ``eventually`` from there.
 
         These searches together get as many states as the executions.
         """
-        cycles, predicate = self._cycles.get(answers), self._config.spec.eventually
-        if cycles is None or predicate is None or cycles.worlds > self._searches[answers].worlds:
+        cycles, predicate = self._cycles, self._config.spec.eventually
+        if cycles is None or predicate is None or cycles.worlds > search.worlds:
             return None
         is_kept = not cycles.model.rules.network.is_lossy or self._rng.random() < 0.25
         root = cycles.model.state(execution.nodes, execution.clients, execution.in_flight if is_kept else ())

@@ -85,7 +85,7 @@ def cyclic_deliveries(nodes: NodeTransitions) -> set[Delivery]:
     In such a cycle, a delivery of the same cycle produces each node state and each message.
     """
     cyclic = {
-        (state, event.what): outcome
+        (state, event.what, event.draws): outcome
         for state, event, outcome in nodes.callbacks_run()
         if event.kind == "message" and not outcome.told.replies
     }
@@ -95,7 +95,7 @@ def cyclic_deliveries(nodes: NodeTransitions) -> set[Delivery]:
         states = {outcome.state for outcome in cyclic.values()}
         sent = {message for outcome in cyclic.values() for message in outcome.sent}
         cyclic = {key: outcome for key, outcome in cyclic.items() if key[0] in states and key[1] in sent}
-    return {delivery for delivery, outcome in cyclic.items() if outcome.sent}
+    return {key[:2] for key, outcome in cyclic.items() if outcome.sent}
 
 
 def find_livelock(search: ExactlyOnceSearch | ReferenceSearch) -> Failure | None:

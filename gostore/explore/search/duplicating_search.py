@@ -150,12 +150,13 @@ class DuplicatingSearch(Search):
         state.known |= new
         for position in bits(new):
             bit = 1 << position
-            outcome = self._outcome(state.number, Event("message", position - self._head))
-            if outcome.state != state.number or is_externally_visible(outcome) or (outcome.cuts and self._crashes):
+            branches = self._branches(state.number, Event("message", position - self._head))
+            if any(map(is_externally_visible, branches)):
                 state.moving |= bit
-                if is_externally_visible(outcome):
-                    state.telling |= bit
-            elif outcome.sent:
+                state.telling |= bit
+            elif any(outcome.state != state.number or (outcome.cuts and self._crashes) for outcome in branches):
+                state.moving |= bit
+            elif any(outcome.sent for outcome in branches):
                 state.echoing |= bit
 
     def _echo(self, state: NodeMoves, echoing: int) -> int:
@@ -165,7 +166,8 @@ class DuplicatingSearch(Search):
         """
         sent = 0
         for position in bits(echoing):
-            sent |= self._sent(self._outcome(state.number, Event("message", position - self._head)))
+            for outcome in self._branches(state.number, Event("message", position - self._head)):
+                sent |= self._sent(outcome)
         state.echoes[echoing] = sent
         return sent
 
@@ -202,8 +204,9 @@ class DuplicatingSearch(Search):
             for node in range(self.rules.count):
                 state = self._states[key >> node * NODE_BITS & NODE_MASK]
                 for position in bits(mask & state.echoing):
-                    sent = self._sent(self._outcome(state.number, Event("message", position - self._head)))
-                    if mask | sent != mask:
-                        mask |= sent
-                        steps.append(Step("message", node, position - self._head))
+                    message = position - self._head
+                    for draws, outcome in self._outcome(state.number, Event("message", message)).branches():
+                        if mask | (sent := self._sent(outcome)) != mask:
+                            mask |= sent
+                            steps.append(Step("message", node, message, draws=draws))
         return steps

@@ -17,7 +17,10 @@ from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import Failure
 
 _Delivery = tuple[Step, int, tuple[tuple[int, tuple[int, ...]], ...], bool]
-"""(the step, the node's next state, the messages that it appends to each channel, whether clients can observe it)."""
+"""(the step, the node's next state, the messages that it appends to each channel, whether it takes the general path).
+
+It does if clients can observe it, or if it has several branches.
+"""
 
 _new_state: Final = tuple.__new__
 """Constructs a :class:`GlobalState` in half the time that calling the class takes."""
@@ -48,8 +51,8 @@ class FifoSearch(ReferenceSearch):
                 if not (queue := queues[channel]):
                     continue
                 quiet = False
-                step, state, sent, is_visible = deliveries.get(queue[0]) or self._delivery(node, number, queue[0])
-                if is_visible:
+                step, state, sent, is_general = deliveries.get(queue[0]) or self._delivery(node, number, queue[0])
+                if is_general:
                     self._take(world, step)
                 elif node >= last or not before.under_way[channel]:
                     under_way, after = list(queues), list(nodes)
@@ -70,12 +73,13 @@ class FifoSearch(ReferenceSearch):
         return None
 
     def _take(self, world: GlobalState, step: Step) -> None:
-        """Queue the state that follows ``step``, or record its violation. Do nothing after a violation."""
-        if self.failure is None:
-            try:
-                self._enqueue(self.rules.after(world, step), (world, step))
-            except ViolationFound as error:
-                self.failure = Failure(str(error), error.kind, [*self.path_to(world), step])
+        """Queue the state after each branch of ``step``, or record a violation. Do nothing after a violation."""
+        for branch in self.rules.variants(world, step):
+            if self.failure is None:
+                try:
+                    self._enqueue(self.rules.after(world, branch), (world, branch))
+                except ViolationFound as error:
+                    self.failure = Failure(str(error), error.kind, [*self.path_to(world), branch])
 
     def _delivery(self, node: int, number: int, message: int) -> _Delivery:
         rules = self.rules
@@ -83,6 +87,7 @@ class FifoSearch(ReferenceSearch):
         sent: dict[int, tuple[int, ...]] = defaultdict(tuple)
         for one in rules.travelling(outcome.sent):
             sent[node * rules.count + rules.nodes.messages[one].to] += (one,)
-        delivery = Step("message", node, message), outcome.state, tuple(sent.items()), is_externally_visible(outcome)
+        is_general = is_externally_visible(outcome) or bool(outcome.others)
+        delivery = Step("message", node, message), outcome.state, tuple(sent.items()), is_general
         self._deliveries[number][message] = delivery
         return delivery

@@ -32,8 +32,7 @@ def is_duplicate_independent(rules: Rules) -> bool:
         if not nodes.states[state].is_up:
             continue
         for bit, known in by_message.items():
-            if bit:
-                outcome = nodes.after(state, Event("message", bit.bit_length() - 1))
+            for _, outcome in nodes.branches(state, Event("message", bit.bit_length() - 1)) if bit else ():
                 if outcome.state != state or is_externally_visible(outcome) or _bits_of(outcome.sent) & ~known:
                     return False
                 if rules.budget.crashes and nodes.has_passing_save(outcome):

@@ -61,7 +61,7 @@ class NodeMoves:
     useless: int = 0
     moves: dict[int, tuple[list[FreeMove], list[SearchMove]]] = field(default_factory=dict)
     each: dict[int, list[SearchMove]] = field(default_factory=dict)
-    """Maps the bit of a single message to its moves: the free one first, then those that use the budget."""
+    """Maps the bit of a single message to its moves."""
     others: list[SearchMove] = field(default_factory=list)
     asked: dict[int, list[SearchMove]] = field(default_factory=dict)
     number: int = -1
@@ -148,14 +148,25 @@ class PackedTransitions:
         self._number_messages()
         return outcome
 
+    def _branches(self, number: int, event: Event) -> tuple[Outcome, ...]:
+        outcome = self._outcome(number, event)
+        return outcome, *outcome.others
+
+    def _event_moves(self, number: int, node: int, event: Event, cost: int = 0) -> list[SearchMove]:
+        """Return the moves of a timer, request or restart: for each branch, the plain one and its crash variants."""
+        return [
+            move
+            for outcome in self._branches(number, event)
+            for move in (self._move(number, node, outcome, 0, cost), *self._cuts(number, node, outcome, 0, cost))
+        ]
+
     def _prepare_state(self, number: int, node: int) -> NodeMoves:
         state = self._states[number] = NodeMoves(node, number=number)
         node_state = self.rules.nodes.states[number]
         if not node_state.is_up:
             state.useless = state.known = -1
             state.is_down = state.has_free_move = self._has_free_moves = True
-            outcome = self._outcome(number, Event("start"))
-            state.others = [self._move(number, node, outcome, 0, 0), *self._cuts(number, node, outcome, 0)]
+            state.others = self._event_moves(number, node, Event("start"))
             return state
         own_timers = self._node_timers[node] if self._node_timers else self._timers
         for name in [node_state.timers[index][0] for index in node_state.due()]:
@@ -163,11 +174,8 @@ class PackedTransitions:
                 state.has_free_move = self._has_free_moves = True
             if is_free or own_timers:
                 cost = 0 if is_free else self._timers | own_timers
-                outcome = self._outcome(number, Event("timer", name))
-                state.others.append(self._move(number, node, outcome, 0, cost))
-                state.others += self._cuts(number, node, outcome, 0, cost)
-        if self._crashes:
-            outcome = self._outcome(number, Event("start"))
+                state.others += self._event_moves(number, node, Event("timer", name), cost)
+        for outcome in self._branches(number, Event("start")) if self._crashes else ():
             state.others.append(self._move(number, node, outcome, 0, self._crashes)._replace(ends=True))
         if self._second_crash and self.rules.may_cut_restart(number):
             crash = self._move(number, node, Outcome(self.rules.nodes.crash(number), ()), 0, self._crashes)
@@ -190,10 +198,11 @@ class PackedTransitions:
             message_moves = state.each.get(bit)
             if message_moves is None:
                 message_moves = state.each[bit] = self._arriving(number, state, bit)
-            if message_moves:
-                moves.append(message_moves[0][:4])
-                if len(message_moves) > 1:
-                    costly += message_moves[1:]
+            for move in message_moves:
+                if move.cost:
+                    costly.append(move)
+                else:
+                    moves.append(move[:4])
         state.moves[left] = moves, costly
         return moves, costly
 
@@ -203,14 +212,16 @@ class PackedTransitions:
         A message without any effect has no transitions, and is marked as useless in this node state.
         """
         message = self.rules.nodes.original(bit.bit_length() - 1 - self._head)
-        outcome = self._outcome(number, Event("message", message))
-        if self._is_useless(number, message, outcome):
+        branches = self._branches(number, Event("message", message))
+        if all(self._is_useless(number, message, outcome) for outcome in branches):
             state.useless |= bit
             return []
-        if is_externally_visible(outcome):
+        if any(map(is_externally_visible, branches)):
             state.telling |= bit
-        move = self._move(number, state.node, outcome, bit, 0)
-        moves = [move, *self._cuts(number, state.node, outcome, 0 if self._again else bit)]
+        moves = []
+        for outcome in branches:
+            moves.append(self._move(number, state.node, outcome, bit, 0))
+            moves += self._cuts(number, state.node, outcome, 0 if self._again else bit)
         if self._doubles:
             moves = [
                 variant for base in moves for variant in (base, base._replace(gone=0, cost=base.cost | self._doubles))
@@ -236,7 +247,7 @@ class PackedTransitions:
             then = self._outcome(cut.state, Event("start")) if code > 0 else Outcome(cut.state, ())
             added = then.state - number << node * NODE_BITS
             sent = self._sent(Outcome(then.state, cut.sent + then.sent))
-            needs = 0 if code > 0 else self._second_crash
+            needs = 0 if code > 0 or self.rules.has_random_restart(cut.state) else self._second_crash
             moves.append(SearchMove(added, sent, (cut, then), gone, self._crashes | cost, True, needs))
         return moves
 
@@ -252,11 +263,7 @@ class PackedTransitions:
 
     def _request_moves(self, state: NodeMoves, request: int) -> list[SearchMove]:
         """Return and cache a node's moves for a request: the plain one, then its crash variants; none if it is down."""
-        moves = []
-        if not state.is_down:
-            outcome = self._outcome(state.number, Event("request", request))
-            moves = [self._move(state.number, state.node, outcome, 0, 0)]
-            moves += self._cuts(state.number, state.node, outcome, 0)
+        moves = [] if state.is_down else self._event_moves(state.number, state.node, Event("request", request))
         state.asked[request] = moves
         return moves
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound, cuts_in
 from gostore.explore.search.packed_transitions import NODE_BITS
 from gostore.explore.search.state_checker import Invariant, StateChecker
 from gostore.explore.search.subsumption_search import Failure
@@ -70,7 +70,7 @@ class ReferenceSearch:
         end = self.worlds + worlds
         while self.failure is None and not self.complete and self.worlds < end:
             waiting = self._levels[self.level]
-            if self._opening and (self._below is not None or len(self._opening) <= self.level):
+            if self._opening and (self._below is not None or cuts_in(self._opening) <= self.level):
                 self._open()
             elif self._position < len(waiting):
                 self._search(waiting[self._position])

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from itertools import pairwise, product
 from typing import Any, Final
 
-from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound, bits
+from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound, bits, cuts_in
 from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.search.packed_representatives import PackedRepresentatives
@@ -183,7 +183,7 @@ class Search(PackedTransitions):
         end = self.worlds + worlds
         while self.failure is None and not self.complete and self.worlds < end:
             waiting = self._levels[self._level]
-            if self._opening and (self._below is not None or len(self._opening) <= self.level):
+            if self._opening and (self._below is not None or cuts_in(self._opening) <= self.level):
                 self._open()
             elif self._position < len(waiting):
                 self._expand(waiting, end)

@@ -98,7 +98,7 @@ class Symmetry:
 
         Continuations with new random numbers are no part of the transition system, and their states have no images.
         """
-        if (state, event) in self._verified or not self.is_verifying or self._nodes.answers.source is not None:
+        if (state, event) in self._verified or not self.is_verifying or self._nodes.source is not None:
             return
         known = self.swaps[0]
         if state in known.states and (event.kind != "message" or event.what in known.messages):
@@ -159,6 +159,11 @@ class Symmetry:
                 raise _Difference("they do not save at the same points")
             for cut, image in zip(one.cuts, other.cuts, strict=True):
                 self._match(swap, cut, image)
+        if one.others or other.others:
+            if [branch.draws for branch in one.others] != [branch.draws for branch in other.others]:
+                raise _Difference("they do not draw the same random numbers")
+            for branch, image in zip(one.others, other.others, strict=True):
+                self._match(swap, branch, image)
 
     def _match_states(self, swap: Swap, one: int, other: int) -> None:
         own, image = self._nodes.states[one], self._nodes.states[other]
@@ -317,7 +322,7 @@ class _VerifiedTransitions(NodeTransitions):
         self._plain, self._symmetry = nodes, symmetry
 
     def after(self, state: int, event: Event) -> Outcome:
-        self._symmetry.verify(state, event)
+        self._symmetry.verify(state, event._replace(draws=()) if event.draws else event)
         return self._plain.after(state, event)
 
     def crash(self, state: int) -> int:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from gostore.explore.model.clients import REQUESTS_MAX
-from gostore.explore.model.global_state import PEEK, Rules, Step
+from gostore.explore.model.global_state import PEEK, Rules, Step, opening_of
 from gostore.explore.model.transitions import Event, NodeTransitions, VisibleEffects
 
 Part = tuple[Literal["state", "message", "clients", "node"], int]
@@ -88,7 +88,7 @@ class Swap:
             what = self.event(state, Event("timer", what)).what
         elif step.kind == "request":
             what = self.clients[what]
-        return Step(step.kind, self.node(step.node), what, step.cut)
+        return step._replace(node=self.node(step.node), what=what)
 
 
 Renaming = tuple[Swap, ...]
@@ -109,7 +109,5 @@ def renamed_steps(rules: Rules, steps: Sequence[Step], renaming: Renaming) -> li
             state, image = swap.states[state], swap.step(state, image)
         renamed.append(image)
         world = rules.after(world, step)
-    # Crashes during the first starts come in the order of the nodes, and each lists the earlier ones.
-    cuts = sorted((step.node, step.cut) for step in renamed if step.kind == "start")
-    starts = [Step("start", node, tuple(cuts[:count]), cut) for count, (node, cut) in enumerate(cuts)]
+    starts = opening_of(step for step in renamed if step.kind == "start")
     return starts + renamed[len(starts) :]

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from gostore.core.errors import PolicyError
 from gostore.explore.model.approximations import Approximation, Cause
-from gostore.explore.model.fixed_random import FixedRandom
+from gostore.explore.model.fixed_random import Draws, FixedRandom
 from gostore.explore.model.object_states import NODES_MAX, CallbackResult, HiddenStateFound, LocalCallbacks, StateFacts
 from gostore.explore.model.source_lines import TracedEffect
 from gostore.lab.sandbox.reply_decoding import StudentError, action_of
@@ -52,8 +52,8 @@ class SearchHost:
         self._apps.append(LocalCallbacks([self._program.in_role(role)] * NODES_MAX, FixedRandom(answers), names, clock))
         return len(self._apps) - 1
 
-    def start(self, search: int, node: int, name: str, peers: list[str], *rest: Any) -> Any:
-        return self._told(lambda: self._apps[search].start(node, name, tuple(peers), *rest))
+    def start(self, search: int, draws: list[int], node: int, name: str, peers: list[str], *rest: Any) -> Any:
+        return self._told(lambda: self._apps[search].start(tuple(draws), node, name, tuple(peers), *rest))
 
     def adopt(self, search: int, node: int, name: str, saved: bytes | None, life: int) -> Any:
         return self._told(lambda: CallbackResult(self._apps[search].adopt(node, self._nodes[name], saved, life), []))
@@ -67,29 +67,31 @@ class SearchHost:
     def attributes(self, search: int, app: int, saved: bytes | None, life: int) -> list[list[str]]:
         return self._apps[search].attributes(app, saved, life)
 
-    def reseed(self, search: int, seed: int | None) -> bool:
-        return self._apps[search].reseed(seed)
-
     def state_texts(self, search: int, app: int, saved: bytes | None, life: int) -> list[Any]:
         return list(StateTracker().observe(self._apps[search].view(app, saved, life), None, []).changed.items())
 
     def _unpacked(
-        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+        self, draws: Draws, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> tuple[Any, ...]:
         if callback == "timer":
             args = (self._timers[args[0]],)
         elif callback == "request":
             args = (args[0], args[1], tuple(unpack(args[2])))
-        return app, saved, life, clock_s, callback, *args
+        return tuple(draws), app, saved, life, clock_s, callback, *args
 
     def _told(self, callback: Callable[[], CallbackResult]) -> list[Any]:
         try:
-            app, batches, facts, approximations = callback()
+            result = callback()
         except HiddenStateFound as error:
             return ["depends", *error.what]
         except PolicyError as error:
             return ["refused", error.message]
-        return ["ran", app, [self._packed(batch) for batch in batches], *facts, _plain(approximations)]
+        return ["ran", *map(self._encoded, (result, *result.others))]
+
+    def _encoded(self, result: CallbackResult) -> list[Any]:
+        batches = [self._packed(batch) for batch in result.batches]
+        approximations = [[cause.value, text] for cause, text in result.approximations]
+        return [result.app, batches, *result.facts, approximations, result.draws, result.drawn, result.timer_ranges]
 
 
 class RemoteCallbacks:
@@ -110,34 +112,31 @@ class RemoteCallbacks:
         self._known: set[str] = set()
 
     def start(
-        self, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
+        self, draws: Draws, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
     ) -> CallbackResult:
         self._known |= {name, *peers}
-        return self._ask("start", node, name, peers, life, saved, clock_s)
+        return self._ask("start", draws, node, name, peers, life, saved, clock_s)
 
     def run(
-        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+        self, draws: Draws, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> CallbackResult:
         if callback == "request":
             args = (*args[:2], pack(list(args[2])))
-        return self._ask("run", app, saved, life, clock_s, callback, *args)
+        return self._ask("run", draws, app, saved, life, clock_s, callback, *args)
 
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int:
         self._known |= {core.name, *core.peers}
         return self._ask("adopt", node, core.name, saved, life).app
 
-    def reseed(self, seed: int | None) -> bool:
-        return self._student.ask("search", "reseed", self._search, seed) is True
-
     def view(self, app: int, saved: bytes | None, life: int) -> Any:
         return None
 
     def acts(
-        self, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+        self, draws: Draws, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> list[TracedEffect]:
         if callback == "request":
             args = (*args[:2], pack(list(args[2])))
-        answer = self._student.ask("search", "acts", self._search, app, saved, life, clock_s, callback, *args)
+        answer = self._student.ask("search", "acts", self._search, draws, app, saved, life, clock_s, callback, *args)
         return [TracedEffect(kind, line) for kind, line in _pairs(answer, str, int)]
 
     def attributes(self, app: int, saved: bytes | None, life: int) -> list[list[str]]:
@@ -159,18 +158,26 @@ class RemoteCallbacks:
                 raise HiddenStateFound((owner, name))
             case ["refused", str(why)]:
                 raise PolicyError(why)
-            case ["ran", int(app), list(batches), int(shape), str(unidentified), list(entries)]:
+            case ["ran", *encoded]:
                 with contextlib.suppress(Exception):  # the process may have sent anything
-                    actions = [
-                        [action_of(self._student, self._known, *encoded) for encoded in batch] for batch in batches
-                    ]
-                    approximations = tuple(Approximation(Cause(cause), short(text, 300)) for cause, text in entries)
-                    return CallbackResult(app, actions, StateFacts(shape, short(unidentified, 200)), approximations)
+                    first, *others = map(self._decoded, encoded)
+                    return first._replace(others=tuple(others)) if others else first
         raise StudentError("the student's process sent an unreadable answer")
 
-
-def _plain(approximations: tuple[Approximation, ...]) -> list[list[str]]:
-    return [[cause.value, text] for cause, text in approximations]
+    def _decoded(self, encoded: Any) -> CallbackResult:
+        """Decode the result of a callback for one list of draws. A malformed one may raise any exception."""
+        match encoded:
+            case [int(app), list(batches), int(shape), str(unidentified), entries, draws, str(drawn), ranges]:
+                return CallbackResult(
+                    app,
+                    [[action_of(self._student, self._known, *action) for action in batch] for batch in batches],
+                    StateFacts(shape, short(unidentified, 200)),
+                    tuple(Approximation(Cause(cause), short(text, 300)) for cause, text in entries),
+                    tuple(map(int, draws)),
+                    short(drawn, 600),
+                    tuple((float(seconds), float(low), float(high)) for seconds, low, high in ranges),
+                )
+        raise ValueError("not the result of a callback")
 
 
 def _pairs(answer: Any, *kinds: type) -> list[Any]:

@@ -56,10 +56,15 @@ def random_module(rng: Any, loading: Callable[[], object], entropy: Any) -> Modu
     return ProxyModule(random, **own)
 
 
+def _seed_from(rng: Any, bits: int = SEED_BITS) -> Any:
+    """Return the seed of another generator. The model checker's generator must know that it is no unique ID."""
+    return getattr(rng, "seed_bits", rng.getrandbits)(bits)
+
+
 def _random_class(rng: Any) -> type:
     class Random(random.Random, metaclass=ProxyClassMeta, of=random.Random):
         def seed(self, a: Any = None, version: int = 2) -> None:
-            super().seed(rng.getrandbits(SEED_BITS) if a is None else a, version)
+            super().seed(_seed_from(rng) if a is None else a, version)
 
         def __reduce__(self) -> Any:
             return random.Random, (0,), self.getstate()
@@ -160,7 +165,7 @@ class NumpyRandom(ProxyModule):
 
     def default_rng(self, seed: Any = None) -> Any:
         own = vars(self)
-        return own["_original"].default_rng(own["_rng"].getrandbits(SEED_BITS) if seed is None else seed)
+        return own["_original"].default_rng(_seed_from(own["_rng"]) if seed is None else seed)
 
     def seed(self, seed: Any = None) -> None:
         if not vars(self)["_loading"]():
@@ -177,7 +182,7 @@ def _random_state(module: Any, rng: Any) -> type:
                 self.seed(seed)
 
         def seed(self, seed: Any = None) -> None:
-            super().seed(rng.getrandbits(32) if seed is None else seed)
+            super().seed(_seed_from(rng, 32) if seed is None else seed)
 
     return RandomState
 
@@ -187,7 +192,7 @@ def _seeded(original: Any, rng: Any) -> type:
 
     def completed(args: tuple[Any, ...], options: dict[str, Any]) -> tuple[Any, ...]:
         seeds = args[:1] or tuple(options.pop(name) for name in ("seed", "entropy") if name in options)
-        return (rng.getrandbits(SEED_BITS) if not seeds or seeds[0] is None else seeds[0], *args[1:])
+        return (_seed_from(rng) if not seeds or seeds[0] is None else seeds[0], *args[1:])
 
     class SeededGenerator(original, metaclass=ProxyClassMeta, of=original):  # type: ignore[misc]  # the base is dynamic
         def __new__(cls, *args: Any, **options: Any) -> Any:

@@ -1,0 +1,215 @@
+"""Enumerates the results that a callback can have for different random numbers.
+
+Theory of operation
+-------------------
+The callback runs once for each *path*: a list that restricts its first draws to *cells*, which are ranges of results.
+A run that meets a new choice takes one side, and queues a path for each other side.
+
+* A draw from a few values is a choice among all of them.
+* For any other draw, the callback first gets a symbol; see :mod:`gostore.explore.model.symbolic_draws`. A comparison
+  with a number is a choice between two cells. A timer's duration covers the whole cell. The callback then runs again
+  with plain numbers, and only that run counts.
+* If the symbol is used in another way, the path is run again with a plain number in its place. A range of up to
+  ``VALUES_MAX`` values is then enumerated. A very large integer that is only stored, sent or tested for equality is a
+  unique ID. Anything else is sampled, and recorded as an approximation.
+"""
+
+from __future__ import annotations
+
+import random
+from collections import Counter, deque
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Final, Generic, NamedTuple, TypeVar
+
+from gostore.explore.model.fixed_random import HIGHEST, LOWEST, UNIQUE, Draws
+from gostore.explore.model.state_recipes import checksum_of
+from gostore.explore.model.symbolic_draws import VALUES_MAX, Draw, Symbol, Use
+from gostore.protocol.node import Action, Failed, SetTimer
+
+FEW_VALUES: Final = 8
+"""A draw from at most this many values is enumerated at once. For more, a symbol may save most of the runs."""
+
+RUNS_MAX: Final = 2_000
+"""The number of paths that are run for one event in one state. It covers a shuffle of six items."""
+
+DRAWS_MAX: Final = 24
+"""The number of draws in one callback that are choices. It ends a loop that draws until it likes the result."""
+
+SAMPLED: Final = (
+    "a random number from a large range is stored, sent or computed with, so only a few of its values were explored; "
+    "draw from a small range, compare it at once, pass it directly to a timer, or use getrandbits(64) for an ID"
+)
+TOO_MANY: Final = (
+    "one callback has too many combinations of random draws to explore them all; draw from fewer values, and do not "
+    "repeat a draw until it fits"
+)
+
+_FRACTIONS: Final = tuple(map(random.Random.random, [random.Random(2)] * 251))
+"""The positions of successive draws within their cells. Tokens omit the draws of the first run, so keep these."""
+
+T = TypeVar("T")
+
+Batches = list[list[Action]]
+
+TimerRange = tuple[float, float, float]
+"""The seconds to which a run has set a timer, and the shortest and longest duration that it stands for."""
+
+
+class Cell(NamedTuple):
+    """The restriction of a draw from ``range(size)`` to ``low <= draw < high``.
+
+    A negative ``low`` is a code of :mod:`gostore.explore.model.fixed_random`. ``is_plain`` says that the callback gets
+    no symbol, and ``is_sample`` that the cell stands for values that are not explored.
+    """
+
+    size: int
+    low: int
+    high: int
+    is_plain: bool = False
+    is_sample: bool = False
+
+    def only(self, draw: int, *, is_sample: bool) -> Cell:
+        """Return the cell that has the single plain value ``draw``."""
+        return Cell(self.size, draw, draw + 1, True, is_sample)
+
+
+Path = tuple[Cell, ...]
+
+
+class Branch(NamedTuple, Generic[T]):
+    """One ``result`` of a callback. ``gap`` says which other results are not explored, or is ""."""
+
+    result: T
+    timer_ranges: tuple[TimerRange, ...]
+    gap: str
+
+
+class Probe:
+    """Chooses the draws of one run along ``path``, and collects the ``alternatives`` that branch off it."""
+
+    def __init__(self, path: Path) -> None:
+        self.alternatives: list[Path] = []
+        self.values: list[int] = []
+        self.gap = ""
+        self._path = path
+        self._cells: list[Cell] = []
+        self._draws: dict[int, Draw] = {}
+        """The draws for which the callback got a symbol, by position."""
+
+    @property
+    def has_symbols(self) -> bool:
+        return bool(self._draws)
+
+    def choose(self, size: int, *, can_be_id: bool, is_seed: bool) -> tuple[int, Symbol | None]:
+        index = len(self._cells)
+        cell = Cell(size, 0, size, is_plain=size <= FEW_VALUES)
+        if index < len(self._path) and self._path[index].size == size:
+            cell = self._path[index]
+        if is_seed or (can_be_id and index >= DRAWS_MAX):
+            cell = cell.only(UNIQUE, is_sample=is_seed)
+        value = cell.low + int(_FRACTIONS[index % len(_FRACTIONS)] * (cell.high - cell.low))
+        self.values.append(value)
+        self._cells.append(cell)
+        if cell.is_sample:
+            self.gap = SAMPLED
+        if index >= DRAWS_MAX:
+            self.gap = TOO_MANY if cell.high - cell.low > 1 else self.gap
+        elif cell.is_plain:
+            for other in range(cell.low, cell.high):
+                if other != value:
+                    self._split(index, other, other + 1)
+            self._cells[index] = cell._replace(low=value, high=value + 1)
+        else:
+            draw = self._draws[index] = Draw(value, cell.low, cell.high, can_be_id, partial(self._split, index))
+            return value, Symbol(draw, int)
+        return value, None
+
+    def _split(self, index: int, low: int, high: int) -> None:
+        self.alternatives.append(self._path_with(index, self._cells[index]._replace(low=low, high=high)))
+
+    def _path_with(self, index: int, cell: Cell) -> Path:
+        """Return the path of the choices that this run has made so far, but with ``cell`` for the draw ``index``."""
+        cells = self._cells[:DRAWS_MAX]
+        for position, draw in self._draws.items():
+            cells[position] = cells[position]._replace(low=draw.low, high=draw.high)
+        cells[index] = cell
+        return *cells, *self._path[len(cells) :]
+
+    def replacements(self, batches: Batches) -> list[Path]:
+        """Return the paths that replace this run if a symbol was used in a way that it cannot stand for."""
+        has_failed = _has_failed(batches)
+        for draw in self._draws.values():
+            # The serializers refuse a symbol, and the traceback of their exception then refers to it.
+            draw.note_survivors(Use.NAMED if has_failed else Use.STORED)
+        durations = Counter(action.seconds for batch in batches for action in batch if isinstance(action, SetTimer))
+        for index, draw in self._draws.items():
+            if not has_failed and any(durations[function(draw.value)] != 1 for function in draw.timers):
+                draw.uses.add(Use.COMPUTED)
+            if len(draw.timers) > 1:  # their ranges would not be independent
+                draw.uses.add(Use.COMPUTED)
+            if draw.timers and draw.uses == {Use.STORED} and draw.high - draw.low > VALUES_MAX:
+                self.gap = SAMPLED  # one stored value is enough to look for violations, as the timer has its range
+            elif draw.uses:
+                return self._made_plain(index)
+        return []
+
+    def without_first_symbol(self) -> list[Path]:
+        """Return the paths that replace this run if the callback has acted differently with plain numbers."""
+        index, draw = next(iter(self._draws.items()))
+        draw.uses.add(Use.NAMED)
+        return self._made_plain(index)
+
+    def _made_plain(self, index: int) -> list[Path]:
+        """Return the path of this run with a plain number as the draw ``index``, once for each sample of it."""
+        draw, cell = self._draws[index], self._cells[index]
+        if draw.high - draw.low <= VALUES_MAX:
+            cells = [Cell(cell.size, draw.low, draw.high, is_plain=True)]
+        elif draw.high - draw.low < cell.size:
+            cells = [cell.only(value, is_sample=True) for value in (draw.low, draw.high - 1)]
+        elif draw.can_be_id or Use.NAMED in draw.uses:
+            is_id = draw.can_be_id and Use.COMPUTED not in draw.uses and not draw.timers
+            cells = [cell.only(UNIQUE, is_sample=not is_id)]
+        else:
+            cells = [cell.only(code, is_sample=True) for code in (LOWEST, HIGHEST)]
+        return [self._path_with(index, plain) for plain in cells]
+
+    def timer_ranges(self) -> tuple[TimerRange, ...]:
+        """Return the range of each timer whose duration is a function of a draw."""
+        ranges = []
+        for draw in self._draws.values():
+            for function in draw.timers:
+                low, high = sorted(round(function(value), 9) for value in (draw.low, draw.high - 1))
+                ranges.append((float(function(draw.value)), float(low), float(high)))
+        return tuple(ranges)
+
+
+def _has_failed(batches: Batches) -> bool:
+    return any(isinstance(action, Failed) for batch in batches for action in batch)
+
+
+def branches_of(run: Callable[[Probe | Draws], tuple[Batches, Callable[[], T]]]) -> Iterator[Branch[T]]:
+    """Yield the result of a callback for each way in which its draws can turn out. Results may repeat.
+
+    ``run`` executes the callback from its beginning, with the draws of a probe or with given ones. It returns the
+    actions, and a function that stores the state that the callback has left and returns the result.
+    """
+    paths: deque[Path] = deque([()])
+    runs = 0
+    while paths:
+        probe, runs = Probe(paths.popleft()), runs + 1
+        batches, finish = run(probe)
+        replacements: list[Path] = []
+        if probe.has_symbols and not (replacements := probe.replacements(batches)):
+            probed = checksum_of(batches), _has_failed(batches)
+            batches, finish = run(tuple(probe.values))
+            if (checksum_of(batches), _has_failed(batches)) != probed:
+                replacements = probe.without_first_symbol()
+        paths.extend(probe.alternatives)
+        if replacements:  # each has one symbol less, so this ends
+            paths.extendleft(reversed(replacements))
+            continue
+        is_cut_off = runs >= RUNS_MAX and bool(paths)
+        yield Branch(finish(), probe.timer_ranges(), TOO_MANY if is_cut_off else probe.gap)
+        if is_cut_off:
+            return

@@ -1,0 +1,212 @@
+"""Stand-ins for random numbers from large ranges, which find out how a callback uses these numbers.
+
+A :class:`Draw` has a *cell*: the range of its results that behave alike so far. A :class:`Symbol` is a monotone
+function of a draw, such as ``0.5 + 2 * draw``. Comparing it with a number splits the cell at the threshold, as in
+concolic testing (Godefroid, Klarlund and Sen: "DART: directed automated random testing", 2005). Any use that cannot be
+followed is noted as a :class:`Use`, and continues with the plain number.
+
+A symbol is no subclass of ``float`` or ``int``, because C code would then read its value without being noticed.
+"""
+
+from __future__ import annotations
+
+import math
+import operator
+import sys
+import weakref
+from bisect import bisect_left
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import Any, Final
+
+NAMES_MIN: Final = 1 << 16
+"""An integer from a range of at least this many values may serve as a unique ID."""
+
+VALUES_MAX: Final = 256
+"""The number of values up to which a draw is enumerated if the callback needs its exact value."""
+
+_TIMER_MODULES: Final = ("gostore.protocol.node", "gostore.protocol.tasks")
+"""The modules that convert a number to ``float`` only to set a timer."""
+
+Number = int | float
+
+
+class Use(Enum):
+    """The uses of a random number that splitting its cell cannot cover."""
+
+    STORED = auto()
+    """It is still referred to when the callback ends."""
+    NAMED = auto()
+    """It is sent, saved, hashed, printed or tested for equality, as an ID would be."""
+    COMPUTED = auto()
+    """It goes into any other computation."""
+
+
+@dataclass(slots=True, eq=False)
+class Draw:
+    """A random number that is ``value`` in this run of a callback, and behaves alike anywhere in ``low <= x < high``.
+
+    ``on_split`` is called with the bounds of each part that is split off that cell. ``can_be_id`` is true for an
+    integer from a large range.
+    """
+
+    value: int
+    low: int
+    high: int
+    can_be_id: bool
+    on_split: Callable[[int, int], None]
+    uses: set[Use] = field(default_factory=set)
+    timers: set[Callable[[int], Number]] = field(default_factory=set)
+    """The duration of each timer that depends on this draw, as a function of it."""
+    symbols: list[weakref.ref[Symbol]] = field(default_factory=list)
+
+    def decide(self, test: Callable[[int], bool]) -> bool:
+        """Return the result of a monotone ``test``, and shrink the cell to the values that give the same result."""
+        first = test(self.low)
+        if first != test(self.high - 1):
+            edge = self.low + bisect_left(range(self.low, self.high), True, key=lambda value: test(value) != first)
+            if self.value < edge:
+                self.on_split(edge, self.high)
+                self.high = edge
+            else:
+                self.on_split(self.low, edge)
+                self.low = edge
+        return test(self.value)
+
+    def note_survivors(self, use: Use) -> None:
+        """Note ``use`` if a symbol of this draw is still referred to."""
+        for reference in self.symbols:
+            if (symbol := reference()) is not None:
+                self.uses.add(use)
+                self.can_be_id &= isinstance(symbol, int)
+
+
+def _is_number(value: object) -> bool:
+    return type(value) in (int, float, bool)
+
+
+def _arithmetic(operation: Callable[[Any, Any], Any], *, is_monotone: bool, is_reflected: bool = False) -> Any:
+    def apply(own: Any, other: Any) -> Any:
+        return operation(other, own) if is_reflected else operation(own, other)
+
+    def method(self: Symbol, other: Any) -> Any:
+        if is_monotone and _is_number(other) and math.isfinite(other):
+            return self.mapped(lambda own: apply(own, other))
+        return apply(self.plain(Use.COMPUTED), other)
+
+    return method
+
+
+def _comparison(operation: Callable[[Any, Any], bool]) -> Any:
+    def method(self: Symbol, other: Any) -> bool:
+        if _is_number(other):
+            return self._draw.decide(lambda value: operation(self._function(value), other))
+        return operation(self.plain(Use.COMPUTED), other)
+
+    return method
+
+
+def _conversion(function: Callable[..., Any], use: Use) -> Any:
+    return lambda self, *args: function(self.plain(use), *args)
+
+
+def _rounding(function: Callable[[Number], int]) -> Any:
+    return lambda self: self.mapped(function).plain(Use.NAMED)
+
+
+class Symbol:
+    """The number ``function(draw)``, for a monotone ``function``. It passes ``isinstance`` as that number would."""
+
+    __slots__ = ("__weakref__", "_draw", "_function")
+
+    def __init__(self, draw: Draw, function: Callable[[int], Number]) -> None:
+        self._draw, self._function = draw, function
+        draw.symbols.append(weakref.ref(self))
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        return type(self._function(self._draw.value))
+
+    def mapped(self, function: Callable[[Any], Number]) -> Symbol:
+        """Return the symbol for a monotone ``function`` of this one."""
+        inner = self._function
+        return Symbol(self._draw, lambda value: function(inner(value)))
+
+    def plain(self, use: Use) -> Number:
+        """Return the plain number. If it has few possible values, the others are split off; else ``use`` is noted."""
+        draw, function = self._draw, self._function
+        number = function(draw.value)
+        spread = abs(function(draw.high - 1) - function(draw.low))
+        if not spread or draw.high - draw.low <= VALUES_MAX or (type(number) is int and spread < VALUES_MAX):
+            draw.decide(lambda value: function(value) < number)
+            draw.decide(lambda value: function(value) > number)
+        else:
+            draw.uses.add(use)
+            draw.can_be_id &= type(number) is int
+        return number
+
+    def __float__(self) -> float:
+        if sys._getframe(1).f_globals.get("__name__") not in _TIMER_MODULES:
+            return float(self.plain(Use.COMPUTED))
+        self._draw.timers.add(self._function)
+        return float(self._function(self._draw.value))
+
+    def __hash__(self) -> int:
+        is_seed = sys._getframe(1).f_code.co_name == "seed"
+        return hash(self.plain(Use.COMPUTED if is_seed else Use.NAMED))
+
+    def __eq__(self, other: object) -> bool:
+        if _is_number(other) and self._draw.high - self._draw.low < NAMES_MIN:
+            return bool(self <= other and self >= other)
+        return self.plain(Use.NAMED) == other
+
+    def __bool__(self) -> bool:
+        return self != 0
+
+    def __round__(self, digits: int | None = None) -> Any:
+        rounded = self.mapped(lambda number: round(number, digits))
+        return rounded.plain(Use.NAMED) if digits is None else rounded
+
+    def __floordiv__(self, other: Any) -> Any:
+        if not _is_number(other):
+            return self.plain(Use.COMPUTED) // other
+        return self.mapped(lambda number: number // other).plain(Use.COMPUTED)
+
+    def __neg__(self) -> Symbol:
+        return self.mapped(operator.neg)
+
+    def __pos__(self) -> Symbol:
+        return self
+
+    def __abs__(self) -> Symbol:
+        return -self if self < 0 else self
+
+    def __getattr__(self, name: str) -> Any:
+        getattr(self.__class__, name)
+        return getattr(self.plain(Use.NAMED if name in ("to_bytes", "hex") else Use.COMPUTED), name)
+
+    def __reduce_ex__(self, protocol: Any) -> tuple[Any, ...]:
+        number = self.plain(Use.NAMED)
+        return type(number), (number,)
+
+    __lt__, __le__ = _comparison(operator.lt), _comparison(operator.le)
+    __gt__, __ge__ = _comparison(operator.gt), _comparison(operator.ge)
+    __add__ = __radd__ = _arithmetic(operator.add, is_monotone=True)
+    __mul__ = __rmul__ = _arithmetic(operator.mul, is_monotone=True)
+    __sub__ = _arithmetic(operator.sub, is_monotone=True)
+    __rsub__ = _arithmetic(operator.sub, is_monotone=True, is_reflected=True)
+    __truediv__ = _arithmetic(operator.truediv, is_monotone=True)
+    __int__, __trunc__ = _rounding(int), _rounding(math.trunc)
+    __floor__, __ceil__ = _rounding(math.floor), _rounding(math.ceil)
+    __index__ = _conversion(operator.index, Use.NAMED)
+    __repr__, __str__ = _conversion(repr, Use.NAMED), _conversion(str, Use.NAMED)
+    __format__ = _conversion(format, Use.NAMED)
+    __invert__ = _conversion(operator.invert, Use.COMPUTED)
+
+
+for _name in ("mod", "pow", "and", "or", "xor", "lshift", "rshift", "divmod", "truediv", "floordiv"):
+    _operation = divmod if _name == "divmod" else getattr(operator, f"__{_name}__")
+    setattr(Symbol, f"__r{_name}__", _arithmetic(_operation, is_monotone=False, is_reflected=True))
+    if f"__{_name}__" not in vars(Symbol):
+        setattr(Symbol, f"__{_name}__", _arithmetic(_operation, is_monotone=False))
