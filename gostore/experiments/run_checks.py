@@ -29,6 +29,7 @@ from gostore.core.errors import Corrupt, Unavailable
 from gostore.core.events import Event
 from gostore.experiments.consistency_workload import Workload, describe
 from gostore.faults import Nemesis, Step
+from gostore.faults.storage_episodes import CHUNK_FILES
 from gostore.node import Node
 from gostore.services.db.shard import Shard
 from gostore.sim import SimCluster
@@ -46,7 +47,7 @@ This gives replicas 20 virtual seconds to become equal, which is several times t
 CUTTING: Final = ("partition", "one_way", "isolate", "pause", "loss", "delay")
 """The kinds of fault that can legitimately cause a live member to be declared offline."""
 
-DISK_ERRORS: Final = ("full_disk", "corrupt")
+DISK_ERRORS: Final = ("full_disk", "corrupt", "fail_syncs")
 """The kinds of disk fault after which a node may legitimately shut itself down."""
 
 DECLARED_S: Final = 12.0
@@ -88,13 +89,17 @@ def defects(cluster: SimCluster) -> Iterator[str]:
 
 def published_defects(events: Iterable[Event]) -> Iterator[str]:
     """Yield each failed task in ``events``, and each node that shut itself down although its disk was intact."""
-    excused: dict[str, None] = {}
+    excused: dict[str, str] = {}
     for event in events:
-        if event.kind == "fault" and event.data["fault"] in DISK_ERRORS:
-            excused[event.data["arguments"]["node"]] = None
+        if event.kind == "fault":
+            fault, arguments = event.data["fault"], event.data["arguments"]
+            if fault in DISK_ERRORS and arguments.get("file") != CHUNK_FILES:  # a damaged chunk is repaired instead
+                excused[arguments["node"]] = fault
+            elif fault == "restart" and excused.get(arguments["node"]) == "fail_syncs":
+                del excused[arguments["node"]]
         elif event.kind == "task_failed":
             if event.node in excused and event.data["error"].startswith(f"{Unavailable.__name__}:"):
-                continue  # its disk is full, and the node is about to shut down
+                continue  # its disk is full or has failed, and the node is about to shut down
             yield f"{event.node}: {event.data['task']} failed: {event.data['error']}"
         elif event.kind == "node_stopping" and event.node not in excused:
             yield f"{event.node} ended itself at {event.time_s:.3f} s: {event.data['reason']}"

@@ -58,7 +58,7 @@ class SoakPlan:
 
     nodes: int = 5
     seconds: float = 30.0
-    profile: str = "swarm"
+    profile: str = "full"
     replication: str = "raft"
     shards: int = SHARDS
 

@@ -22,6 +22,7 @@ from typing import Any, Final
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import BadRequest, GoStoreError, Timeout
 from gostore.faults.nemesis import STOPPING, Arguments, Injection, Nemesis, Step
+from gostore.faults.storage_episodes import EPISODES, StorageEpisodes
 
 NETWORK: Final = ("partition", "one_way", "isolate", "delay", "loss", "duplicate", "reorder")
 PROCESSES: Final = ("kill", "power_cut", "pause")
@@ -38,9 +39,10 @@ PROFILES: Final[dict[str, tuple[str, ...]]] = {
     "swarm": NETWORK + PROCESSES + MACHINES,
     "disks": NETWORK + PROCESSES + MACHINES + DISKS,
     "busy": (*NETWORK, *PROCESSES, *MACHINES, "busy", "busy"),
+    "full": (*NETWORK, *PROCESSES, *MACHINES, "fail_syncs", "corrupt"),
 }
-"""The kinds of fault in each profile of :func:`draw`. ``disks`` adds lost and copied data directories to ``swarm``, and
-``busy`` adds nodes that are starved of CPU time."""
+"""The kinds of fault in each profile of :func:`draw`. ``disks`` adds lost and copied data directories to ``swarm``,
+``busy`` adds nodes that are starved of CPU time, and ``full`` adds :mod:`gostore.faults.storage_episodes`."""
 
 GAP_S: Final = (0.5, 4.0)
 """The range from which the time between the starts of two scheduled faults is sampled uniformly."""
@@ -66,7 +68,8 @@ def draw(rng: Rng, nodes: Sequence[str], seconds: float, profile: str) -> list[S
 
     Each schedule enables a random subset of the kinds of fault in ``profile``, a named set of them (swarm testing:
     Groce et al., ISSTA 2012), because some failures need the *absence* of other faults. At most a minority of the nodes
-    is down (killed, without power or paused) at a time. Raises :class:`BadRequest` for an unknown profile.
+    is down (killed, without power or paused) at a time, except in the power failures of the whole cluster that ``full``
+    has. Raises :class:`BadRequest` for an unknown profile.
     """
     if profile not in PROFILES:
         raise BadRequest(f"faults = {profile!r}: this profile does not exist; existing profiles: {', '.join(PROFILES)}")
@@ -74,14 +77,19 @@ def draw(rng: Rng, nodes: Sequence[str], seconds: float, profile: str) -> list[S
     if profile == "disks":  # About every third fault is a disk fault; the others are a random subset as usual.
         others = [kind for kind in enabled if kind not in DISKS]
         enabled = [*others, *DISKS * max(1, len(others) // 4)]
+    episodes = StorageEpisodes(rng, nodes) if profile == "full" else None
+    if episodes is not None:  # About every second fault is an episode.
+        others = [kind for kind in enabled if kind in PROFILES["swarm"]]
+        enabled = [*others * len(EPISODES), *EPISODES * max(1, len(others))]
     steps: list[Step] = []
     at_s = rng.uniform(*GAP_S) if enabled else seconds
     while at_s < seconds:
         until_s = min(at_s + rng.uniform(*LASTING_S), seconds)
         kind = rng.choice(enabled)
         down = [step.arguments["node"] for step in steps if step.until_s > at_s and step.word in STOPPING]
-        arguments = _arguments(rng, kind, nodes, down)
-        if arguments is not None:
+        if episodes is not None and kind in EPISODES:
+            steps += episodes.draw(kind, at_s, until_s, steps)
+        elif (arguments := _arguments(rng, kind, nodes, down)) is not None:
             steps.append(Step(round(at_s, 3), round(until_s, 3), kind, arguments))
         at_s += rng.uniform(*GAP_S)
     return steps

@@ -40,7 +40,7 @@ NETWORK_FAULTS: Final = ("partition", "isolate", "delay", *CHANCES)
 WORDS: Final = (
     *NETWORK_FAULTS, "heal",
     "kill", "restart", "pause", "resume",
-    "power_cut", "skew", "slow_disk", "busy", "full_disk", "corrupt", "lose_disk", "copy_disks",
+    "power_cut", "skew", "slow_disk", "busy", "full_disk", "fail_syncs", "corrupt", "lose_disk", "copy_disks",
 )  # fmt: skip
 """The names of all faults. Each is a method of :class:`Faults`."""
 
@@ -313,8 +313,17 @@ class Faults(SyncTwins, ABC):
 
     full_disk_sync = sync_twin(full_disk)
 
+    async def fail_syncs(self, node: NodeLike, failing: bool = True) -> None:
+        """Make every sync of a node's disk fail with ``EIO``, which loses its data. ``failing=False`` ends this."""
+        await self._machine("fail_syncs", node, {"failing": bool(failing)})
+
+    fail_syncs_sync = sync_twin(fail_syncs)
+
     async def corrupt(self, node: NodeLike, file: str, offset: int | None = None) -> None:
-        """Flip one bit in a file of a node's disk, at ``offset`` or at a random position."""
+        """Flip one bit in a file of a node's disk, at ``offset`` or at a random position.
+
+        If ``file`` is a pattern with ``*``, the seed chooses one of the matching files that are not empty.
+        """
         await self._machine("corrupt", node, {"file": file, "offset": offset})
 
     corrupt_sync = sync_twin(corrupt)

@@ -134,6 +134,8 @@ class Nemesis:
             await faults.restart(arguments["node"])
         elif kind in _SLOWING:
             await getattr(faults, kind)(arguments["node"], 0.0)
+        elif kind == "fail_syncs":
+            await faults.fail_syncs(arguments["node"], False)
         elif kind == "copy_disks":
             await faults.copy_disks(False)
 
@@ -169,10 +171,10 @@ class Nemesis:
             await self.undo(Injection(step.word, step.arguments, None))
 
     async def heal(self) -> None:
-        """Heal the network, undo the schedule's clock skews and slowdowns, and bring all stopped nodes back."""
+        """Heal the network, undo the schedule's faults of clocks and disks, and bring all stopped nodes back."""
         await self._target.faults.heal()
         while self._active:
-            if (injection := self._active.popitem()[1]).kind == "skew":
+            if (injection := self._active.popitem()[1]).kind in ("skew", "fail_syncs"):
                 await self.undo(injection)
         for step in self._schedule:
             if step.word in _SLOWING:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 from gostore.core.errors import BadRequest
@@ -78,8 +79,16 @@ class SimFaults(Faults):
     async def _full_disk(self, name: str, free_bytes: int) -> None:
         self._cluster.sim.node(name).disk.free_bytes = None if free_bytes < 0 else free_bytes
 
+    async def _fail_syncs(self, name: str, failing: bool) -> None:
+        self._cluster.sim.node(name).disk.failing = failing
+
     async def _corrupt(self, name: str, file: str, offset: int | None) -> None:
-        disk, rng = self._cluster.sim.node(name).disk, self._cluster.sim.rng("corrupt")
+        sim = self._cluster.sim
+        disk, rng = sim.node(name).disk, sim.rng(f"corrupt {sim.callbacks}" if "*" in file else "corrupt")
+        file = file.lstrip("/")
+        matches = [one for one in disk.files() if fnmatchcase(one, file) and disk.read_bytes(one)]
+        if "*" in file and matches:
+            file = rng.choice(matches)
         try:
             size = len(disk.read_bytes(file))
         except OSError:

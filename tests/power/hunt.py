@@ -42,6 +42,7 @@ from gostore.experiments.simulation import Run, minimise, run_seed
 from gostore.faults import Step
 
 FOUND = Path(__file__).with_name("found.json")
+SOAK_FOUND = Path(__file__).with_name("soak_found.json")
 TABLE = Path(__file__).parents[2] / "docs" / "test-power.md"
 
 SEEDS_MAX = 500
@@ -86,9 +87,13 @@ def planted(bug: Bug, *, present: bool = True) -> Iterator[None]:
 def run_with(bug: Bug, seed: int, seconds: float, schedule: Sequence[Step], *, present: bool = True) -> Run:
     with planted(bug, present=present):
         run = run_seed(seed, seconds=seconds, profile="none", schedule=schedule, **bug.settings)
-    broken = [violation for violation in run.violations if BROKEN_PATCH.search(violation)]
-    assert not broken, f"the patch {bug.name} no longer fits the product, so its failure proves nothing: {broken[0]}"
+    check_patch_fits(bug.name, run)
     return run
+
+
+def check_patch_fits(name: str, run: Run) -> None:
+    broken = [violation for violation in run.violations if BROKEN_PATCH.search(violation)]
+    assert not broken, f"the patch {name} no longer fits the product, so its failure proves nothing: {broken[0]}"
 
 
 def schedule_of(bug: Bug, seed: int) -> list[Step]:
@@ -223,6 +228,11 @@ def load() -> tuple[dict[str, Found], dict[str, int]]:
         return {}, {}
     data = json.loads(FOUND.read_text())
     return {name: Found(**one) for name, one in data["found"].items()}, data["tried"]
+
+
+def load_soak() -> dict[str, dict[str, Any]]:
+    """Return the results of ``soak_search.py``: for each bug the seeds tried, and the failed checks if it was found."""
+    return json.loads(SOAK_FOUND.read_text()) if SOAK_FOUND.exists() else {}
 
 
 def save(found: dict[str, Found], tried: dict[str, int]) -> None:

@@ -99,6 +99,7 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "slow_disk": _slow_disk,
     "busy": _busy,
     "full_disk": _full_disk,
+    "fail_syncs": lambda a: f"the disk of {a['node']} " + ("fails to sync" if a.get("failing") else "syncs again"),
     "corrupt": lambda a: f"one bit changes in {a['file']} of {a['node']}",
     "lose_disk": lambda a: f"{a['node']} loses its disk",
     "copy_disks": lambda a: "a second cluster " + ("runs from copies of the disks" if a.get("running") else "ends"),
