@@ -197,7 +197,7 @@ MOVED_MODULES: Final[dict[str, str]] = {
     "gostore.play.passed": "gostore.play.situation_table",
     "gostore.play.picture": "gostore.play.steps_to_events",
     "gostore.play.recorded": "gostore.play.from_run",
-    "gostore.play.requests": "gostore.play.request_discovery",
+    "gostore.play.requests": "gostore.protocol.request_discovery",
     "gostore.play.situations": "gostore.play.fault_coverage",
     "gostore.process": "gostore.node_process",
     "gostore.programs.keeper": "gostore.programs.supervisor",
@@ -390,6 +390,7 @@ MERGED_MODULES: Final[dict[str, str]] = {
     "gostore.explore.replay.replay_cluster": "gostore.replay.replay_cluster",
     "gostore.explore.replay.turning_point": "gostore.replay.turning_point",
     "gostore.fence": "gostore.recovery.fence",
+    "gostore.play.request_discovery": "gostore.protocol.request_discovery",
     "gostore.recover": "gostore.recovery.quorum_loss",
 }
 """The module that has taken over the content of each removed module."""
@@ -693,7 +694,7 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.play.player:SEARCHED": "gostore.play.violation_search:SEARCHED",
     "gostore.play.player:game_of": "gostore.play.player:make_player",
     "gostore.play.requests:model_of": "gostore.replay.check_inference:infer_check",
-    "gostore.play.requests:requests_in": "gostore.play.request_discovery:find_request_kinds",
+    "gostore.play.requests:requests_in": "gostore.protocol.request_discovery:find_request_kinds",
     "gostore.process:Stoppable": "gostore.node_process:StoppableNode",
     "gostore.process:forked": "gostore.node_process:run_forked",
     "gostore.process:node_of": "gostore.node_process:open_real_node",

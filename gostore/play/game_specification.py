@@ -9,8 +9,8 @@ from gostore.core.errors import ConfigError
 from gostore.explore.counterexample_token import Token
 from gostore.explore.search_config import parse_client_requests
 from gostore.play.property_status import has_property
-from gostore.play.request_discovery import ROUNDS, find_request_kinds
 from gostore.protocol import prepare_nodes
+from gostore.protocol.request_discovery import ROUNDS, find_request_kinds
 from gostore.replay.check_inference import infer_check
 
 

@@ -138,6 +138,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self.unsaved = 0
         """The number of times that a node was killed while it was still saving a value."""
         self._watchers: list[Callable[[Mapping[str, Any]], object]] = []
+        self.invariants: list[Callable[[Mapping[str, Any]], object]] = []
+        """The functions that were passed to :meth:`always`."""
         self.faults = ProtocolFaults(cast(Any, self))
         is_reliable = channels != "lossy"
         self._reliable = ReliableChannels(world.net, deliver, ordered=channels == "fifo") if is_reliable else None
@@ -476,6 +478,10 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         function returns a description of the violation, or None. A violation or an exception stops the run, and is
         raised by the call that was advancing the simulation.
         """
+        self.invariants.append(function)
+        self._add_watcher(function)
+
+    def _add_watcher(self, function: Callable[[Mapping[str, Any]], object]) -> None:
         self._watchers.append(function)
         for record in self._places.values():
             if record.wire is not None:
@@ -486,7 +492,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     @contextmanager
     def _after_callbacks(self, observer: Callable[[Mapping[str, Any]], None]) -> Iterator[None]:
-        self.always(observer)
+        self._add_watcher(observer)
         try:
             yield
         finally:

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from gostore.core.glossary import MEANINGS
+from gostore.viz.palette import TYPE_COLORS
 
 HOME: Final = Path(__file__).parent / "static" / "view"
 SCRIPTS: Final = (
@@ -19,13 +20,14 @@ SCRIPTS: Final = (
     "rewind", "scenes", "beside", "clock", "walkthrough", "arrows", "view", "tools", "places", "mount",
 )  # fmt: skip
 STYLES: Final = ("frame", "stage", "panels", "consensus", "words", "rewind", "walkthrough", "lecture", "scenes")
+_PALETTE: Final = f"const TYPE_COLORS = {json.dumps(TYPE_COLORS)};\n"
 
 
 @cache
 def script() -> str:
     """Return the live view's JavaScript module, whose default export is anywidget's ``{initialize, render}``."""
     glossary = f"const GLOSSARY = {json.dumps(MEANINGS)};\n"
-    return glossary + _joined([HOME / f"{name}.js" for name in SCRIPTS])
+    return glossary + _PALETTE + _joined([HOME / f"{name}.js" for name in SCRIPTS])
 
 
 @cache
@@ -36,7 +38,7 @@ def style() -> str:
 
 def build_widget_module(*scripts: Path) -> str:
     """Return the JavaScript module of a small widget. The last of ``scripts`` must define ``show(model, element)``."""
-    return _joined([HOME / "places.js", *scripts, HOME / "small.js"])
+    return _PALETTE + _joined([HOME / "places.js", *scripts, HOME / "small.js"])
 
 
 def _joined(paths: list[Path]) -> str:

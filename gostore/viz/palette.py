@@ -30,6 +30,25 @@ TEXTURES: Final = 8
 """Number of node textures: none, plus seven patterns that the front end and the static image draw over a colour."""
 
 
+def _spread_hues(lightness: float) -> list[str]:
+    """Return colours whose hues are a golden angle apart, for the message types after the first eight."""
+    channels = (colorsys.hls_to_rgb(number * 137.5 / 360 % 1, lightness, 0.55) for number in range(8, 24))
+    return ["#" + "".join(f"{round(part * 255):02x}" for part in parts) for parts in channels]
+
+
+TYPE_COLORS: Final = {
+    "light": [
+        "#0072b2", "#00805e", "#a8478a", "#946400", "#6650c8", "#0e7f91", "#5f7a1a", "#66707a", *_spread_hues(0.36),
+    ],
+    "dark": [
+        "#56b4e9", "#2fc79b", "#e79bc6", "#f0b429", "#b3a1f0", "#5fd3e0", "#b7c973", "#a9b4bf", *_spread_hues(0.68),
+    ],
+}  # fmt: skip
+"""The colours of a protocol's message types in each theme, in the order in which the types first occur in the run. The
+debugger and the live view share them.
+"""
+
+
 def identities(count: int) -> list[tuple[str, int]]:
     """Return (colour, texture) for ``count`` nodes in launch order. The pairs repeat after 40 nodes."""
     return [(IDENTITIES[i % len(IDENTITIES)], i // len(IDENTITIES) % TEXTURES) for i in range(count)]

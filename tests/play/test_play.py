@@ -10,7 +10,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.play.player import Player
-from gostore.play.request_discovery import find_request_kinds
+from gostore.protocol.request_discovery import find_request_kinds
 
 
 class Turn:

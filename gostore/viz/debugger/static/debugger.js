@@ -270,8 +270,7 @@ class Debugger {
   }
 
   colorOf(type) {
-    const isDark = this.root.dataset.theme === "dark";
-    return TYPE_COLORS[this.root.dataset.theme][type] ?? `hsl(${(type * 137.5) % 360} 55% ${isDark ? 68 : 36}%)`;
+    return TYPE_COLORS[this.root.dataset.theme][type % TYPE_COLORS.light.length];
   }
 
   rowColor(row) {

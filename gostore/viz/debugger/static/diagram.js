@@ -3,10 +3,6 @@
 const ROW_HEIGHTS = [22, 16, 8, 4, 2, 1]; // the levels of zoom, in pixels
 const LABELLED_HEIGHT = 16;
 const NAMES_HEIGHT = 22;
-const TYPE_COLORS = {
-  light: ["#0072b2", "#00805e", "#a8478a", "#946400", "#6650c8", "#0e7f91", "#5f7a1a", "#66707a"],
-  dark: ["#56b4e9", "#2fc79b", "#e79bc6", "#f0b429", "#b3a1f0", "#5fd3e0", "#b7c973", "#a9b4bf"],
-};
 const BAND_OPACITY = { down: 0.3, paused: 0.2, network: 0.1, disk: 0.1, inside: 0.4 };
 
 // Size a canvas for the screen's resolution, clear it, and return its context.

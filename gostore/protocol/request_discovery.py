@@ -1,4 +1,4 @@
-"""Finds in a protocol's source the kinds of request that it handles, so that ``gs.play`` can offer them by default."""
+"""Finds in a protocol's source the kinds of request that it handles, which the game and the live view offer."""
 
 from __future__ import annotations
 
