@@ -133,7 +133,8 @@ def two_phase_states(managers: int) -> int:
 def measure(instance: Instance) -> Measurement:
     """Check ``instance`` in a new process. Raises :class:`Unavailable` unless its properties hold."""
     code = f"import {__name__} as bench; bench.{print_measurement.__name__}(sys.argv[1])"
-    measured = Measurement(*json.loads(_run(interpreter.command(code, json.dumps(instance)), instance.name)))
+    output = _run(interpreter.command(code, json.dumps(instance)), instance.name)
+    measured = Measurement(*json.loads(output.splitlines()[-1]))
     if instance.protocol == TWO_PHASE and not instance.symmetric:
         _require_states("GoStore", measured, instance.size)
     return measured

@@ -76,4 +76,4 @@ def _load(path: Path) -> list[float]:
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode:
         raise GoStoreError(f"the journal could not be loaded: {done.stderr[-500:]}")
-    return list(json.loads(done.stdout))
+    return list(json.loads(done.stdout.splitlines()[-1]))

@@ -113,9 +113,9 @@ def _running(code: str, method: str = "") -> Iterator[tuple[float, dict[str, Any
         stderr=subprocess.PIPE,
     )
     assert process.stdout is not None
-    line = process.stdout.readline()
+    line = next((line for line in process.stdout if line.startswith(b"{")), None)
     ready_s = time.perf_counter() - started_s
-    if not line.startswith(b"{"):
+    if line is None:
         _, errors = process.communicate(timeout=START_TIMEOUT_S)
         raise Unavailable(f"a benchmarked program did not start: {errors.decode(errors='replace').strip()[-500:]}")
     try:
@@ -167,4 +167,4 @@ def _time_import() -> float:
     completed = subprocess.run(
         [sys.executable, "-P", "-c", code], capture_output=True, text=True, check=True, timeout=START_TIMEOUT_S
     )
-    return float(completed.stdout)
+    return float(completed.stdout.splitlines()[-1])

@@ -26,8 +26,8 @@ NO_PROXY: Final = (("grpc.enable_http_proxy", 0),)
 def read_line(process: subprocess.Popen[str]) -> dict[str, Any]:
     """Read and parse the next JSON line from a process's output. Raises ``Unavailable`` if the process has exited."""
     assert process.stdout is not None
-    line = process.stdout.readline()
-    if not line.startswith("{"):
+    line = next((line for line in process.stdout if line.startswith("{")), None)
+    if line is None:
         raise Unavailable("a client process ended; see its output above")
     report: dict[str, Any] = json.loads(line)
     return report

@@ -33,7 +33,7 @@ from gostore.recovery.removed_marker import set_aside
 from gostore.system import interpreter, parent_death
 from gostore.system.process import signals
 from gostore.system.process.async_pipes import PipeWriter
-from gostore.system.process.children import start_supervised
+from gostore.system.process.children import skip_startup_output, start_supervised
 
 _CHILD = "from gostore.launch.spawned_node import main; main()"
 
@@ -97,6 +97,8 @@ class Spawner(Supervisor):
         assert process.stdout is not None
         # Do not read up to the end of the pipe: a fork of the node may hold it open.
         with process.stdout:
+            with suppress(EOFError):  # The node has exited, which is reported below.
+                skip_startup_output(process.stdout.read)
             if (line := process.stdout.readline(LINE_SIZE_BYTES_MAX)).endswith(b"\n"):
                 self._callbacks.put(partial(self._reported, node, line))
             self._callbacks.put(partial(self._exited, node, signals.exit_status(process.wait())))

@@ -15,7 +15,7 @@ from typing import Any
 
 from gostore.core.errors import GoStoreError, Unavailable, error_from_wire
 from gostore.system.process.async_pipes import ChildPipes, connect_pipes
-from gostore.system.process.children import ask_to_exit
+from gostore.system.process.children import START_MARK, ask_to_exit
 
 REQUEST_TIMEOUT_S = 30.0
 """The timeout of a request. Replies take milliseconds, except the first, which waits for all imports."""
@@ -50,6 +50,7 @@ class SupervisorClient:
         self._pipes: ChildPipes | None = None
         self._reading: asyncio.Task[None] | None = None
         self._closed = False
+        self._bad_output = ""
 
     async def open(self) -> None:
         """Connect to the pipes of the supervisor and start reading its output."""
@@ -128,10 +129,13 @@ class SupervisorClient:
 
     async def _read(self, pipes: ChildPipes) -> None:
         try:
-            while line := await pipes.reader.readline():
+            await pipes.reader.readuntil(START_MARK)
+            while (line := await pipes.reader.readline()).endswith(b"\n"):  # A killed supervisor may cut a line off.
                 self._take(json.loads(line))
-        except (OSError, ValueError):
-            pass  # The supervisor was killed in the middle of a line.
+        except (OSError, EOFError):
+            pass  # The supervisor has exited, and its log says why.
+        except (ValueError, asyncio.LimitOverrunError) as error:
+            self._bad_output = f" (its output could not be read: {error})"
         finally:
             pipes.close_output()
             pipes.close_input()
@@ -155,7 +159,7 @@ class SupervisorClient:
             self._on_event(message)
 
     def _gone(self) -> GoStoreError:
-        return Unavailable(f"the launcher process has ended, and all nodes with it{self.log_tail()}")
+        return Unavailable(f"the launcher process has ended, and all nodes with it{self._bad_output}{self.log_tail()}")
 
     def log_tail(self) -> str:
         lines = tail(self._log, LOG_TAIL_LINES)

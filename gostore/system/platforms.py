@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import os
 import sys
-from time import monotonic, perf_counter
+import time
+from functools import partial
 from typing import Final
 
 from gostore.core.errors import ConfigError
@@ -25,12 +26,20 @@ START_METHOD_VARIABLE: Final = "GOSTORE_START"
 _reported: set[str] = set()
 
 
+if sys.platform == "darwin":
+    # The event loop's clock continues while a Mac sleeps, and so does this one. `time.monotonic` stands still.
+    _clock = partial(time.clock_gettime, time.CLOCK_MONOTONIC_RAW)
+else:
+    # Before Python 3.13, `time.monotonic` has steps of 16 ms on Windows, which is longer than a message takes.
+    _clock = time.perf_counter if WINDOWS else time.monotonic
+
+
 def machine_time_s() -> float:
     """Return the seconds on a monotonic clock that all processes of this machine share, and that orders their events.
 
-    Before Python 3.13, ``time.monotonic`` has steps of 16 ms on Windows, which is longer than a message takes.
+    It advances at the rate of the event loop's clock.
     """
-    return perf_counter() if WINDOWS else monotonic()
+    return _clock()
 
 
 def start_method() -> str:

@@ -24,6 +24,7 @@ from typing import Any, Final, Generic, Self, TypeVar
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.system import interpreter, pipe_framing, stdlib_shadowing
 from gostore.system.files.input_limits import deep_values
+from gostore.system.process.children import private_streams, skip_startup_output
 from gostore.system.process.guarded_child import GuardedChild
 from gostore.system.process.signals import signal_name
 
@@ -31,6 +32,9 @@ BATCH_S: Final = 0.1
 """The target duration of one batch of jobs for a worker process, in seconds. Short jobs are sent together."""
 
 BATCH_MAX: Final = 200
+
+START_TIMEOUT_S: Final = 120.0
+"""How long Python may take to start in a worker process, in seconds. The setup function has no limit."""
 
 STOP_TIMEOUT_S: Final = 2.0
 
@@ -117,6 +121,7 @@ class Worker(Generic[Job, Result]):
         if self._stopped:  # stop() was called while the process was being created.
             process.kill()
         try:
+            skip_startup_output(lambda size: process.stdout.read(size, START_TIMEOUT_S))
             _send(process.stdin, (sys.path, stdlib_shadowing.shadowed_modules(), pickle.dumps(self._prepare)))
             _answer(process.stdout)
         except (EOFError, OSError, ValueError):
@@ -269,9 +274,10 @@ class Pool(Generic[Job, Result]):
 
 def serve() -> None:
     """Run the main loop of a worker process: execute jobs until the input is closed."""
-    questions, answers = os.fdopen(os.dup(0), "rb", 0), os.fdopen(os.dup(1), "wb", 0)
+    received, sent = private_streams()
+    questions, answers = os.fdopen(received, "rb", 0), os.fdopen(sent, "wb", 0)
     nothing = os.open(os.devnull, os.O_RDWR)
-    for number in (0, 1, 2):
+    for number in (1, 2):
         os.dup2(nothing, number)
     try:
         sys.path[:], taken, prepare = _receive(questions)

@@ -11,11 +11,13 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).parent))
 from gostore.launch.supervisor_start import start_supervisor
+from gostore.system.process.children import skip_startup_output
 
 directory, forks = Path(sys.argv[1]), sys.argv[2] == "True"
 zygote = start_supervisor(directory / "zygote.log", entry="trivial_node:main")
 assert zygote.stdin is not None
 assert zygote.stdout is not None
+skip_startup_output(zygote.stdout.read)
 
 
 def ask(**request: Any) -> None:

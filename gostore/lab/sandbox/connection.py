@@ -23,6 +23,7 @@ from gostore.lab.sandbox.confine import MEMORY_BYTES_MAX, MEMORY_IS_POLLED
 from gostore.lab.sandbox.reply_decoding import StudentError
 from gostore.lab.sandbox.search_path import package_folders
 from gostore.system import interpreter, pipe_framing
+from gostore.system.process.children import skip_startup_output
 from gostore.system.process.confinement import LOADER_VARIABLES
 from gostore.system.process.guarded_child import GuardedChild
 from gostore.system.process.signals import SIGKILL, signal_name
@@ -96,6 +97,7 @@ class SandboxConnection:
             raise _unavailable(f"did not start: {error}") from None
         try:
             setup = msgpack.packb({"folders": folders, "name": class_name}, unicode_errors="surrogateescape")
+            self._skip_startup_output()
             self.missing = msgpack.unpackb(self.exchange(setup))
         except (StudentError, ValueError) as error:
             self._child.kill()
@@ -126,12 +128,22 @@ class SandboxConnection:
         try:
             pipe_framing.send(self._write, question)
             return pipe_framing.receive_only(self._read, self._limits.answer_bytes)
-        except (EOFError, BrokenPipeError):
-            raise self._ended() from None
-        except ValueError as error:
-            raise StudentError(f"the student's process sent an answer that is too long: {error}") from None
-        except OSError as error:
-            raise _unavailable(f"cannot be reached: {error}") from None
+        except (EOFError, ValueError, OSError) as error:
+            raise self._explain(error) from None
+
+    def _skip_startup_output(self) -> None:
+        try:
+            skip_startup_output(self._read)
+        except (EOFError, OSError) as error:
+            raise self._explain(error) from None
+
+    def _explain(self, error: EOFError | ValueError | OSError) -> Exception:
+        """Return the exception to raise for an error on the pipes."""
+        if isinstance(error, EOFError | BrokenPipeError):
+            return self._ended()
+        if isinstance(error, ValueError):
+            return StudentError(f"the student's process sent an answer that is too long: {error}")
+        return _unavailable(f"cannot be reached: {error}")
 
     def kill(self) -> None:
         self._child.kill()

@@ -40,6 +40,7 @@ from gostore.protocol.state_observer import CallbackObserver, Observation
 from gostore.protocol.tasks import Wait
 from gostore.protocol.values import unpack
 from gostore.system import pipe_framing
+from gostore.system.process.children import private_streams
 from gostore.usercode.runtime.bounded_iterators import EndlessLoop
 from gostore.usercode.runtime.environment import ProtocolEnvironment
 from gostore.usercode.runtime.error_reports import failure_facts
@@ -383,9 +384,8 @@ def count_held_values(app: Any, coroutines: Iterable[Any] = ()) -> int:
 
 def main() -> None:
     # Move the grader's pipes off standard input and output, where the class would read or write them.
-    questions, answers = os.dup(0), os.dup(1)
+    questions, answers = private_streams()
     nothing = os.open(os.devnull, os.O_RDWR)
-    os.dup2(nothing, 0)
     os.dup2(nothing, 1)
     sys.stdin = open(os.devnull, encoding="utf-8")  # noqa: SIM115
     read, write = partial(os.read, questions), partial(os.write, answers)

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+import contextlib
 import io
 import os
 import subprocess
 import sys
-from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
     import socket
+
+START_MARK: Final = b"\0gostore\0"
+"""A child writes this before its first message. Earlier output is from Python's start, such as a ``sitecustomize``."""
+
+STARTUP_OUTPUT_BYTES_MAX: Final = 1 << 20
 
 
 def start_detached(
@@ -85,13 +91,34 @@ def private_streams() -> tuple[int, int]:
     """Move this process's standard input and output to new descriptors, and return these.
 
     A stray ``print`` then goes to standard error, and neither it nor a read can corrupt a protocol on the two pipes.
+    The parent must skip the output up to :data:`START_MARK`; see :func:`skip_startup_output`.
     """
     received, sent = os.dup(0), os.dup(1)
     nothing = os.open(os.devnull, os.O_RDWR)
     os.dup2(nothing, 0)
     os.dup2(2, 1)
     os.close(nothing)
+    with contextlib.suppress(OSError):  # The parent has exited, which the first read will show.
+        os.write(sent, START_MARK)
     return received, sent
+
+
+def skip_startup_output(read: Callable[[int], bytes | None]) -> None:
+    """Discard what a child has printed before it called :func:`private_streams`.
+
+    ``read(n)`` returns at most n bytes, no bytes at the end of the stream, or None after a timeout. Raises
+    ``EOFError``, ``TimeoutError``, or ``ValueError`` if the output does not end.
+    """
+    skipped = bytearray()
+    while not skipped.endswith(START_MARK):
+        byte = read(1)
+        if byte is None:
+            raise TimeoutError
+        if not byte:
+            raise EOFError
+        skipped += byte
+        if len(skipped) > STARTUP_OUTPUT_BYTES_MAX:
+            raise ValueError(f"Python printed more than {STARTUP_OUTPUT_BYTES_MAX:,} bytes at its start")
 
 
 def ask_to_exit(process: subprocess.Popen[bytes]) -> None:

@@ -43,7 +43,7 @@ if sys.platform == "win32":
         """Allow ``memory_bytes`` more memory and ``files`` open files. Return whether memory is now limited."""
         used_bytes = data_bytes() or 0
         try:
-            _jobs.append(Job(with_children=False))
+            _jobs.append(Job())  # A child that could leave the job would escape both limits.
             _jobs[-1].add(os.getpid())
             _jobs[-1].limit(memory_bytes=used_bytes + memory_bytes, processes=1)
         except OSError:

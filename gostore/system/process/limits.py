@@ -37,7 +37,7 @@ def data_bytes() -> int | None:
         import psutil
 
         usage = psutil.Process().memory_info()
-        return int(max(usage.private, usage.rss))
+        return int(max(usage.vms, usage.rss))  # On Windows, `vms` is the committed private memory.
     else:
         if sys.platform == "linux":
             with contextlib.suppress(OSError, IndexError), open("/proc/self/statm", "rb", buffering=0) as file:

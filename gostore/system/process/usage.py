@@ -48,7 +48,8 @@ def memory_bytes(pid: int | None = None) -> int | None:
 def peak_memory_bytes() -> int:
     """Return the largest resident memory that this process has had since it began to run its program, in bytes."""
     if sys.platform == "win32":
-        return _ask(os.getpid(), lambda process: int(process.memory_info().peak_wset)) or 0
+        usage = _ask(os.getpid(), lambda process: process.memory_info()._asdict()) or {}
+        return int(usage.get("peak_rss") or usage.get("peak_wset", 0))  # psutil 8 renames the field.
     elif sys.platform == "linux":  # Its getrusage would include the memory of the process that has started this one.
         with open("/proc/self/status", encoding="utf-8", errors="replace") as file:
             return next(int(line.split()[1]) for line in file if line.startswith("VmHWM:")) * 1024
@@ -63,8 +64,9 @@ def children() -> dict[int, list[int]]:
     import psutil
 
     by_parent: dict[int, list[int]] = {}
-    for process in psutil.process_iter(["ppid"]):
-        by_parent.setdefault(process.info["ppid"], []).append(process.pid)
+    for process in psutil.process_iter():
+        with contextlib.suppress(psutil.Error):  # It has exited meanwhile.
+            by_parent.setdefault(process.ppid(), []).append(process.pid)
     return by_parent
 
 
