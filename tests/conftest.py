@@ -99,5 +99,12 @@ def _in_turn(items: list[pytest.Item]) -> None:
     items.sort(key=lambda item: turn[item.path])
 
 
+@pytest.fixture
+def patient_snapshots(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let a snapshot wait for every running node. By default, it shows a slow node with its last known status."""
+    for module in ("store_cluster", "protocol_cluster"):
+        monkeypatch.setattr(f"gostore.testbed.{module}.STATUS_TIMEOUT_S", 120.0)
+
+
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--rewrite", action="store_true", help="write what golden scenarios print into their files")

@@ -118,6 +118,7 @@ def test_a_partition_is_seen_and_heals(cluster: Testbed) -> None:
     cluster.wait_settled_sync()
 
 
+@pytest.mark.usefixtures("patient_snapshots")
 def test_the_snapshot_holds_what_a_view_needs(cluster: Testbed) -> None:
     cluster.wait_settled_sync()
     snapshot = cluster.snapshot_sync()

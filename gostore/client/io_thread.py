@@ -46,6 +46,8 @@ class ClientThread:
         self._pid = os.getpid()
         self._started = threading.Event()
         self._loop: asyncio.AbstractEventLoop | None = None
+        self.finished_calls = 0
+        """The number of coroutines that other threads have run here."""
         self._thread = threading.Thread(target=self._main, name="gostore-client", daemon=True)
         self._thread.start()
 
@@ -60,6 +62,11 @@ class ClientThread:
     def usable(self) -> bool:
         """Whether the thread is running in this process. It is not in a forked child."""
         return self._pid == os.getpid() and self._thread.is_alive()
+
+    @property
+    def may_block(self) -> bool:
+        """Whether the calling thread may call :meth:`run_sync`."""
+        return self.usable and threading.current_thread() is not self._thread
 
     def _check(self, coroutine: Coroutine[Any, Any, Any]) -> None:
         """Raise :class:`Unavailable` in a forked child, which lacks the thread that would run the coroutine."""
@@ -89,6 +96,8 @@ class ClientThread:
         except asyncio.CancelledError as error:
             explain(error, getattr(coroutine, "__qualname__", "the call"))
             raise
+        finally:
+            self.finished_calls += 1
 
     def run_sync(self, coroutine: Coroutine[Any, Any, T], /) -> T:
         """Run a coroutine on the background loop and block until it finishes.
@@ -109,6 +118,7 @@ class ClientThread:
             self.loop.call_soon_threadsafe(waiting.cancel)
             explain(error, getattr(coroutine, "__qualname__", "the call"))
             raise
+        self.finished_calls += 1
         return waiting.result()
 
 

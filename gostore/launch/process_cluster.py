@@ -9,17 +9,19 @@ from __future__ import annotations
 
 import asyncio
 import secrets
+import shutil
 import weakref
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, Final, Self
 
 from gostore.client.cluster_file import read_record, write_record
 from gostore.client.connection import Connection, client_env
 from gostore.client.io_thread import client_thread
-from gostore.client.journal_receiver import JournalReceiver
 from gostore.client.nodes import NodeHandle, ProcessState
+from gostore.client.status.wait_conditions import Condition, Missing, Statuses
 from gostore.config import NodeConfig, merged
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, Timeout, Unavailable, error_from_wire
@@ -51,6 +53,12 @@ STOP_TIMEOUT_S: Final = 4.0
 They are then killed, which loses no acknowledged write.
 """
 
+LAST_EVENTS_TIMEOUT_S: Final = 1.0
+"""How long a node may take to send its buffered events before it is killed, paused or stopped, in seconds."""
+
+FULL_DISK_BYTES: Final = 1 << 20
+"""With less free space than this, the error for a node that did not start mentions the disk."""
+
 
 @dataclass(slots=True)
 class Process:
@@ -73,6 +81,10 @@ class Process:
     @property
     def address(self) -> Address:
         return Address(self.host, self.ports["tcp"], self.ports["udp"])
+
+
+_starting_nodes: ContextVar[Iterable[Process]] = ContextVar("starting_nodes", default=())
+"""The nodes for whose start the current task is waiting."""
 
 
 class ProcessClusterBase(Cluster):
@@ -244,6 +256,49 @@ class ProcessClusterBase(Cluster):
             await self._start_process(name, join, new=new and not self._born)
         await self._wait_started(list(self._processes.values()))
 
+    async def start(self) -> Self:
+        """Start the cluster and wait until it is ready. Raises :class:`ConfigError` or :class:`Timeout`."""
+        with self._starting(self._processes):
+            return await super().start()
+
+    async def _wait_added(self, name: str) -> None:
+        with self._starting([name]):
+            await super()._wait_added(name)
+
+    @contextmanager
+    def _starting(self, names: Iterable[str]) -> Iterator[None]:
+        """In this block, :meth:`wait_until` fails as soon as one of these nodes has died."""
+        processes = [self._processes[name] for name in names]
+        token = _starting_nodes.set(processes)
+        try:
+            yield
+        finally:
+            processes.clear()  # Tasks that were created in the block have inherited the list.
+            _starting_nodes.reset(token)
+
+    async def wait_until(self, condition: Condition, what: str, timeout_s: float) -> None:
+        """See :meth:`gostore.testbed.base.Cluster.wait_until`."""
+
+        def checked(statuses: Statuses) -> Missing:
+            for process in _starting_nodes.get():
+                if process.life is ProcessState.CRASHED:
+                    raise self._start_failure(process.name)
+            return condition(statuses)
+
+        await super().wait_until(checked, what, timeout_s)
+
+    def _start_failure(self, name: str) -> ConfigError:
+        advice = ""
+        with suppress(OSError):
+            if shutil.disk_usage(self._place.root).free < FULL_DISK_BYTES:
+                advice = f"; the disk of {self._place.root} is full, so free some space"
+        return ConfigError(f"{name} did not start: it {self.why_ended(name)}{advice}{self._log_end(name)}")
+
+    async def stop(self) -> None:
+        """Stop all nodes. Calling it again has no effect."""
+        await self._collect_events()
+        await super().stop()
+
     async def _convert_former(self) -> None:
         """Convert shards that earlier releases stored under the ``primary_backup`` replication policy to Raft logs."""
         from gostore.recovery.migrate_primary_backup import convert
@@ -264,7 +319,7 @@ class ProcessClusterBase(Cluster):
         self._record_faults(env, lambda: asyncio.get_running_loop().time())
         self.events.origin_s = asyncio.get_running_loop().time() - self._time()[0]
         connection = Connection(env, cluster=self.name, secret=self._secret, host=self._client_host())
-        connection.endpoint.register(JournalReceiver(self.events.deliver))
+        self._receive_events(connection)
         connection.is_usable = weak_callback(self._answers)
         await connection.open()
         return connection
@@ -290,16 +345,14 @@ class ProcessClusterBase(Cluster):
 
     async def _wait_started(self, processes: list[Process]) -> None:
         """Wait until each of these node processes reports that it is ready. Raises the first startup error."""
-        waiting = ""
-        try:
-            async with asyncio.timeout(self.start_timeout_s):
-                for process in processes:
-                    waiting = process.name
-                    assert process.started is not None
-                    await asyncio.shield(process.started)  # The timeout must not cancel the future itself.
-        except TimeoutError:
-            end = self._log_end(waiting)
-            raise Timeout(f"{waiting} does not answer {self.start_timeout_s:g} s after its start{end}") from None
+        reports = {process.name: process.started for process in processes if process.started is not None}
+        await asyncio.wait(reports.values(), timeout=self.start_timeout_s, return_when=asyncio.FIRST_EXCEPTION)
+        for report in reports.values():
+            if report.done():
+                report.result()
+        for name, report in reports.items():
+            if not report.done():
+                raise Timeout(f"{name} does not answer {self.start_timeout_s:g} s after its start{self._log_end(name)}")
 
     def _others(self, name: str) -> tuple[str, ...]:
         here = (str(other.address) for other in self._processes.values() if other.name != name)
@@ -368,6 +421,9 @@ class ProcessClusterBase(Cluster):
 
     async def _kill_node(self, name: str) -> None:
         process = self._processes[name]
+        await self._collect_events(name)
+        if not process.life.alive:
+            return  # It has exited meanwhile.
         process.life = ProcessState.KILLED
         await self._signal(process, signals.SIGKILL)
         await self._wait_ended(process)
@@ -404,8 +460,16 @@ class ProcessClusterBase(Cluster):
 
     async def _pause_node(self, name: str) -> None:
         process = self._processes[name]
-        process.life = ProcessState.PAUSED
+        await self._collect_events(name)
+        if process.life.alive:
+            process.life = ProcessState.PAUSED
         await self._signal(process, signals.SIGSTOP)
+
+    async def _collect_events(self, *names: str) -> None:
+        """Fetch the buffered events of nodes that are about to stop, because the user may have seen their effects."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(LAST_EVENTS_TIMEOUT_S):
+                await self.flush_events(*names)
 
     async def _resume_node(self, name: str) -> None:
         process = self._processes[name]
@@ -482,10 +546,8 @@ class ProcessClusterBase(Cluster):
         process.ended.set()
         if self._connection is not None:
             self._connection.ended(process.name)
-        why = self.why_ended(process.name)
-        self.events.ended(process.name, why)
-        end = self._log_end(process.name)
-        _settle(process.started, ConfigError(f"{process.name} did not start: it {why}{end}"))
+        self.events.ended(process.name, self.why_ended(process.name))
+        _settle(process.started, self._start_failure(process.name))
 
     def why_ended(self, name: str) -> str:
         process = self._processes[name]

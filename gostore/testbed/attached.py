@@ -8,12 +8,10 @@ such a testbed.
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from gostore.client.connection import Connection
-from gostore.client.journal_receiver import JournalReceiver
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.client.status.wait_conditions import successful_statuses
 from gostore.core.errors import GoStoreError, NotSupported
@@ -21,6 +19,7 @@ from gostore.core.events import Event
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.faults import Link, LinkFault
 from gostore.faults.injector import cover_new_nodes
+from gostore.system.platforms import machine_time_s
 from gostore.testbed.base import STATUS_TIMEOUT_S, WAIT_STATUS_TIMEOUT_S
 from gostore.testbed.store_cluster import Testbed
 from gostore.testbed.transport_faults import TransportFaults, send_link_faults
@@ -53,7 +52,7 @@ class AttachedCluster(Testbed):
     def __init__(self, name: str, runner: Runner, connection: Connection) -> None:
         super().__init__(name, runner)
         self._connection = connection
-        self._begun_s = time.monotonic()
+        self._begun_s = machine_time_s()
         self._begun_ms = connection.env.wall_ms()
         self._rest_ports: dict[str, int] = {}
         self._lives: dict[str, int] = {}
@@ -65,7 +64,7 @@ class AttachedCluster(Testbed):
         self._record_faults(connection.env, lambda: asyncio.get_running_loop().time(), "client")
         self.events.origin_s = asyncio.get_running_loop().time() - self._time()[0]
         self.faults = AttachedFaults(self, lambda name: self.process_state(name).answers)
-        connection.endpoint.register(JournalReceiver(self.events.deliver))
+        self._receive_events(connection)
 
     async def start(self) -> AttachedCluster:
         """Fetch the list of members and start collecting their events. Nodes that are down are skipped."""
@@ -213,4 +212,4 @@ class AttachedCluster(Testbed):
         return f"http://{address.shown_host}:{port}"
 
     def _time(self) -> tuple[float, int]:
-        return time.monotonic() - self._begun_s, self._begun_ms
+        return machine_time_s() - self._begun_s, self._begun_ms

@@ -40,7 +40,7 @@ from gostore.protocol.class_loading import Runnable
 from gostore.protocol.role_programs import RolePrograms
 from gostore.protocol.value_classes import ClassTable
 from gostore.recordings.recording import Recording
-from gostore.testbed.base import STATUS_TIMEOUT_S, Cluster, check_number
+from gostore.testbed.base import STATUS_TIMEOUT_S, WAIT_STATUS_TIMEOUT_S_MAX, Cluster, check_number
 from gostore.testbed.eventual_condition import ConditionWait
 from gostore.usercode.runtime.error_reports import line_below
 
@@ -252,6 +252,7 @@ class ProtocolCluster(Cluster):
 
         Only the latest :data:`DELIVERIES_KEPT_MAX` are kept.
         """
+        self.events.catch_up()
         kept = self._delivered.copy()
         return Deliveries(kept, self._delivered_total - len(kept), self)
 
@@ -289,7 +290,7 @@ class ProtocolCluster(Cluster):
 
     async def attributes(self) -> dict[str, dict[str, str]]:
         """Return the attributes of the user's protocol object on every node, as short strings."""
-        return attributes_in(successful_statuses(await self._ask_all("status", STATUS_TIMEOUT_S)))
+        return attributes_in(successful_statuses(await self._ask_all("status", WAIT_STATUS_TIMEOUT_S_MAX)))
 
     attributes_sync = sync_twin(attributes)
 

@@ -105,6 +105,8 @@ class Journal(SyncTwins):
         """For a user's protocol, returns the :class:`~gostore.testbed.state_history.StateHistory` of the run so far."""
         self.cluster: Callable[[], Any] = type(None)
         """Returns the cluster whose run the debugger can take over, or None."""
+        self.barrier: Callable[[int], None] | None = None
+        """In a real cluster, receives the number of events so far, and waits for those that the nodes still hold."""
 
     @property
     def attributes(self) -> list[Any]:
@@ -201,9 +203,15 @@ class Journal(SyncTwins):
 
     # queries
 
+    def catch_up(self) -> None:
+        """Wait for the events that real nodes have published but not sent yet. Every query does this first."""
+        if self.barrier is not None:
+            self.barrier(self._kept.arrived)
+
     @property
     def position(self) -> int:
         """The number of events that have arrived so far. Pass it as ``since`` to :meth:`wait_for`."""
+        self.catch_up()
         return self._kept.arrived
 
     @property
@@ -225,11 +233,13 @@ class Journal(SyncTwins):
         return min(self.position, self._kept.size_max)
 
     def __iter__(self) -> Iterator[Event]:
+        self.catch_up()
         return iter(self._kept.read())
 
     def recent(self, count: int = 20, *, kinds: Iterable[str] | None = None, node: str | None = None) -> list[Event]:
         """Return the last ``count`` events in order of arrival, oldest first."""
         wanted = _check_kinds(kinds)
+        self.catch_up()
         return self._kept.latest(count, lambda e: (wanted is None or e.kind in wanted) and node in (None, e.node))
 
     def of_kind(self, *kinds: str, node: str | None = None, where: Where | None = None) -> list[Event]:

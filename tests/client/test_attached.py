@@ -36,6 +36,7 @@ def test_it_has_what_a_testbed_has(cluster: Testbed, monkeypatch: pytest.MonkeyP
         heard = lambda events: any(event.kind == "fault" for event in events)  # noqa: E731
         cluster.wait_until_sync(lambda _: [] if heard(cluster.events) else [("n1", "silent")], "heard", 30)
     assert cluster.call_sync("n1", "admin", "links") == []  # its faults went with it
+    cluster.wait_settled_sync()
     monkeypatch.setenv("GOSTORE_SECRET", place._secret)
     result = CliRunner().invoke(main, ["status", "--at", at, "--json"])
     told = json.loads(result.stdout.splitlines()[-1])

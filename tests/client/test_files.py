@@ -24,6 +24,7 @@ from gostore.core.errors import (
 )
 from gostore.services.fs.filesystem import READ_SIZE_BYTES_MAX as READ_SIZE_BYTES
 from gostore.testbed import Testbed
+from tests.support.symlinks import can_create_symlinks
 
 pytestmark = pytest.mark.processes
 
@@ -97,7 +98,8 @@ def test_trees_go_there_and_back(cluster: Testbed, tmp_path: Path) -> None:
         file = source / f"d{number % 3}" / f"f{number}"
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_bytes(bytes([number]) * number * 1000)
-    (source / "link").symlink_to("nowhere")
+    if can_create_symlinks(tmp_path):
+        (source / "link").symlink_to("nowhere")
     size = sum(number * 1000 for number in range(30))
     assert cluster.fs.put_tree_sync(source, "/tree", in_flight=4) == {"files": 30, "bytes": size}
     assert cluster.fs.get_tree_sync("/tree", target, in_flight=4) == {"files": 30, "bytes": size}

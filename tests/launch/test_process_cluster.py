@@ -36,9 +36,8 @@ from gostore.launch import process_cluster
 from gostore.launch.cluster_dir import FILES
 from gostore.launch.process_cluster import ProcessCluster
 from gostore.launch.supervisor_client import SupervisorClient
-from gostore.system.platforms import start_method
 
-from .conftest import HERE, alive, living_fork, wait_gone
+from .conftest import GONE_TIMEOUT_S, HERE, alive, living_fork, wait_gone
 
 pytestmark = pytest.mark.processes
 
@@ -159,6 +158,7 @@ def test_restart_with_the_port_taken_takes_another(little: Little) -> None:
             assert cluster._processes["n2"].ports["tcp"] != port
 
 
+@pytest.mark.usefixtures("patient_snapshots")
 def test_pause_stops_answers_and_resume_brings_them_back(little: Little) -> None:
     with little(3) as cluster:
         cluster.nodes["n3"].pause_sync()
@@ -180,6 +180,7 @@ def test_a_crash_is_noticed_and_named_by_whoever_waits(little: Little) -> None:
     with little(3) as cluster:
         with pytest.raises(Forgotten, match="n2"):
             cluster.call_sync("n2", "admin", "exit", 9, timeout_s=30.0)
+        cluster.run(asyncio.wait_for(cluster._processes["n2"].ended.wait(), GONE_TIMEOUT_S))
         with pytest.raises(Timeout) as caught:
             cluster.wait_ready_sync(timeout_s=0.5)
         message = caught.value.message
@@ -210,11 +211,23 @@ def test_start_up_errors_are_one_clear_error(little: Little) -> None:
     assert caught.value.message == (
         "n2 did not start: it ended with status 9\nthe end of the log of n2:\n    n2 begins"
     )
-    timeout_s = 1 if start_method() == "fork" else 10  # The other nodes must have time to start.
-    with pytest.raises(
-        Timeout, match=rf"^n2 does not answer {timeout_s} s after its start\nthe end of the log of n2:\n    n2 begins"
-    ):
-        little(3, db={"shards": 15}, timeout_s=timeout_s).start_sync()
+
+
+def test_a_node_that_hangs_at_its_start_is_named(little: Little, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = little(3, db={"shards": 15}, timeout_s=0.1)
+    wait_started = cluster._wait_started
+
+    async def after_the_others(processes: list[Any]) -> None:
+        """Begin the timeout only when n2 hangs and the others are ready, however slow the machine is."""
+        async with asyncio.timeout(GONE_TIMEOUT_S):
+            await asyncio.gather(processes[0].started, processes[2].started)
+            while not cluster.log_of("n2", 1):  # noqa: ASYNC110 - a file has no event
+                await asyncio.sleep(0.01)
+        await wait_started(processes)
+
+    monkeypatch.setattr(cluster, "_wait_started", after_the_others)
+    with pytest.raises(Timeout, match=r"^n2 does not answer 0.1 s after its start\nthe end of .*n2:\n    n2 begins"):
+        cluster.start_sync()
 
 
 @pytest.mark.parametrize(
@@ -234,6 +247,18 @@ def test_start_up_errors_are_one_clear_error(little: Little) -> None:
 def test_bad_arguments_are_told_before_anything_runs(little: Little, arguments: dict, message: str) -> None:
     with pytest.raises(ConfigError, match=message):
         little(**arguments)
+
+
+def test_a_node_that_dies_before_it_is_online_ends_the_wait(little: Little, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A wait that ran into its timeout would raise ``Timeout`` instead."""
+    with pytest.raises(ConfigError, match=r"^n3 did not start: it ended with status 9\nthe end of the log of n3"):
+        little(3, db={"shards": 12}, timeout_s=300).start_sync()
+    monkeypatch.setattr(process_cluster, "FULL_DISK_BYTES", 1 << 62)
+    with (
+        little(2, db={"shards": 12}) as cluster,
+        pytest.raises(ConfigError, match="n3 did not start: it ended with status 9; the disk of .* is full"),
+    ):
+        cluster.add_node_sync()
 
 
 def test_a_directory_keeps_the_cluster(little: Little, tmp_path: Path) -> None:

@@ -18,7 +18,7 @@ def test_a_program_runs_in_real_processes() -> None:
     with gs.launch(2, protocol=gs.program([*NODE, "live"])) as cluster:
         assert cluster.ask_sync("n1", "echo", {"echo": "x"}) == {"type": "echo_ok", "echo": "x"}
         cluster.ask_sync("n1", "broadcast", {"message": 7})
-        cluster.events.wait_for_sync("recv", node="n2", timeout_s=60)
+        cluster.events.wait_for_sync("recv", node="n2", since=0, timeout_s=60)
         assert cluster.ask_sync("n2", "read")["messages"] == [7]
         place = Path(cluster.ask_sync("n1", "where")["directory"])
         (place / "kept").write_text("x")

@@ -61,6 +61,7 @@ def cluster() -> Iterator[Any]:
         yield cluster
 
 
+@pytest.mark.usefixtures("patient_snapshots")
 def test_requests_deliveries_and_figures(cluster: Any) -> None:
     assert cluster.ask_sync("n1", "add", 2) == (2, 1)
     cluster.events.wait_for_sync("deliver", node="n2", since=0)

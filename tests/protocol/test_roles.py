@@ -61,7 +61,7 @@ def roles(ack: Ack = Ack.ALL, **parameters: Any) -> dict[str, Any]:
 WRITE_THEN_READ = {"alice": [("client", "write", 1), ("server2", "read")]}
 
 
-@pytest.mark.parametrize("world", [gs.simulate, gs.launch])
+@pytest.mark.parametrize("world", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
 def test_nodes_get_names_classes_and_parameters(world: Any) -> None:
     with world(roles(initial=Store({Ack.ALL}))) as cluster:
         assert list(cluster.nodes) == ["server1", "server2", "client"]
@@ -121,7 +121,7 @@ def test_another_class_for_one_node_inherits_its_parameters() -> None:
         assert cluster.ask_sync("server2", "read") == ("stuck", 8, ("client",))
 
 
-@pytest.mark.parametrize("world", [gs.simulate, gs.launch])
+@pytest.mark.parametrize("world", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
 def test_a_role_receives_the_classes_that_only_another_role_names(world: Any) -> None:
     factor = 2
 

@@ -226,7 +226,7 @@ class Register:
         self.me.deliver(message)
 
 
-@pytest.mark.parametrize("world", [gs.simulate, gs.launch])
+@pytest.mark.parametrize("world", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
 def test_classes_that_only_the_client_has_pass_through_a_protocol(world: Any, tmp_path: Path) -> None:
     @dataclass(frozen=True)
     class Order:
@@ -307,7 +307,7 @@ def local_protocol() -> tuple[Any, ...]:
     return Voter, Vote, Phase
 
 
-@pytest.mark.parametrize("world", [gs.simulate, gs.launch])
+@pytest.mark.parametrize("world", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
 def test_local_classes_in_a_run_and_in_its_replay(world: Any) -> None:
     voter, vote, phase = local_protocol()
     with world(2, protocol=voter) as cluster:
@@ -368,7 +368,7 @@ def test_a_class_with_state_is_not_shared_between_nodes() -> None:
     assert (Ticket.issued, Log.lines) == (0, [])
 
 
-@pytest.mark.parametrize("world", [gs.simulate, gs.launch])
+@pytest.mark.parametrize("world", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
 def test_classes_of_one_name_in_two_modules(world: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     prefix = world.__name__.rpartition(".")[2]
     for name in ("one", "two", "late"):
@@ -433,7 +433,7 @@ class Chain:
         self.me.deliver(message)
 
 
-@pytest.mark.parametrize("world", [gs.simulate, gs.launch])
+@pytest.mark.parametrize("world", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
 def test_the_nesting_limit_in_a_run(world: Any, tmp_path: Path) -> None:
     with world(2, protocol=Chain) as cluster:
         for kind in ("list", "tuple", "dict", "typed"):

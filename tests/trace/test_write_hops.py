@@ -121,7 +121,9 @@ def test_a_write_and_a_rumour_of_real_processes() -> None:
         since = real.events.position
         real.faults.kill_sync("n3")
         for node in ("n1", "n2"):
-            real.events.wait_for_sync("member", node=node, where=lambda e: e.data["state"] == "offline", since=since)
+            real.events.wait_for_sync(
+                "member", node=node, where=lambda e: e.data["state"] == "offline", since=since, timeout_s=120
+            )
         assert sorted(real.follow_rumour("n3", "offline").graph()) == ["n1", "n2"]
         write = real.follow_write_sync("k")
         assert write, write

@@ -105,9 +105,9 @@ class Feed:
         self._some = asyncio.Event()
         self._urgent = asyncio.Event()
         self._reader = ""
-        self.empty = asyncio.Event()
-        """An event that is set while the journal has acknowledged all buffered events."""
-        self.empty.set()
+        self._flushing = asyncio.Event()
+        """Set by :meth:`flush` to cut the pause between two batches short."""
+        self._acknowledged = asyncio.Event()
         if message_rate == 0:
             categories = [category for category in categories if category != "message"]
         self._unsubscribe: Callable[[], None] = env.events.subscribe(self._on_event, categories)
@@ -121,6 +121,17 @@ class Feed:
 
     def close(self) -> None:
         self._unsubscribe()
+        self._buffer.clear()
+        self._acknowledged.set()
+
+    async def flush(self) -> None:
+        """Send the events that are buffered now without delay, and wait until they are acknowledged or dropped."""
+        last = self._upto
+        while self._buffer and self._buffer[0].seq <= last:
+            self._urgent.set()
+            self._flushing.set()
+            self._acknowledged.clear()
+            await self._acknowledged.wait()
 
     def _on_event(self, event: Event) -> None:
         self._upto = event.seq
@@ -139,7 +150,6 @@ class Feed:
         self._some.set()
         if len(self._buffer) >= BATCH_EVENTS_MAX:
             self._urgent.set()
-        self.empty.clear()
 
     def _own(self, event: Event) -> bool:
         """Return whether a message event was caused by sending events to their remote collector (the journal), or by
@@ -175,10 +185,9 @@ class Feed:
                 await self._some.wait()
                 heard_s = loop.time()  # idle time does not count as unresponsive
             if not self._urgent.is_set():
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(MESSAGES_PATIENCE * BATCH_INTERVAL_S):
-                        await self._urgent.wait()
+                await _wait_at_most(self._urgent, MESSAGES_PATIENCE * BATCH_INTERVAL_S)
             self._urgent.clear()
+            self._flushing.clear()
             batch = [self._buffer[i] for i in range(min(BATCH_EVENTS_MAX, len(self._buffer)))]
             whole = len(batch) == len(self._buffer)
             after, upto = self._after, self._upto if whole else batch[-1].seq
@@ -190,7 +199,7 @@ class Feed:
                 self._sampled += sampled
                 pause_s = min(2 * pause_s, PAUSE_S_MAX)
                 await asyncio.sleep(pause_s)
-            await asyncio.sleep(BATCH_INTERVAL_S if whole else 0)
+            await _wait_at_most(self._flushing, BATCH_INTERVAL_S if whole else 0)
         self.close()
 
     async def _deliver(self, after: int, upto: int, sampled: int, batch: list[Event]) -> bool:
@@ -213,4 +222,10 @@ class Feed:
         self._after = max(self._after, upto)
         if not self._buffer:
             self._some.clear()
-            self.empty.set()
+        self._acknowledged.set()
+
+
+async def _wait_at_most(event: asyncio.Event, timeout_s: float) -> None:
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(timeout_s):
+            await event.wait()

@@ -59,6 +59,14 @@ class ControlService:
     async def unsubscribe(self, call: Call, subscription: str) -> None:
         self._end_feed((call.source, subscription))
 
+    @remote
+    async def flush_events(self, call: Call) -> None:
+        """Send the caller's buffered events at once, and reply when it has acknowledged them."""
+        async with asyncio.timeout_at(call.deadline_s):
+            for (subscriber, _), (feed, _) in list(self._feeds.items()):
+                if subscriber == call.source:
+                    await feed.flush()
+
     async def delivered(self, timeout_s: float) -> None:
         """Wait until every event subscriber has acknowledged all of this node's events so far, but at most
         ``timeout_s`` seconds.
@@ -66,7 +74,7 @@ class ControlService:
         try:
             async with asyncio.timeout(timeout_s):
                 for feed, _ in list(self._feeds.values()):
-                    await feed.empty.wait()
+                    await feed.flush()
         except TimeoutError:
             return  # an unresponsive subscriber must not prevent the node from stopping
 

@@ -1,0 +1,70 @@
+"""Keeps the journal of a real cluster from lagging behind what its user has already observed.
+
+Nodes send their events in batches, so a reply can reach the user before the events that preceded it. A query of the
+journal therefore first asks every running node to *flush*: to send its buffered events and wait for their
+acknowledgement. The query then sees every event that happened before it began.
+
+The flush is skipped if the user can have observed nothing since the last one, that is, if no call on the client thread
+has finished and no event has arrived. A loop over queries therefore costs no round trips.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import weakref
+from collections.abc import Callable, Container
+from typing import Final
+
+from gostore.client.connection import Connection
+from gostore.client.io_thread import ClientThread
+from gostore.core.errors import GoStoreError
+
+WAIT_S: Final = 5.0
+"""How long a query waits for the nodes, in seconds. It does not wait again for a node that has not answered yet."""
+
+
+class EventBarrier:
+    """Flushes the events of a real cluster's nodes. ``running`` is the cluster's method that lists those nodes."""
+
+    def __init__(self, thread: ClientThread, connection: Connection, running: Callable[[], list[str]]) -> None:
+        self._thread = thread
+        self._connection = weakref.ref(connection)  # The journal holds this object, and may outlive the cluster.
+        self._running = weakref.WeakMethod(running)
+        self._flushed_at = (-1, -1)
+        self._overdue: dict[str, asyncio.Task[None]] = {}
+
+    def catch_up(self, position: int) -> None:
+        """Block until all earlier events have arrived. ``position`` is the number of events in the journal.
+
+        It does nothing on the client thread, which receives the events and so cannot wait for them.
+        """
+        if not self._thread.may_block or self._flushed_at == (self._thread.finished_calls, position):
+            return
+        calls = self._thread.finished_calls
+        self._thread.run_sync(self.flush())
+        self._flushed_at = calls + 1, position
+
+    async def flush(self, names: Container[str] | None = None) -> None:
+        """Wait for the buffered events of these nodes, by default of all that are running."""
+        connection, running = self._connection(), self._running()
+        if connection is None or running is None:
+            return
+        self._overdue = {name: task for name, task in self._overdue.items() if not task.done()}
+        wanted = [name for name in running() if name not in self._overdue and (names is None or name in names)]
+        tasks = {name: connection.env.tasks.start(_flush(connection, name), name=f"flush {name}") for name in wanted}
+        if tasks:
+            await asyncio.wait(tasks.values(), timeout=WAIT_S)
+        for name, task in tasks.items():
+            if not task.done():
+                self._overdue[name] = task
+                connection.env.log.warning(
+                    "%s has not answered for %g s; its latest events may be missing", name, WAIT_S
+                )
+
+
+async def _flush(connection: Connection, name: str) -> None:
+    try:
+        await connection.call_node(name, "admin", "flush_events")
+    except GoStoreError as error:
+        # The journal records a gap for a node that has exited. A node of an earlier release cannot flush.
+        connection.env.log.debug("%s did not flush its events: %s", name, error)
