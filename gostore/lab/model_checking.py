@@ -4,6 +4,7 @@ A search earns its points only if it has judged the class:
 
 * A complete search without a violation earns them.
 * A search that stops at the lab's limit has judged a bounded part. It earns them, and the result says how far it got.
+* If this version of Python hides the state of suspended callbacks, a short search earns them, and the result says why.
 * A violation that a simulation reproduces fails the check.
 * A class that cannot be model-checked, a counterexample that cannot be replayed and a vacuous search earn nothing. The
   check goes on nevertheless, because a violation that it finds later is more useful to the student.
@@ -23,6 +24,7 @@ from gostore.check.user_properties import Replied
 from gostore.core.errors import BadRequest, GoStoreError, PolicyError
 from gostore.core.plural import plural
 from gostore.explore.diagnosis.turning_point import TurningPoint
+from gostore.explore.model import frame_state
 from gostore.explore.model.monitors import WAITS
 from gostore.explore.report import INTERRUPTED
 from gostore.explore.result import Exploration
@@ -39,6 +41,9 @@ UNLIMITED_S: Final = 1e9
 
 FUTURES_MAX: Final = 5_000
 """The number of global states explored to find the step after which a violation was unavoidable."""
+
+UNMERGED_STATES_MAX: Final = 1_000
+"""The limit of a search on a Python that hides the state of suspended callbacks. There, every step runs a callback."""
 
 NOT_SEARCHABLE: Final = "Replace that value with plain data, such as numbers, lists and instances of your own classes."
 
@@ -66,7 +71,10 @@ def model_check(
     try:
         with_class = spec.replace(protocol=subject.program())
         with subject.on_one_cpu():
-            result = search(with_class, start=start, worlds_max=worlds_max, limit_s=UNLIMITED_S, **options)
+            run = partial(search, with_class, start=start, limit_s=UNLIMITED_S, **options)
+            result = None if frame_state.is_readable() else run(worlds_max=min(worlds_max, UNMERGED_STATES_MAX))
+            if result is None or not result.unidentified:
+                result = run(worlds_max=worlds_max)
     except PolicyError as error:
         # Random runs restart the nodes that they crash.
         _refuse_class(
@@ -107,6 +115,10 @@ def _account_for_gaps(subject: ProtocolSubject, spec: Specification, result: Exp
 
     An incomplete evaluation of agreement is only recorded as a gap, and costs no points.
     """
+    if result.unidentified and not frame_state.is_readable():
+        gap = f"a search covered only {result.worlds:,} states, because {result.unidentified}; this costs no points"
+        subject.evidence += CheckEvidence(gaps=(gap,))
+        return
     if result.unidentified:  # the search has spent its limit on repetitions
         subject.withhold_points(f"{NOT_JUDGED}: {result.unidentified}", NOT_SEARCHABLE)
         return

@@ -2,7 +2,9 @@
 
 Python exposes the position (``f_lasti``) and the variables, but not the stack, which holds the iterators of ``for``
 loops and the operands of an unfinished expression. ``gc.get_referents`` lists both variables and stack, after the
-frame's function and code. That layout belongs to CPython, so :func:`is_readable` tests it before it is trusted.
+frame's function and code. Since Python 3.15, a loop over a list, tuple or string keeps an index on the stack instead of
+an iterator; that index is not an object, so it is read from the frame's memory. These layouts belong to CPython, so
+:func:`is_readable` tests them before they are trusted.
 
 A variable that no path of the code reads again is *dead*, and is left out. Otherwise the replies of a finished phase
 would keep states apart that behave alike, which a class with callbacks avoids by overwriting its attributes.
@@ -10,10 +12,13 @@ would keep states apart that behave alike, which a class with callbacks avoids b
 
 from __future__ import annotations
 
+import ctypes
 import dis
 import functools
 import gc
 import operator
+import struct
+import sys
 from collections.abc import Iterator, Mapping
 from types import AsyncGeneratorType, CodeType, CoroutineType, FrameType, FunctionType, GeneratorType
 from typing import Any, Final, NamedTuple
@@ -30,8 +35,17 @@ _NO_FALL_THROUGH: Final = frozenset({
 })  # fmt: skip
 
 
+_HAS_LOOP_INDEXES: Final = sys.version_info >= (3, 15)
+
+_INTEGER_TAG: Final = 0b11
+"""The two lowest bits of a stack slot that holds an integer instead of a reference."""
+
+
 class UnreadableFrame(Exception):
     """Raised if this Python does not expose the whole state of a frame."""
+
+    def __str__(self) -> str:
+        return f"has state that Python {sys.version.split()[0]} hides"
 
 
 class FrameState(NamedTuple):
@@ -78,9 +92,28 @@ def _read(owner: Any) -> FrameState | None:
     live, dead, rest = _sort_slots(code, frame.f_lasti, variables, slots[first + 1 :])
     if len(rest) > 1 and rest[-1] is None and rest[-2] is not None and rest[-2] is getattr(owner, "cr_await", None):
         rest.pop()  # the slot for the current exception is None once one has been handled, and absent before
+    if _HAS_LOOP_INDEXES:
+        rest.append(_stack_integers(owner))
     if type(variables) is dict and _INTROSPECTION.isdisjoint(code.co_names):
         variables.clear()  # before Python 3.13 this is a snapshot, which would keep the values alive
     return FrameState(code, frame.f_lasti, live, dead, rest)
+
+
+def _stack_integers(owner: Any) -> tuple[int, ...]:
+    """Return the integers on the stack of a suspended frame, such as the indexes of its loops.
+
+    The frame lies inside its owner: a header, then one word for each slot. The header's only pointer to the slots is
+    the top of the stack.
+    """
+    word_bytes = struct.calcsize("P")
+    start, end = id(owner) + type(owner).__basicsize__, id(owner) + owner.__sizeof__()
+    words = memoryview(ctypes.string_at(id(owner), end - id(owner))).cast("P").tolist()
+    header_words = type(owner).__basicsize__ // word_bytes
+    tops = [word for word in words[:header_words] if start <= word <= end]
+    if len(tops) != 1:
+        raise UnreadableFrame
+    slots = words[header_words : (tops[0] - id(owner)) // word_bytes]
+    return tuple(slot >> 2 for slot in slots if slot & _INTEGER_TAG == _INTEGER_TAG)
 
 
 def _sort_slots(
@@ -160,15 +193,21 @@ def is_readable() -> bool:
         for _ in (0, 0, 0):
             yield [operand, (yield), kept]
 
+    def shows_progress(rest: list[Any], started: int) -> bool:
+        if _HAS_LOOP_INDEXES:
+            return (0, 0, 0) in rest and rest[-1] == (started,)
+        return any(type(value) is type(iter(())) and operator.length_hint(value) == 3 - started for value in rest)
+
     generator = probe(variable)
-    next(generator)
-    try:
-        state = _read(generator)
-    except UnreadableFrame:
-        return False
-    return (
-        state is not None
-        and state.live == [("kept", variable)]
-        and any(value is operand for value in state.rest)
-        and any(type(value) is type(iter(())) and operator.length_hint(value) == 2 for value in state.rest)
-    )
+    for iterations in (1, 2):
+        next(generator)
+        try:
+            state = _read(generator)
+        except UnreadableFrame:
+            return False
+        if state is None or state.live != [("kept", variable)] or not any(value is operand for value in state.rest):
+            return False
+        if not shows_progress(state.rest, iterations):
+            return False
+        next(generator)
+    return True
