@@ -23,7 +23,7 @@ PAGES = [*sorted(ROOT.glob("*.md")), *sorted(ROOT.glob("docs/*.md"))]
 MATERIALS = sorted([*ROOT.glob("labs/*/README.md"), *ROOT.glob("labs/*/*.ipynb"), *ROOT.glob("notebooks/*.ipynb")])
 
 QUICK = ("README.md", "calls.md", "protocols.md", "simulation.md")
-"""The pages whose examples ``make test`` runs. ``make slow`` runs those of all other pages."""
+"""The pages whose examples ``make test-all`` runs. ``make slow`` runs those of all other pages."""
 
 SHELL = """
 set -euo pipefail
@@ -58,6 +58,8 @@ async def run_examples(examples: list[Example], folder: Path) -> None:
         for example in sorted(examples, key=lambda example: example.language != "python"):
             if example.language == "python":
                 output = await run_cell(example.code, names, folder / f"line_{example.line}.py")
+            elif sys.platform == "win32":  # The shell blocks are for a POSIX shell.
+                break
             else:
                 output = await asyncio.to_thread(run_shell, example.code, folder)
             assert example.matches(output), f"the block in line {example.line} has another output:\n{output}"

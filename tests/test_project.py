@@ -108,12 +108,6 @@ def test_what_a_test_defines_it_uses() -> None:
     assert unused == []
 
 
-def test_the_tests_for_other_pythons_exist() -> None:
-    named = re.findall(r"\btests/[\w/.]+", (ROOT / ".ci" / "pythons").read_text(encoding="utf-8"))
-    assert len(named) > 3
-    assert [path for path in named if not (ROOT / path).exists()] == []
-
-
 def test_the_container_file_copies_what_the_package_is_built_of() -> None:
     copied = re.findall(r"^COPY (.+) /src/", (ROOT / "docs" / "container" / "Dockerfile").read_text(), re.M)
     wheel = PYPROJECT["tool"]["hatch"]["build"]["targets"]["wheel"]

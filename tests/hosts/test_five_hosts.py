@@ -1,6 +1,6 @@
 """Five hosts: a small MTU that nobody is told of, a client behind a firewall, a cut cable, a dead member.
 
-Slow: `make test` of an ordinary user leaves it out, and could not run it; `.ci/run` does, as root.
+Slow: `make test-all` of an ordinary user leaves it out, and could not run it; `.ci/run` does, as root.
 """
 
 from __future__ import annotations

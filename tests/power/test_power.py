@@ -24,7 +24,7 @@ MORE_SEEDS = 40
 
 
 QUICK = 20
-"""Each so many-th bug is hunted in `make test`, all of them in `make slow`."""
+"""Each so many-th bug is hunted in `make test-all`, all of them in `make slow`."""
 
 
 @pytest.mark.parametrize(

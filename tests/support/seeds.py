@@ -28,7 +28,7 @@ def of_this_commit(count: int = COUNT) -> list[int]:
 def a_third_of(cases: int | Iterable[Any]) -> list[Any]:
     """Parameters of a test; a number stands for so many seeds.
 
-    ``make test`` runs a third of them, another one for each commit, and ``make slow`` the rest.
+    ``make test-all`` runs a third of them, another one for each commit, and ``make slow`` the rest.
     """
     third = of_this_commit(1)[0] % 3
     return [

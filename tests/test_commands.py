@@ -1,0 +1,55 @@
+"""CI runs every documented command, and the lists of tests that these commands read are current."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parent.parent
+
+
+def read(name):
+    return (ROOT / name).read_text(encoding="utf-8")
+
+
+def commands_in(text):
+    """Return the make targets and the tasks of run.py that a text names, such as ``make test`` and ``run.py demo``."""
+    targets = set(re.search(r"^\.PHONY:((?:.*\\\n)*.*)", read("Makefile"), re.M)[1].split())
+    calls = re.findall(r"\bmake((?: +[\w=./-]+)+)", text)
+    made = {f"make {word}" for call in calls for word in call.split() if word in targets}
+    return made | set(re.findall(r"\brun\.py \w+", text))
+
+
+DOCUMENTED = {
+    "README": " ; ".join(re.findall(r"`([^`\n]+)`", read("README.md"))),
+    "help": " ; ".join(re.findall(r"@echo '(make [\w-]+)  ", read("Makefile"))),
+    "workflow": " ; ".join(re.findall(r"- run: (.*)", read(".github/workflows/tests.yml"))),
+}
+
+
+@pytest.mark.parametrize("source", DOCUMENTED)
+def test_ci_runs_every_documented_command(source):
+    scripts = re.sub(r"#.*", "", read(".ci/run") + read(".ci/commands"))
+    documented = commands_in(DOCUMENTED[source])
+    assert len(documented) >= 4
+    assert len(documented) == len(set(re.findall(r"(?:make|run\.py) [\w-]+", DOCUMENTED[source]))), "an unknown target"
+    assert documented - commands_in(scripts) == set()
+    assert ".ci/commands" in scripts
+
+
+@pytest.mark.parametrize("name", ["tests/quick_tests.txt", "tests/platforms/portable_tests.txt", ".ci/pythons"])
+def test_every_listed_test_exists(name):
+    entries = re.findall(r"\b((?:tests|notebooks|labs)/[\w/.]+)(?:::(\w+))?", read(name))
+    assert len(entries) > 3
+    for path, function in entries:
+        assert (ROOT / path).exists(), path
+        assert not function or f"def {function}(" in read(path), function
+
+
+def test_the_quick_tests_cover_every_package():
+    packages = {file.parent.relative_to(ROOT / "gostore") for file in ROOT.glob("gostore/*/__init__.py")}
+    packages |= {file.parent.relative_to(ROOT / "gostore") for file in ROOT.glob("gostore/services/*/__init__.py")}
+    entries = [Path(line) for line in read("tests/quick_tests.txt").split()]
+    for package in packages:
+        places = {Path("tests", package), Path("tests", f"test_{package.name}.py")}
+        assert any(entry.is_relative_to(place) for entry in entries for place in places), package
