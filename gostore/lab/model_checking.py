@@ -116,7 +116,7 @@ def _account_for_gaps(subject: ProtocolSubject, spec: Specification, result: Exp
     An incomplete evaluation of agreement is only recorded as a gap, and costs no points.
     """
     if result.unidentified and not frame_state.is_readable():
-        gap = f"a search covered only {result.worlds:,} states, because {result.unidentified}; this costs no points"
+        gap = f"a search was cut short at no cost in points: a suspended callback {frame_state.UnreadableFrame()}"
         subject.evidence += CheckEvidence(gaps=(gap,))
         return
     if result.unidentified:  # the search has spent its limit on repetitions

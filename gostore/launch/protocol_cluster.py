@@ -259,7 +259,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         except Timeout:
             raise self._unanswered(node, kind, timeout_s) from None
         except (Forgotten, Unavailable, Unreachable) as error:
-            cause = error.message if self.life_of(node).alive else f"{node} {self.why_ended(node)}"
+            cause = error.message if self.process_state(node).alive else f"{node} {self.why_ended(node)}"
             why = self._failure_of(node) or cause
             raise Unavailable(f"no answer to {kind}: {why}", definite=error.definite) from None
         ok = answer.value

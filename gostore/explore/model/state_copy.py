@@ -376,7 +376,9 @@ class _Keys:
             parts = (*state.live, *state.rest, *dead)
             return code.co_qualname, code.co_firstlineno, code.co_linetable, state.position, self.of(parts, depth)
         except (UnreadableFrame, UncomparableValue) as error:
-            what = f"holds a {error.kind}" if isinstance(error, UncomparableValue) else str(error)
+            what = (
+                f"holds a {error.kind}" if isinstance(error, UncomparableValue) else "has hidden state in this Python"
+            )
             self._frames.note_unidentified(f"{owner.__qualname__} {what}")
             return None
 
