@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -14,9 +14,18 @@ from gostore.check.history_answers import check_history, prepare_history
 from gostore.check.inconclusive_reasons import why_nodes_failed, why_nothing_completed
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.linearizability.search import STEPS_MAX
-from gostore.check.predicates import Predicate, invariant_violation, name_of, open_predicate, satisfies
+from gostore.check.predicates import (
+    Invariant,
+    Invariants,
+    Predicate,
+    SkippedState,
+    invariant_violation,
+    name_of,
+    open_predicate,
+    satisfies,
+)
 from gostore.check.result import CheckResult, inconclusive
-from gostore.check.specification import Specification
+from gostore.check.specification import Specification, specification_of
 from gostore.check.user_properties import Replied, as_calls, delivered, replied
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
@@ -82,9 +91,8 @@ def check(
     answers = []
     if spec.check is not None or not (is_spec or spec.always is not None):
         answers.append(_check_observations(source, run, spec, strict, steps_max))
-    if spec.always is not None:
-        answer = _check_invariant(run, spec.always, spec.invariant_name)
-        answers.append(replace(answer, properties=(f"invariant {spec.invariant_name}",)))
+    for function in spec.invariants:
+        answers.append(replace(_check_invariant(run, function), properties=(f"invariant {name_of(function)}",)))
     answers += [_check_predicate(run, *one, spec.names) for one in spec.predicates.items()]
     answer = _combined(answers or [inconclusive("the specification has no property")])
     if answer.outcome != VIOLATED and (failed := why_nodes_failed(_failures(source, run))):
@@ -111,9 +119,7 @@ def _specification(
             f"peek = {model.peek!r}: gs.check sends no requests, because they would change the run that it checks; use "
             "gs.explore or gs.replay, or leave out the invariant with spec.replace(always=None, peek=None)"
         )
-    spec = model if kinds is None else model.replace(kinds=kinds)
-    spec = spec if consistency is None else spec.replace(consistency=consistency)
-    return spec if initial is FROM_HISTORY else spec.replace(initial=initial)
+    return specification_of(model, kinds=kinds, consistency=consistency, initial=initial)
 
 
 def _failures(source: Any, run: Any) -> Sequence[str]:
@@ -176,18 +182,15 @@ def _check_predicate(run: Any, argument: str, predicate: Predicate, names: Seque
     return replace(inconclusive(open_predicate(argument, predicate)), checked=checked, properties=checked.properties)
 
 
-def _check_invariant(run: Any, function: Callable[[Any], object], name: str) -> CheckResult:
+def _check_invariant(run: Any, function: Invariant) -> CheckResult:
+    name, skipped = name_of(function), list[SkippedState]()
     apps = getattr(run, "running_instances", run.instances)()
     seen = {"nodes": len(apps)}
     if not apps:
         return inconclusive("no node is running, so the invariant was not evaluated", seen)
-    try:
-        violation = invariant_violation(function, apps)
-    except AssertionError as error:
-        violation = str(error) or "an assertion failed"
-    except KeyError as error:
-        if not any(node in error.args and node not in apps for node in getattr(run, "nodes", ())):
-            raise
-        return inconclusive(f"the invariant needs {error.args[0]}, which is not running", seen)
+    invariant = Invariants([function], getattr(run, "nodes", ()), skipped.append)
+    violation = invariant.violation(apps, run.messages_in_flight() if invariant.reads_messages else None)
+    if skipped:
+        return inconclusive(str(skipped[0]), seen)
     checked = CheckCoverage((name,), seen=seen)
     return CheckResult("not" if violation else "fine", violation or _PRESENT_STATE, checked=checked)

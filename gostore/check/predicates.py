@@ -1,4 +1,6 @@
-"""Evaluates a user's invariant (``always``) or predicate (``sometimes``, ``eventually``, ``prune``) over the nodes.
+"""Evaluates a user's invariants (``always``) and predicates (``sometimes``, ``eventually``, ``prune``) over the nodes.
+
+Every engine calls :class:`Invariants` and :func:`satisfies`, so that a function means the same in all of them.
 
 A predicate returns true when its condition holds. An invariant (``always``) returns what is wrong instead, so a
 function of one kind means the opposite in the place of the other. A result that only an invariant would give is
@@ -7,13 +9,161 @@ therefore refused.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sized
+import inspect
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence, Sized
+from functools import partial, update_wrapper
 from numbers import Number
-from typing import Any
+from typing import Any, Final, Literal, NamedTuple
 
+from gostore.check.shrinking import minimal_failing_subset
 from gostore.core.errors import ConfigError
+from gostore.check.messages_in_flight import MessageInFlight
 
 Predicate = Callable[[Mapping[str, Any]], object]
+
+Invariant = Callable[..., object]
+"""A function of the nodes' objects by name and, if it has a second parameter, of the messages in flight."""
+
+_MESSAGE_PARAMETERS: Final = ("messages", "in_flight")
+"""The names by which a second parameter with a default asks for the messages in flight."""
+
+
+class Violation(str):
+    """The description of a violated invariant. ``invariant`` is the name of that function.
+
+    ``assertion`` is the error of its failed ``assert`` statement, or None if it has returned the description.
+    """
+
+    invariant: str
+    assertion: AssertionError | None
+
+
+class SkippedState(NamedTuple):
+    """A state in which the function ``invariant`` was not evaluated, because it looked up a ``node`` that was down."""
+
+    invariant: str
+    node: str
+
+    def __str__(self) -> str:
+        return (
+            f"the invariant {self.invariant} was not evaluated while {self.node} was not running; "
+            f"let it test `{self.node!r} in nodes` first"
+        )
+
+
+class Invariants:
+    """Evaluates the invariants ``functions`` on states of the nodes ``names``. It is false if there is no invariant.
+
+    The functions are written as for :func:`invariant_violation`. One that looks up a node that is not running neither
+    holds nor is violated in that state, which is passed to ``on_skip``. Other exceptions propagate.
+    """
+
+    def __init__(
+        self, functions: Iterable[Invariant], names: Collection[str], on_skip: Callable[[SkippedState], object]
+    ) -> None:
+        self._functions = tuple((function, reads_messages(function)) for function in functions)
+        self._names, self._on_skip = names, on_skip
+        self.reads_messages = any(reads for _, reads in self._functions)
+        """Whether an invariant needs the messages in flight."""
+
+    def __bool__(self) -> bool:
+        return bool(self._functions)
+
+    def violation(self, nodes: Mapping[str, Any], messages: Sequence[MessageInFlight] | None = None) -> Violation | Literal[""]:
+        """Return the violation of the first invariant that a state violates, or "".
+
+        ``nodes`` has the running nodes. ``messages`` is required if :attr:`reads_messages` is true.
+        """
+        for function, reads in self._functions:
+            try:
+                result = function(nodes, list(_given(messages))) if reads else function(nodes)
+                if result is None or result is True:  # the model checker gets here for each of millions of states
+                    continue
+                text, assertion = _describe_result(function, result), None
+            except AssertionError as error:
+                text, assertion = _describe_assertion(error), error
+            except KeyError as error:
+                if (node := _missing_node(error, nodes, self._names)) is None:
+                    raise
+                self._on_skip(SkippedState(name_of(function), node))
+                continue
+            if text:
+                violation = Violation(text)
+                violation.invariant, violation.assertion = name_of(function), assertion
+                return violation
+        return ""
+
+    def guilty_nodes(self, nodes: Mapping[str, Any], messages: Sequence[MessageInFlight] | None = None) -> list[str]:
+        """Return a minimal list of the ``nodes`` that violate the same invariant as all of them together."""
+        quiet = partial(Invariants, names=self._names, on_skip=lambda skipped: None)
+        single = (quiet([function]) for function, _ in self._functions)
+        violated = next((one for one in single if one.violation(nodes, messages)), quiet(()))
+        return minimal_failing_subset(
+            list(nodes), lambda names: violated.violation({name: nodes[name] for name in names}, messages)
+        )
+
+
+def violated_invariant(violation: str) -> str:
+    """Return the name of the invariant whose violation :meth:`Invariants.violation` has returned, otherwise ""."""
+    return violation.invariant if isinstance(violation, Violation) else ""
+
+
+def _given(messages: Sequence[MessageInFlight] | None) -> Sequence[MessageInFlight]:
+    assert messages is not None, "an engine without the messages in flight refuses an invariant that reads them"
+    return messages
+
+
+def _missing_node(error: KeyError, nodes: Mapping[str, Any], names: Collection[str]) -> str | None:
+    """Return the node that is not running and whose lookup has raised ``error``, or None."""
+    return next((name for name in names if error.args == (name,) and name not in nodes), None)
+
+
+def reads_messages(function: Callable[..., object]) -> bool:
+    """Return whether ``function`` has a second parameter for the messages in flight.
+
+    A parameter with a default, as in ``lambda nodes, limit=3``, counts only if it is empty and named like ``messages``.
+    """
+    try:
+        parameters = inspect.signature(function).parameters.values()
+    except (TypeError, ValueError):  # a built-in function
+        return False
+    positional = [one for one in parameters if one.kind in (one.POSITIONAL_ONLY, one.POSITIONAL_OR_KEYWORD)]
+    if len(positional) < 2:
+        return False
+    second = positional[1]
+    is_empty = second.default is None or (isinstance(second.default, list | tuple) and not second.default)
+    return second.default is second.empty or (is_empty and second.name in _MESSAGE_PARAMETERS)
+
+
+def functions_in(given: Any) -> tuple[Any, ...]:
+    """Return the functions of an argument such as ``always``, which is None, a function or a list of them."""
+    if given is None:
+        return ()
+    return tuple(given) if isinstance(given, list | tuple) else (given,)
+
+
+def normalize_functions(argument: str, given: Any) -> Any:
+    """Return an argument such as ``always`` as None, one function, or a tuple of functions with distinct names.
+
+    A lambda in a list, and a function that shares its name with another, are named by position, such as ``always[1]``.
+    Raises :class:`ConfigError` for anything but functions.
+    """
+    functions = functions_in(given)
+    if not all(map(callable, functions)):
+        result = "what is wrong" if argument == "always" else "True or False"
+        raise ConfigError(
+            f"{argument} = {given!r:.100}: expected a function of the nodes' objects, which returns {result}, "
+            "or a list of such functions"
+        )
+    if len(functions) < 2:
+        return next(iter(functions), None)
+    names = [name_of(function) for function in functions]
+    named = list(functions)
+    for index, name in enumerate(names):
+        if name == "<lambda>" or names.count(name) > 1:
+            named[index] = update_wrapper(partial(functions[index]), functions[index], updated=())
+            named[index].__name__ = f"{argument if name == '<lambda>' else name}[{index}]"
+    return tuple(named)
 
 
 def name_of(function: Callable[..., object]) -> str:
@@ -43,7 +193,7 @@ def satisfies(argument: str, predicate: Predicate, nodes: Mapping[str, Any], nam
     try:
         result: Any = predicate(nodes)
     except KeyError as error:
-        if any(error.args == (name,) and name not in nodes for name in names):
+        if _missing_node(error, nodes, names) is not None:
             return False
         raise
     except AssertionError as error:
@@ -72,14 +222,23 @@ def invariant_violation(function: Callable[[Any], object], apps: Any) -> str:
 
     An invariant is written in one of two styles. It may return what is wrong, as a string or a collection: None, "" and
     an empty collection then mean that it holds. Or it may be a predicate: True means that it holds, and False that it
-    is violated. Any other value is a violation. Exceptions of the invariant propagate.
+    is violated. Any other value is a violation, and so is a failed assertion. Other exceptions propagate.
     """
-    result: Any = function(apps)
-    if result is None or result is True:  # the model checker gets here for each of millions of states
-        return ""
+    try:
+        return _describe_result(function, function(apps))
+    except AssertionError as error:
+        return _describe_assertion(error)
+
+
+def _describe_assertion(error: AssertionError) -> str:
+    return str(error) or "an assertion failed"
+
+
+def _describe_result(function: Callable[..., object], result: Any) -> str:
+    """Return the violation that ``result`` of the invariant ``function`` stands for, or ""."""
     if str(getattr(result, "dtype", "")) == "bool":
         result = bool(result.all())  # a NumPy boolean or boolean array
-    if result is True:
+    if result is None or result is True:
         return ""
     if isinstance(result, str):
         return result

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TypeVar
+from typing import Final, TypeVar
 
 T = TypeVar("T")
+
+FACTS_MAX: Final = 200
+"""The number of the latest facts among which :func:`minimal_failing_subset` looks for the evidence of a violation."""
 
 
 def minimal_subset(items: Sequence[T], fails: Callable[[list[T]], bool | None]) -> tuple[list[T], bool]:
@@ -27,3 +30,18 @@ def minimal_subset(items: Sequence[T], fails: Callable[[list[T]], bool | None]) 
             is_minimal &= result is not None
             end = start
     return kept, is_minimal
+
+
+def minimal_failing_subset(facts: Sequence[T], violates: Callable[[list[T]], object]) -> list[T]:
+    """Return a subset of ``facts``, such as deliveries or nodes, for which a user's property is still violated.
+
+    Earlier facts are removed first. If ``violates`` raises an exception without some fact, that fact is kept.
+    """
+
+    def fails(latest_first: list[T]) -> bool:
+        try:
+            return bool(violates(latest_first[::-1]))
+        except Exception:
+            return False
+
+    return minimal_subset(facts[-FACTS_MAX:][::-1], fails)[0][::-1]

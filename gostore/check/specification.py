@@ -17,7 +17,7 @@ from gostore.check.consistency.hierarchy import NAMES, validate_consistency
 from gostore.check.custom_model import CustomModel, is_custom_model
 from gostore.check.deliveries import BROADCAST_CHECKS, Delivered, is_delivery_check
 from gostore.check.initial_value import FROM_HISTORY
-from gostore.check.predicates import Predicate, name_of
+from gostore.check.predicates import Invariant, Predicate, functions_in, name_of, normalize_functions, reads_messages
 from gostore.check.user_properties import Replied
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
@@ -74,7 +74,8 @@ class Specification:
       as for ``gs.check``.
     * ``always`` is an invariant: a function that receives the nodes' objects by name, and describes a violation or
       returns None. With ``peek``, it receives each node's reply to that request instead. A function that is given as
-      ``check`` becomes ``always``.
+      ``check`` becomes ``always``. With a second parameter, it also receives the messages in flight, as a list of
+      ``(sender, receiver, value)``.
     * ``sometimes`` and ``eventually`` are predicates: they receive the same argument as ``always``, but return True if
       their condition holds. ``sometimes`` must be true in some reachable state. ``eventually`` must become true once
       faults stop.
@@ -94,7 +95,7 @@ class Specification:
     consistency: str | None = None
     initial: Any = FROM_HISTORY
     kinds: Mapping[str, str | None] | None = None
-    always: Callable[[Mapping[str, Any]], object] | None = None
+    always: Invariant | Sequence[Invariant] | None = None
     peek: str | None = None
     sometimes: Predicate | None = None
     eventually: Predicate | None = None
@@ -107,6 +108,7 @@ class Specification:
             object.__setattr__(self, "protocol", _filled(self.nodes, self.protocol))
             object.__setattr__(self, "nodes", DEFAULT_NODES)
         check, always = normalize_checks(self.check, self.always)
+        always = normalize_functions("always", always)
         numbers = {name: from_numpy_scalar(getattr(self, name)) for name in ("nodes", "timers", "crashes")}
         for name, value in {"check": check, "always": always, **numbers}.items():
             object.__setattr__(self, name, value)
@@ -155,10 +157,6 @@ class Specification:
             )
 
     def _validate_properties(self) -> None:
-        if self.always is not None and not callable(self.always):
-            raise ConfigError(
-                f"always = {self.always!r}: expected a function of the nodes' objects, which returns what is wrong"
-            )
         for name in ("sometimes", "eventually", "prune"):
             if (value := getattr(self, name)) is not None and not callable(value):
                 raise ConfigError(
@@ -176,6 +174,21 @@ class Specification:
         ):
             raise ConfigError(f"kinds = {self.kinds!r:.100}: expected a mapping such as {{'grab': 'acquire'}}")
         self._validate_check()
+        self._validate_messages()
+
+    def _validate_messages(self) -> None:
+        for argument in ("sometimes", "eventually", "prune"):
+            for predicate in filter(reads_messages, functions_in(getattr(self, argument))):
+                raise ConfigError(
+                    f"{argument} = {name_of(predicate)} has two parameters, but only an invariant (always=) receives "
+                    "the messages in flight; let it take the nodes alone"
+                )
+        for argument in ("partition", "symmetric"):
+            if getattr(self, argument) and self.message_invariants:
+                raise ConfigError(
+                    f"{argument} cannot be combined with the invariant {name_of(self.message_invariants[0])}, which "
+                    "reads the messages in flight; leave out one of the two"
+                )
 
     def _validate_check(self) -> None:
         validate_consistency(self.consistency)
@@ -316,9 +329,24 @@ class Specification:
         return {"consistency": self.consistency, "initial": self.initial, "kinds": self.kinds}
 
     @property
+    def invariants(self) -> tuple[Invariant, ...]:
+        """The functions of the field ``always``."""
+        return functions_in(self.always)
+
+    @property
+    def invariant_names(self) -> tuple[str, ...]:
+        """The names of the functions of the field ``always``."""
+        return tuple(map(name_of, self.invariants))
+
+    @property
     def invariant_name(self) -> str:
-        """The name of the invariant function (the field ``always``), or "" if there is none."""
-        return "" if self.always is None else name_of(self.always)
+        """The names of the invariants as one text, or "" if there is none."""
+        return ", ".join(self.invariant_names)
+
+    @property
+    def message_invariants(self) -> tuple[Invariant, ...]:
+        """The invariants that read the messages in flight."""
+        return tuple(filter(reads_messages, self.invariants))
 
     def without(self, *functions: str) -> Self:
         """Return a copy without the named functions of the nodes, and without ``peek`` if no other one is left."""
@@ -336,6 +364,19 @@ class Specification:
             given = changes["protocol"]
             changes["protocol"] = given if isinstance(given, Mapping) else _filled(self.protocol, given)
         return replace(self, **changes)
+
+
+def specification_of(protocol: Any, **arguments: Any) -> Specification:
+    """Return the specification for the arguments of an engine, of which ``protocol`` is a class or a specification.
+
+    Each of the other ``arguments`` replaces a field, unless it has the value that stands for a missing argument: None,
+    or the default of ``initial``. Raises :class:`ConfigError` for an invalid argument.
+    """
+    arguments["check"], arguments["always"] = normalize_checks(arguments.get("check"), arguments.get("always"))
+    given = {
+        name: value for name, value in arguments.items() if value is not (FROM_HISTORY if name == "initial" else None)
+    }
+    return (protocol if isinstance(protocol, Specification) else Specification(protocol)).replace(**given)
 
 
 def accepts_specification(engine: Callable[P, R]) -> Callable[P, R]:
@@ -373,14 +414,19 @@ def _validate_budget(name: str, value: Any) -> None:
         raise ConfigError(f"{name} must be between 0 and {BUDGET_MAX}, got {value!r}")
 
 
+def _is_invariant(check: Any) -> bool:
+    return callable(check) and not (is_custom_model(check) or isinstance(check, Delivered | Replied))
+
+
 def normalize_checks(check: Any, always: Any) -> tuple[Any, Any]:
     """Normalize the arguments ``check`` and ``always`` into a check of replies or deliveries, and an invariant.
 
-    A plain function passed as ``check`` is treated as the invariant. Raises :class:`ConfigError`.
+    A plain function passed as ``check``, or a list of them, is treated as ``always``. Raises :class:`ConfigError`.
     """
     if is_custom_model(check):
         return CustomModel(check), always
-    if callable(check) and not isinstance(check, Delivered | Replied):
+    functions = functions_in(check)
+    if functions and all(map(_is_invariant, functions)):
         if always is not None:
             raise ConfigError("check and always are both functions: pass only one of them")
         return None, check

@@ -22,14 +22,7 @@ class Replied:
 
     def __call__(self, history: History) -> str:
         """Run the user's function on the result of :func:`as_calls`. Return a description of the violation, or ""."""
-        return _violation(self.function, history)
-
-
-def _violation(function: Callable[[Any], object], argument: Any) -> str:
-    try:
-        return invariant_violation(function, argument)
-    except AssertionError as error:
-        return str(error) or "an assertion failed"
+        return invariant_violation(self.function, history)
 
 
 def as_calls(history: History, kinds: Mapping[str, str | None] | None) -> History:
@@ -55,7 +48,7 @@ def delivered(function: Callable[[Mapping[str, list[Any]]], object]) -> Delivere
 
     @wraps(function)
     def violation(values: Mapping[str, list[Any]]) -> str:
-        return _violation(function, values)
+        return invariant_violation(function, values)
 
     return Delivered(violation)
 

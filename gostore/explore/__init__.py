@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.initial_value import FROM_HISTORY
+from gostore.check.predicates import Invariant
 from gostore.check.specification import DEFAULT_TIMERS, accepts_specification
 from gostore.lazy import callable_package
 
@@ -37,7 +38,7 @@ def explore(
     consistency: str | None = None,
     initial: Any = FROM_HISTORY,
     kinds: Mapping[str, str | None] | None = None,
-    always: Callable[[Mapping[str, Any]], object] | None = None,
+    always: Invariant | Sequence[Invariant] | None = None,
     sometimes: Callable[[Mapping[str, Any]], object] | None = None,
     eventually: Callable[[Mapping[str, Any]], object] | None = None,
     peek: str | None = None,

@@ -40,8 +40,13 @@ def check_properties(config: Setup, search: SafetySearch, end_s: float, worlds_m
     """Check all properties of ``config`` exhaustively. The searches share the time until ``end_s``."""
     spec = config.spec
     parts: list[Callable[[float], Exploration]] = []
-    if spec.check is not None or spec.always is not None or not spec.has_property:
-        parts.append(lambda end_s: search(config, end_s))
+    of_nodes = [function for function in spec.invariants if function not in spec.message_invariants]
+    if spec.check is not None or of_nodes or not spec.has_property:
+        safety = replace(config, spec=spec.replace(always=of_nodes)) if spec.message_invariants else config
+        parts.append(lambda end_s: _as_violation_of(config, search(safety, end_s)))
+    if spec.message_invariants:  # their search has steps that lose messages, after which a request may wait for ever
+        in_flight = _without_check(config, always=spec.message_invariants)
+        parts.append(lambda end_s: _as_violation_of(config, search(in_flight, end_s)))
     if spec.sometimes is not None:
         parts.append(lambda end_s: _check_reachability(config, search, end_s))
     if spec.eventually is not None:
@@ -137,7 +142,7 @@ def _check_reachability(config: Setup, search: SafetySearch, end_s: float) -> Ex
     predicate = WatchedPredicate("sometimes", config.spec.sometimes)
     negation = negation_of(config, predicate)
     result = search(negation, end_s)
-    result._setup, result._always = config, config.spec.always
+    result._setup = config
     if (token := result.counterexample) is not None and token.kind != "always":
         return _as_violation_of(config, result)
     checked = replace(result.checked, properties=(predicate.__name__,))
@@ -145,7 +150,7 @@ def _check_reachability(config: Setup, search: SafetySearch, end_s: float) -> Ex
         witness = witness_of(config, result)
         return Exploration(
             None, (), result.worlds, False, witness.sentence, checked=checked, witness=witness, _setup=config,
-            _always=config.spec.always, distinct_states=result.distinct_states,
+            distinct_states=result.distinct_states,
             _budget=Budget(config.spec.timer_budget, config.spec.crashes),
         )  # fmt: skip
     unreached = f"{predicate.subject} is true in no state"
@@ -176,7 +181,7 @@ def _as_violation_of(config: Setup, result: Exploration) -> Exploration:
     stored["check"] = config.check if isinstance(config.check, str) else None
     result._token = result._token and replace(result._token, **stored)
     result._later = result._later and replace(result._later, **stored)
-    result._setup, result._always = config, config.spec.always
+    result._setup = config
     return result
 
 

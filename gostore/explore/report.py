@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from gostore.check.api import check as judged_history
-from gostore.check.predicates import name_of, subject_of
+from gostore.check.predicates import name_of, subject_of, violated_invariant
 from gostore.core.errors import PolicyError
 from gostore.core.plural import plural
 from gostore.core.verdict import VIOLATED, CheckCoverage
@@ -172,7 +172,7 @@ class SearchReport:
         result.sentence += f" {self.symmetry}" if self.symmetry else ""
         if self.config.start is None:
             doubles = DOUBLES if self.config.channels == "lossy" else 0
-            result._setup, result._always = self.config, self.config.spec.always
+            result._setup = self.config
             result._budget = self.budget._replace(doubles=doubles)
         return result
 
@@ -231,12 +231,14 @@ class SearchReport:
             raise PolicyError(failure.what)
         config, spec, violation = self.config, self.config.spec, failure.what
         result = Exploration(violation, tuple(describe_steps(rules, failure.steps)), self.worlds, False, violation)
-        violated = {"always": spec.invariant_name, "failed": NO_EXCEPTION}.get(failure.kind, spec.check_name)
+        violated = {"always": violated_invariant(failure.what), "failed": NO_EXCEPTION}.get(
+            failure.kind, spec.check_name
+        )
         if failure.kind == "eventually" and spec.eventually is not None:
             violated = name_of(spec.eventually)
         properties = dict.fromkeys((violated, *SearchCoverage(config, rules).properties()))
         result.spec, result.checked = spec, self._checked(tuple(properties), {})
-        result._setup, result._always, result.distinct_states = config, spec.always, self.distinct_states
+        result._setup, result.distinct_states = config, self.distinct_states
         token = Token.of(config, rules, failure.steps, failure.what, failure.kind)
         if config.start is None:
             result._token = token
@@ -247,7 +249,7 @@ class SearchReport:
                 result.found = result.sentence = result.replay().violation or violation
         else:
             result._later = token
-            result.continued = JournalContinuation(config.start, rules, failure, spec.always, config.peek)
+            result.continued = JournalContinuation(config.start, rules, failure, config.invariants, config.peek)
             if failure.kind == "check" and isinstance(rules.clients.judge, RequestMonitor):
                 history = history_after(config.start, rules, failure.steps)
                 judged = judged_history(history, config.check, **spec.check_options)

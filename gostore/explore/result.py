@@ -16,7 +16,6 @@ from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, Turning
 from gostore.explore.model.global_state import Budget
 from gostore.explore.replay.counterexample import CounterexampleReplay, perform
 from gostore.explore.replay.to_schedule import schedule_of
-from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
 from gostore.explore.witness import Witness
 from gostore.lazy_views import load_view
@@ -47,7 +46,6 @@ class Exploration(Verdict):
     """A warning that the result may be vacuous, such as a request that no execution answers; otherwise ""."""
     _token: Token | None = None
     _setup: Setup | None = field(default=None)
-    _always: Invariant | None = None
     _budget: Budget = NO_MORE
     """The numbers of timers, crashes and duplicates that the search allowed."""
     _replayed: CounterexampleReplay | None = None
@@ -105,7 +103,7 @@ class Exploration(Verdict):
         if self._token is None or self._setup is None:
             return None
         if self._schedule is _UNKNOWN:
-            self._schedule = schedule_of(self._token, self._setup, self._always)
+            self._schedule = schedule_of(self._token, self._setup)
         return cast(list[tuple[Any, ...]] | None, self._schedule)
 
     def replay(self) -> CounterexampleReplay:
@@ -115,7 +113,7 @@ class Exploration(Verdict):
         if self._token is None or self._setup is None:
             raise BadRequest(f"there is no failure to repeat: {self.sentence}")
         if self._replayed is None:
-            self._replayed = perform(self._token, self._setup, self._always)
+            self._replayed = perform(self._token, self._setup)
         return self._replayed
 
     def turning_point(self, *, worlds_max: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
@@ -127,7 +125,7 @@ class Exploration(Verdict):
         if self._later is None or self._setup is None:
             return self.replay().turning_point(worlds_max=worlds_max, limit_s=limit_s)
         return turning_point(
-            self._later, self._setup, self._always, violation=self.found or "", worlds_max=worlds_max, limit_s=limit_s
+            self._later, self._setup, violation=self.found or "", worlds_max=worlds_max, limit_s=limit_s
         )
 
     def situations(self) -> Any:
@@ -138,7 +136,7 @@ class Exploration(Verdict):
         """
         if self._setup is None or self._setup.start is not None:
             raise BadRequest("situations() is not available for a search that began in the middle of a run (start=)")
-        return load_view("situations_of_search", "situations")(self._setup, self._always, self._budget)
+        return load_view("situations_of_search", "situations")(self._setup, self._budget)
 
     def play(self) -> Any:
         """Open the counterexample in the interactive player, at its first step.
@@ -149,7 +147,7 @@ class Exploration(Verdict):
             return self.witness.play()
         if self._token is None or self._setup is None:
             raise BadRequest(f"there is no failure to play: {self.sentence}")
-        return load_view("open_failure", "play")(self._setup, self._token, self._always)
+        return load_view("open_failure", "play")(self._setup, self._token)
 
     def space_time(self, **options: Any) -> Any:
         """Draw the counterexample as a space-time diagram. Raises :class:`BadRequest` if there is none."""

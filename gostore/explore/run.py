@@ -38,7 +38,7 @@ from gostore.explore.search.message_idempotence import is_duplicate_independent
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.selection import can_pack, safety_search, unpacked_search
 from gostore.explore.search.state_checker import StateChecker
-from gostore.explore.search.subsumption_search import Failure, Invariant, Search
+from gostore.explore.search.subsumption_search import Failure, Search
 from gostore.explore.search.turns import FIRST_WORLDS, GLANCE_WORLDS, SLICE_WORLDS, turns, worlds_saved
 from gostore.explore.search_config import Setup, setup_for
 from gostore.explore.symmetry.renaming import OutOfTime, Symmetry
@@ -100,13 +100,18 @@ def search(
             f"restarts = False: only an exhaustive search with check={RELIABLE_BROADCAST!r} and without sometimes or "
             "eventually models nodes that stay down; otherwise use crashes=0 for safety, or partition= for liveness"
         )
+    if mode == "random" and spec.message_invariants:
+        raise ConfigError(
+            "mode = 'random' does not track when a message is lost, so it cannot check an invariant that reads the "
+            "messages in flight; search exhaustively, or use cluster.always(...) in simulations"
+        )
     started_s = time.monotonic()
     start = getattr(start, "cluster", start)  # a replay is accepted in place of its cluster
     config = setup_for(spec, start)
 
     def search_safety(config: Setup, end_s: float) -> Exploration:
         budget = Budget(spec.timer_budget, spec.crashes)
-        return config.settled(_SearchSession(config, budget, config.spec.always, end_s, worlds_max, restarts).run)
+        return config.settled(_SearchSession(config, budget, end_s, worlds_max, restarts).run)
 
     with ResourceLimits(len(spec.names)).applied(), fewer_collections():
         if mode == "random":
@@ -133,7 +138,6 @@ class _SearchSession:
 
     config: Setup
     budget: Budget
-    always: Invariant | None
     end_s: float
     worlds_max: int
     restarts: bool = True
@@ -195,15 +199,17 @@ class _SearchSession:
 
     def _begin(self) -> list[AnySearch]:
         """Create one search for each applicable network model, with the one that is likely to finish first in front."""
-        config, always, budget = self.config, self.always, self._safety_budget
+        config, budget = self.config, self._safety_budget
         rules = config.rules(Network.of(config.channels), budget)
         symmetry = None
         if groups := config.spec.symmetric_groups:
             symmetry = Symmetry(rules, groups, config.parts)
             rules = symmetry.rules
-        checker = StateChecker(rules, always, symmetry)
+        checker = StateChecker(rules, config.invariants, symmetry)
         rules.rescue.end_s, self._exact = self.end_s, None
-        if not can_pack(rules):
+        if checker.of_messages and rules.network.is_lossy:
+            rules = rules.again(Network.ONCE, budget._replace(doubles=DOUBLES))
+        if checker.of_messages or not can_pack(rules):
             return [unpacked_search(rules, checker=checker)]
         # Without crashes, one search without subsumption finds both safety violations and deadlocks.
         if config.check is not None and not budget.crashes and rules.steering.groups is None:
@@ -412,7 +418,7 @@ class _SearchSession:
 
         That search allows no more timers and crashes than ``failure`` uses.
         """
-        failure = shrink_counterexample(search.rules, failure, self.always)
+        failure = shrink_counterexample(search.rules, failure, self.config.invariants)
         budget = Budget(*map(min, budget_of(failure.steps), search.rules.budget))
         rules = search.rules.again(search.rules.network, budget)
         below = len(failure.steps)

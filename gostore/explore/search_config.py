@@ -8,12 +8,14 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from gostore.check.consistency.hierarchy import LINEARIZABLE
 from gostore.check.deliveries import BROADCAST_CHECKS
+from gostore.check.predicates import Invariants, SkippedState
 from gostore.check.specification import Specification
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.user_properties import Replied
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.explore.inherited_history import earlier_requests, summarize_initial_history
 from gostore.explore.model.agreement import AgreementRules
+from gostore.explore.model.approximations import Cause
 from gostore.explore.model.broadcast_monitor import BroadcastMonitor
 from gostore.explore.model.clients import REQUESTS_MAX, Clients, InitialHistory, route_request
 from gostore.explore.model.fixed_random import BRANCHING
@@ -59,10 +61,18 @@ class Setup:
     observed: Observations = field(default_factory=Observations)
     classes: ClassTable = field(init=False, compare=False)
     """The user's classes of typed values, in which the properties see requests, replies and deliveries."""
+    invariants: Invariants = field(init=False, compare=False)
+    """The evaluator of the specification's invariants. It records each state that it skips as an approximation."""
 
     def __post_init__(self) -> None:
         classes = table_of(self.programs)
         asks = [[ask._replace(args=tuple(copy_value(list(ask.args), classes))) for ask in own] for own in self.asks]
+        approximations = self.observed.approximations
+
+        def record(skipped: SkippedState) -> None:
+            approximations.add(Cause.UNEVALUATED, str(skipped))
+
+        object.__setattr__(self, "invariants", Invariants(self.spec.invariants, self.names, record))
         object.__setattr__(self, "classes", classes)
         object.__setattr__(self, "asks", tuple(map(tuple, asks)))
 

@@ -41,7 +41,7 @@ class SearchCoverage:
         """Return the names of the properties that were evaluated."""
         spec = self._config.spec
         check = (spec.check_name,) if spec.check is not None and not self._unused_check() else ()
-        invariant = (spec.invariant_name,) if spec.always is not None and not self._unanswered_peek() else ()
+        invariant = () if self._unanswered_peek() else spec.invariant_names
         return *check, *invariant, NO_EXCEPTION
 
     def vacuity(self) -> str:

@@ -62,7 +62,8 @@ class Walk:
         try:
             if kind in ("message", "double", "lose"):
                 sender, index = what
-                self._arrived.add((sender, index))
+                if kind != "double":  # its copy stays in flight
+                    self._arrived.add((sender, index))
                 what = self.sent[sender][index]
             elif kind == "timer":
                 what = self.rules.nodes.states[self.world.nodes[node]].timers[what][0]

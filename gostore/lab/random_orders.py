@@ -14,10 +14,11 @@ from typing import Any, Final
 
 from gostore.check.api import check as judge
 from gostore.check.deliveries import Delivered, is_delivery_check
+from gostore.check.predicates import Invariants, SkippedState
 from gostore.check.specification import Specification
 from gostore.core.errors import GoStoreError
 from gostore.explore.model.clients import route_request
-from gostore.lab.checks import Wrong
+from gostore.lab.checks import Inconclusive, Wrong
 
 ORDERS: Final = 25
 """The number of runs with random message orders that replace one exhaustive search."""
@@ -28,7 +29,12 @@ UNDER_WAY_S: Final = 2.0
 """The time, in seconds, to wait after the last reply for deliveries that are still in flight."""
 
 LOOKS: Final = 40
-"""The number of times that all nodes are polled in a run that checks an invariant and has no other requests."""
+"""The number of times that all nodes are polled in a run that checks an invariant."""
+
+DELAY_MIN_S: Final = 0.02
+"""The shortest delay of a message in such a run. No message can pass between two nodes while one poll reaches them, so
+their replies form a consistent cut.
+"""
 
 
 def random_orders(
@@ -37,16 +43,24 @@ def random_orders(
     """Run the requests with :data:`ORDERS` random message orders, and raise :class:`Wrong` on the first violation.
 
     ``simulate(seed)`` must return a new cluster. If ``answers`` is true, a request without a reply is a violation.
-    ``fields`` replace fields of the specification, such as ``ask`` and ``check``.
+    ``fields`` replace fields of the specification, such as ``ask`` and ``check``. Raises :class:`Inconclusive` for an
+    invariant that these runs cannot evaluate.
     """
     spec = (spec or Specification()).replace(**fields)
-    ask, check, always, peek, crashes = spec.ask, spec.check, spec.always, spec.peek, spec.crashes
+    ask, check, crashes = spec.ask, spec.check, spec.crashes
+    if spec.message_invariants or (spec.invariants and spec.peek is None):
+        raise Inconclusive(
+            f"the invariant {spec.invariant_name} was not evaluated: random runs see only the nodes' replies to peek=",
+            hint="Submit a Python class that can be model-checked.",
+        )
     for seed in range(1, ORDERS + 1):
         rng = Random(seed)
-        with simulate(seed) as cluster:
-            if peek is not None and always is not None:
-                cluster.run(_watch(cluster, peek, always, crashes, rng))
+        if spec.invariants:  # a run of its own, because its probe requests are no part of the checked history
+            with simulate(seed) as cluster:
+                cluster.run(_watch(cluster, spec, Random(seed)))
+            if check is None:
                 continue
+        with simulate(seed) as cluster:
             late = cluster.run(_visit(cluster, ask or {}, crashes, rng))
             if is_delivery_check(check):
                 cluster.sleep_sync(UNDER_WAY_S)
@@ -64,11 +78,14 @@ def random_orders(
 
 
 async def _visit(cluster: Any, ask: Mapping[str, Sequence[Any]], crashes: int, rng: Random) -> str:
-    """Let each client send its requests in sequence.
-
-    Return the error of the first failed request, or an empty string.
-    """
+    """Send the requests while messages are delayed and nodes crash. Return the error of the first failed one, or ""."""
     await cluster.faults.delay(0.0, 0.05)
+    late, _ = await asyncio.gather(_send_requests(cluster, ask), _crash(cluster, crashes, rng))
+    return late
+
+
+async def _send_requests(cluster: Any, ask: Mapping[str, Sequence[Any]]) -> str:
+    """Let each client send its requests in sequence. Return the error of the first failed request, or ""."""
     late: list[str] = []
 
     async def client(name: str, requests: Sequence[Any]) -> None:
@@ -81,7 +98,7 @@ async def _visit(cluster: Any, ask: Mapping[str, Sequence[Any]], crashes: int, r
                 late.append(error.message)
                 return
 
-    await asyncio.gather(*(client(name, requests) for name, requests in ask.items()), _crash(cluster, crashes, rng))
+    await asyncio.gather(*(client(name, requests) for name, requests in ask.items()))
     return late[0] if late else ""
 
 
@@ -93,23 +110,31 @@ async def _crash(cluster: Any, crashes: int, rng: Random) -> None:
         await cluster.faults.restart(node)
 
 
-async def _watch(
-    cluster: Any, peek: str, always: Callable[[Mapping[str, Any]], object], crashes: int, rng: Random
-) -> None:
-    """Repeatedly send the probe request ``peek`` to all nodes, and check the invariant ``always`` on their replies.
+async def _watch(cluster: Any, spec: Specification, rng: Random) -> None:
+    """Send the requests of ``spec``, and meanwhile check its invariants repeatedly on the nodes' replies to ``peek``.
 
-    Messages are delayed meanwhile, and ``crashes`` crashes are injected halfway. Raises :class:`Wrong` on a violation.
+    Messages are delayed, and the crashes are injected halfway. Raises :class:`Wrong` on a violation.
     """
-    await cluster.faults.delay(0.0, 0.3)
-    for look in range(LOOKS):
-        if look == LOOKS // 2:
-            await _crash(cluster, crashes, rng)
-        answers = {}
-        for node in cluster.nodes:
-            try:
-                answers[node] = await cluster.ask(node, peek, timeout_s=PATIENCE_S)
-            except GoStoreError:
-                answers[node] = None
-        if wrong := always(answers):
-            raise Wrong(str(wrong), time_s=cluster.sim.now)
-        await cluster.sleep(rng.random() * 0.2)
+
+    def refuse(skipped: SkippedState) -> None:
+        raise Inconclusive(str(skipped))
+
+    async def reply_of(node: str) -> Any:
+        try:
+            return await cluster.ask(node, spec.peek, timeout_s=PATIENCE_S)
+        except GoStoreError:
+            return None
+
+    invariants = Invariants(spec.invariants, cluster.nodes, refuse)
+    await cluster.faults.delay(DELAY_MIN_S, 0.3)
+    clients = asyncio.create_task(_send_requests(cluster, spec.ask or {}))
+    try:
+        for look in range(LOOKS):
+            if look == LOOKS // 2:
+                await _crash(cluster, spec.crashes, rng)
+            replies = await asyncio.gather(*map(reply_of, cluster.nodes))
+            if violation := invariants.violation(dict(zip(cluster.nodes, replies, strict=True))):
+                raise Wrong(str(violation), time_s=cluster.sim.now)
+            await cluster.sleep(rng.random() * 0.2)
+    finally:
+        clients.cancel()

@@ -8,13 +8,12 @@ branch.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
-from gostore.check.predicates import satisfies, subject_of
+from gostore.check.predicates import Invariants, SkippedState, satisfies, subject_of
 from gostore.core.errors import BadRequest, PolicyError
 from gostore.explore.counterexample_token import Token
-from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.diagnosis.shortening import shrink_counterexample
 from gostore.explore.diagnosis.step_text import cut_text, draws_text, text_of
 from gostore.explore.liveness.fair_model import FairModel
@@ -24,7 +23,8 @@ from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step,
 from gostore.explore.model.network import Network
 from gostore.explore.model.object_states import HiddenStateFound
 from gostore.explore.model.transitions import Outcome
-from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant, violation_in
+from gostore.explore.search.state_checker import guilty_nodes, violation_in
+from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search_config import Setup
 from gostore.explore.walk import TokenStep, Walk, encode_steps
 from gostore.protocol.message_labels import text_of as content_text
@@ -62,6 +62,8 @@ class Position:
     wrong: str = ""
     kind: str = ""
     children: list[int] = field(default_factory=list)
+    skipped: tuple[str, ...] = ()
+    """The invariants that were not evaluated here, because they look up a node that is down."""
     after_loss: bool = False
     """Whether a message was dropped on the way here, so that a request may remain unanswered."""
     reached: bool = False
@@ -88,11 +90,6 @@ class Option:
     """For a crash during a save, the sentence that says when the power fails."""
 
 
-def with_invariant(found: Setup, always: Invariant | None) -> Setup:
-    """Return the search configuration ``found`` with its invariant replaced by ``always``, unless that is None."""
-    return found if always is None else replace(found, spec=found.spec.replace(always=always, peek=found.peek))
-
-
 def _path_to(position: Position, positions: list[Position]) -> list[Position]:
     path = [position]
     while path[-1].parent is not None:
@@ -103,19 +100,20 @@ def _path_to(position: Position, positions: list[Position]) -> list[Position]:
 class Game:
     """An interactive game: the tree of protocol executions that a user has tried by hand, and the current position.
 
-    The game checks the properties of ``found.spec``; ``always`` replaces its invariant. ``budget`` limits the timer
+    The game checks the properties of ``found.spec``. ``budget`` limits the timer
     expiries, crashes and duplicated messages. ``answers`` selects the random sequence, which must match that of the
     search when a counterexample is played. Raises :class:`PolicyError` if a node fails while it starts.
     """
 
-    def __init__(self, found: Setup, budget: Budget, always: Invariant | None = None, answers: str = BRANCHING) -> None:
-        self.found = with_invariant(found, always)
-        self.always = self.found.spec.always
+    def __init__(self, found: Setup, budget: Budget, answers: str = BRANCHING) -> None:
+        self.found = found
         self.positions: list[Position] = []
         self.at = 0
         self.recorded: dict[int, int] = {}
         """Maps each position that repeats a recorded run to the number of its step in the recording."""
         self._budget = budget
+        self._skipped: list[SkippedState] = []
+        self._invariants = Invariants(found.spec.invariants, found.names, self._skipped.append)
         self.answers = answers
         self._fair: FairModel | None = None
         self._stale = True
@@ -208,7 +206,10 @@ class Game:
     def _judge(self, position: Position) -> None:
         """Record in the game-tree node ``position`` whether its state violates the invariant or is a deadlock."""
         rules, world = position.walk.rules, position.walk.world
-        if self.always is not None and (wrong := violation_in(rules, self.always, world.nodes)):
+        self._skipped.clear()
+        wrong = violation_in(rules, self._invariants, world)
+        position.skipped = tuple(skipped.invariant for skipped in self._skipped)
+        if wrong:
             position.wrong, position.kind = wrong, "always"
         elif not position.after_loss and rules.is_stuck(world):
             position.wrong, position.kind = rules.clients.at_end(world.clients), "waits"
@@ -352,8 +353,7 @@ class Game:
             case "timer":
                 return f"timer {step.what}"
             case "request":
-                client = rules.clients.asks[step.what]
-                ask = client[rules.clients.fronts[world.clients].at[step.what] // 2]
+                ask = rules.clients.next_request(world.clients, step.what)
                 return " ".join(["ask:", ask.kind, *map(str, ask.args)])
             case "crash":
                 return "lose power"
@@ -380,11 +380,16 @@ class Game:
         """Return the steps of the execution that the user has chosen so far.
 
         Message drops are omitted unless channels are reliable: in a lossy network, such a message just never arrives. A
-        violation of ``eventually`` keeps them, because it would otherwise deliver these messages.
+        violation of ``eventually`` keeps them, because it would otherwise deliver these messages, and so does an
+        invariant that reads the messages in flight.
         """
         steps = [position.step for position in self.path() if position.step is not None]
-        keeps_drops = self.found.channels != "lossy" or self.now.kind == "eventually"
-        return steps if keeps_drops else [step for step in steps if step.kind != "lose"]
+        return steps if self.keeps_drops else [step for step in steps if step.kind != "lose"]
+
+    @property
+    def keeps_drops(self) -> bool:
+        """Whether :meth:`steps` includes the steps that drop a message."""
+        return self.found.channels != "lossy" or self.now.kind == "eventually" or self.found.invariants.reads_messages
 
     def fewest(self) -> tuple[GameTokenStep, ...]:
         """Shrink the current execution by removing unneeded steps one at a time, and return those that remain."""
@@ -392,7 +397,7 @@ class Game:
         def shrink() -> tuple[GameTokenStep, ...]:
             rules = self.now.walk.rules
             failure = Failure(self.now.wrong, self.now.kind, self.steps())
-            return encode_steps(rules, shrink_counterexample(rules, failure, self.always).steps)
+            return encode_steps(rules, shrink_counterexample(rules, failure, self.found.invariants).steps)
 
         return self._safely(shrink)
 
@@ -409,11 +414,7 @@ class Game:
 
     def guilty(self) -> list[str]:
         """Return a minimal list of nodes whose states violate the invariant. Call this only if it is violated."""
-        assert self.always is not None
-        always, apps = self.always, self.invariant_argument()
-        return minimal_failing_subset(
-            list(apps), lambda names: evaluate_invariant(always, {name: apps[name] for name in names})
-        )
+        return self._safely(lambda: guilty_nodes(self.now.walk.rules, self.found.invariants, self.now.walk.world))
 
     def _world(self, position: Position) -> GlobalState:
         """Return the global state at a node of the game tree.

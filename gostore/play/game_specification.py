@@ -25,15 +25,6 @@ def completed_by_replay(spec: Specification, replayed: Specification) -> Specifi
     return spec if has_property(spec) else replayed.replace(protocol=spec.protocol, others=spec.others)
 
 
-def specification_of(protocol: Any, **arguments: Any) -> Specification:
-    """Return a :class:`Specification` for ``protocol``, which is a protocol class or already a specification.
-
-    Those of the ``arguments`` that are not None replace its fields.
-    """
-    spec = protocol if isinstance(protocol, Specification) else Specification(protocol)
-    return spec.replace(**{name: value for name, value in arguments.items() if value is not None})
-
-
 def with_token(spec: Specification, token: Token) -> Specification:
     """Return the specification stored in a replay token, with the classes and the property code of ``spec``.
 

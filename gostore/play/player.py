@@ -9,7 +9,8 @@ from os import PathLike
 from typing import Any, Final
 
 from gostore.check.initial_value import FROM_HISTORY
-from gostore.check.specification import BUDGET_MAX, Specification
+from gostore.check.predicates import Invariant
+from gostore.check.specification import BUDGET_MAX, Specification, specification_of
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import Event
 from gostore.explore.counterexample_token import Token, budget_of
@@ -18,7 +19,6 @@ from gostore.explore.liveness.trace_verdict import CYCLE_LANDMARK, REACHED_LANDM
 from gostore.explore.model.fixed_random import BRANCHING
 from gostore.explore.model.global_state import Budget
 from gostore.explore.replay.to_schedule import schedule_of
-from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup, setup_for
 from gostore.explore.token_properties import describe_missing
 from gostore.play.from_run import asks_of_recording, asks_of_run, steps_of_run, take_recorded
@@ -27,7 +27,6 @@ from gostore.play.game_document import document_of, prologue_of, visiting
 from gostore.play.game_specification import (
     completed_by_replay,
     fault_limit,
-    specification_of,
     with_defaults,
     with_token,
 )
@@ -74,10 +73,10 @@ class Player(DebuggerWidget):
     """
 
     def __init__(
-        self, found: Setup, budget: Budget, always: Invariant | None, title: str, answers: str = BRANCHING, *,
+        self, found: Setup, budget: Budget, title: str, answers: str = BRANCHING, *,
         not_checked: str = "",
     ) -> None:  # fmt: skip
-        self.game = Game(found, budget, always, answers)
+        self.game = Game(found, budget, answers)
         self._config, self.budget, self.not_checked = self.game.found, budget, not_checked
         self._options: list[Option] = []
         self._keeper: asyncio.TimerHandle | None = None
@@ -119,7 +118,7 @@ class Player(DebuggerWidget):
         """
         if not self.game.now.wrong:
             return None
-        return schedule_of(replace(self.game.token(), steps=self.game.fewest()), self._config, self.game.always)
+        return schedule_of(replace(self.game.token(), steps=self.game.fewest()), self._config)
 
     @property
     def steps(self) -> list[str]:
@@ -214,7 +213,7 @@ class Player(DebuggerWidget):
         game = self.game
         numbers = [
             number for position, number in zip(game.path(), game.step_numbers(), strict=True)
-            if position.step is None or position.step.kind != "lose" or game.found.channels != "lossy"
+            if position.step is None or position.step.kind != "lose" or game.keeps_drops
         ]  # fmt: skip
         if numbers == list(range(len(numbers))):
             return point.step, point.sentence
@@ -337,9 +336,9 @@ class Player(DebuggerWidget):
         return live_image(self.place, diagram.svg(), f"{diagram.title}. {'; '.join(self.steps[-BEFORE:])}")
 
 
-def open_failure(found: Setup, token: Token, always: Invariant | None = None, step: int = 0) -> Player:
+def open_failure(found: Setup, token: Token, step: int = 0) -> Player:
     """Return an interactive game that holds a search's counterexample, at the position after ``step`` of its steps."""
-    player = make_player(found, always, token.answers)
+    player = make_player(found, token.answers)
     note = player.load(token.steps)
     player.game.go(min(step, len(player.game.positions) - 1))
     player._draw(TAKEN_OVER if step else note)
@@ -347,17 +346,17 @@ def open_failure(found: Setup, token: Token, always: Invariant | None = None, st
 
 
 def make_player(
-    found: Setup, always: Invariant | None = None, answers: str = BRANCHING, *, timers: int = TIMERS,
+    found: Setup, answers: str = BRANCHING, *, timers: int = TIMERS,
     crashes: int = CRASHES, not_checked: str = "",
 ) -> Player:  # fmt: skip
     """Return the widget for a new game with the nodes, clients and properties of ``found.spec``.
 
     The player may use ``timers`` timer expiries and ``crashes`` crashes, and may duplicate messages if channels are
-    lossy. ``always`` replaces the invariant, and ``answers`` selects the random numbers that the nodes draw.
+    lossy. ``answers`` selects the random numbers that the nodes draw.
     """
     budget = Budget(timers, crashes, DOUBLES if found.channels == "lossy" else 0)
     title = f"You are the network of {found.programs[0].name}"
-    return Player(found, budget, always, title, answers, not_checked=not_checked)
+    return Player(found, budget, title, answers, not_checked=not_checked)
 
 
 def play_recording(
@@ -489,7 +488,7 @@ def play(
     consistency: str | None = None,
     initial: Any = FROM_HISTORY,
     kinds: Mapping[str, str | None] | None = None,
-    always: Callable[[Any], object] | None = None,
+    always: Invariant | Sequence[Invariant] | None = None,
     sometimes: Callable[[Any], object] | None = None,
     eventually: Callable[[Any], object] | None = None,
     peek: str | None = None,
@@ -526,11 +525,9 @@ def play(
     spec = specification_of(
         nodes if is_recording else protocol, nodes=None if is_recording else nodes, ask=ask, check=check, kinds=kinds,
         always=always, peek=peek, others=others, channels=channels, sometimes=sometimes, eventually=eventually,
-        consistency=consistency, partition=partition, prune=prune,
+        consistency=consistency, initial=initial, partition=partition, prune=prune,
         timers=timers if isinstance(timers, Mapping) else None,
     )  # fmt: skip
-    if initial is not FROM_HISTORY:
-        spec = spec.replace(initial=initial)
     if is_recording:
         return play_recording(protocol, spec, step=step)
     is_given = isinstance(protocol, Specification)

@@ -8,7 +8,7 @@ from typing import Final
 from gostore.check.custom_model import CustomModel
 from gostore.check.deliveries import Delivered, is_delivery_check
 from gostore.check.history import Outcome
-from gostore.check.predicates import Predicate, name_of, subject_of
+from gostore.check.predicates import Predicate, name_of, subject_of, violated_invariant
 from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied
 from gostore.play.game import Game
@@ -53,7 +53,9 @@ def lights_of(game: Game, journal: GameJournal) -> list[Light]:
         lights.append(Light(_readable(spec.check_name), violated, violated or _has_judged(spec, journal)))
     if spec.always is not None:
         answered = spec.peek is None or any(answer is not None for answer in game.invariant_argument().values())
-        lights.append(Light(_readable(spec.invariant_name), kind == "always", kind == "always" or answered))
+        for name in spec.invariant_names:
+            violated = violated_invariant(game.now.wrong) == name
+            lights.append(Light(_readable(name), violated, violated or (answered and name not in game.now.skipped)))
     if spec.sometimes is not None:
         lights.append(Light(_predicate_name("sometimes", spec.sometimes), False, game.now.reached))
     if spec.eventually is not None:
@@ -83,8 +85,7 @@ def describe_checked(spec: Specification) -> str:
     if not has_property(spec):
         return NO_PROPERTY
     sentences = [] if spec.check is None else [_describe_check(spec)]
-    if spec.always is not None:
-        sentences.append(_summary(spec.always) or f"The invariant {spec.invariant_name} holds.")
+    sentences += [_summary(function) or f"The invariant {name_of(function)} holds." for function in spec.invariants]
     if spec.sometimes is not None:
         sentences.append(f"Some execution reaches a state in which {subject_of('sometimes', spec.sometimes)} is true.")
     if spec.eventually is not None:

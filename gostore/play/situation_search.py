@@ -11,7 +11,6 @@ from typing import Final
 
 from gostore.core.errors import BadRequest
 from gostore.explore.model.global_state import Budget, Step
-from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
 from gostore.play.fault_coverage import UNSAVED, Facts
 from gostore.play.game import Game, GameTokenStep, Position
@@ -29,9 +28,9 @@ LOSS: Final = 0.1
 """The probability that a random execution drops a message instead of delivering it."""
 
 
-def random_game(found: Setup, budget: Budget, always: Invariant | None, seed: int, length: int = STEPS) -> Game:
+def random_game(found: Setup, budget: Budget, seed: int, length: int = STEPS) -> Game:
     """Return a new interactive game in which up to ``length`` random steps, determined by ``seed``, have been taken."""
-    game = Game(found, budget, always)
+    game = Game(found, budget)
     _play_randomly(game, seed, length)
     return game
 
@@ -63,12 +62,12 @@ def count_situations(game: Game) -> Facts:
     return facts
 
 
-def find_situation_steps(found: Setup, situation: str, always: Invariant | None = None) -> list[GameTokenStep]:
+def find_situation_steps(found: Setup, situation: str) -> list[GameTokenStep]:
     """Return the steps of a short random execution that contains ``situation``, such as "a message was lost".
 
     Raises :class:`BadRequest` if no such execution is found.
     """
-    game = Game(found, BUDGET, always)  # one game for all executions, which so share the results of callbacks
+    game = Game(found, BUDGET)  # one game for all executions, which so share the results of callbacks
 
     def contains_it(position: Position) -> bool:
         game.go(position.number)

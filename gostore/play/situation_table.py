@@ -19,11 +19,9 @@ from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.plural import plural
 from gostore.explore.model.clients import route_request
 from gostore.explore.model.global_state import Budget
-from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup, setup_for
 from gostore.play.fault_coverage import SITUATIONS, UNSAVED, Facts
 from gostore.play.from_run import asks_of_run
-from gostore.play.game import with_invariant
 from gostore.play.player import Player, make_player
 from gostore.play.situation_search import count_situations, find_situation_steps, random_game
 from gostore.protocol.class_loading import has_role
@@ -187,16 +185,15 @@ def _scenario_of(run: Any, spec: Specification) -> Specification:
     )
 
 
-def situations_of_search(found: Setup, always: Invariant | None, budget: Budget) -> Situations:
+def situations_of_search(found: Setup, budget: Budget) -> Situations:
     """Return a coverage report for a search: how often each situation, such as a lost message, occurs.
 
-    The counts come from a random sample of the executions that the search covers. ``always`` replaces the invariant.
+    The counts come from a random sample of the executions that the search covers.
     """
-    found = with_invariant(found, always)
     counts: Counter[str] = Counter()
     possible: dict[str, None] = {}
     for seed in range(ORDERS):
-        facts = count_situations(random_game(found, budget, None, seed))
+        facts = count_situations(random_game(found, budget, seed))
         counts += facts.found
         possible |= dict.fromkeys(facts.possible(found.channels))
     return Situations(

@@ -9,9 +9,9 @@ from gostore.check.api import check as check_run
 from gostore.check.deliveries import BROADCAST_CHECKS, CHECKS, Delivered
 from gostore.check.history import History, Operation
 from gostore.check.request_mapping import MODEL
+from gostore.check.shrinking import minimal_failing_subset
 from gostore.core.events import Event
 from gostore.core.plural import plural
-from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.inherited_history import history_before
 from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.transitions import Outcome
@@ -181,7 +181,7 @@ class GameJournal:
                     return result.violation, [event for fact in result.about if (event := self._event_of(fact))]
             case "check" if isinstance(check, Delivered) and self._delivered:
                 return now.wrong, [delivery.event for delivery in minimal_failing_subset(self._delivered, check)]
-            case "always" if game.always is not None:
+            case "always":
                 last = {event.node: event for event in self.events}
                 return now.wrong, [last[name] for name in game.guilty() if name in last]
             case "waits":

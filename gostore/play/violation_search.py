@@ -71,7 +71,9 @@ def find_violation(found: Setup, budget: Budget, limit_s: float, *, is_partial: 
         return SearchAnswer(result.counterexample)
     sentences = [_describe(result, whole, is_partial)]
     token = None
-    if not covers_game:
+    if not covers_game and whole.message_invariants:  # random executions cannot evaluate these
+        sentences.append("That is only a part of this game.")
+    elif not covers_game:
         sampled = random_search(found, budget, RANDOM_STEPS, end_s)
         token, runs = sampled.counterexample, plural(sampled.checked.seen.get("executions", 0), "random execution")
         sentences.append(f"That is only a part of this game; {runs} of all of it found nothing either.")

@@ -11,11 +11,10 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, cast, overload
 
 from gostore.check.initial_value import FROM_HISTORY
-from gostore.check.specification import Specification
+from gostore.check.specification import Specification, specification_of
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest
 from gostore.core.replay_token import TokenKind
-from gostore.explore.replay.arguments import replay_specification
 from gostore.lazy import callable_package
 from gostore.recordings.recording import SUFFIX, Recording, as_recording
 
@@ -78,7 +77,7 @@ def replay(
     Raises :class:`BadRequest` for an invalid token. It is also raised for a token from another Python version, whose
     traces differ, unless ``anyway`` is set. Other mismatches, such as another commit, are listed in ``differences``.
     """
-    spec = replay_specification(
+    spec = specification_of(
         protocol, others=others, check=check, initial=initial, kinds=kinds, always=always, peek=peek,
         sometimes=sometimes, eventually=eventually, consistency=consistency,
     )  # fmt: skip

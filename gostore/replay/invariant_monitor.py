@@ -30,8 +30,6 @@ class RecordedInvariant:
     def __init__(self, checks: PropertyChecks, programs: Mapping[str, Runnable]) -> None:
         self._checks = checks
         self._config = Setup(tuple(programs), tuple(programs.values()), "lossy", (), None, checks.spec.peek)
-        self.absent: set[str] = set()
-        """The nodes that the invariant looked up after they had stopped, so that it could not judge those states."""
         self._copies: NodeTransitions | None = None
         self._replies: dict[str, tuple[int, Any]] = {}
         """Maps a node to its reply to ``peek``, and the number of the step after which it gave that reply."""
@@ -45,16 +43,7 @@ class RecordedInvariant:
             drivers = cluster.drivers()
             nodes = {name: self._reply(name, drivers[name], cluster.latest_step[name]) for name in nodes}
         self._checks.observe(nodes)
-        try:
-            return "" if self._checks.spec.always is None else self._checks.invariant(nodes)
-        except KeyError as error:
-            needed = next((name for name in cluster.played.nodes if name not in nodes and error.args == (name,)), None)
-            if needed is None:
-                raise
-            # An invariant that names a node which is added later applies from the start of that node on.
-            if needed in cluster.begun:
-                self.absent.add(needed)
-            return ""
+        return self._checks.invariant(nodes, future=set(cluster.played.nodes) - cluster.begun.keys())
 
     def _reply(self, name: str, driver: Driver, step: int) -> Any:
         if name not in self._replies or self._replies[name][0] != step:

@@ -13,11 +13,11 @@ from typing import Any
 
 from gostore.check.history import Operation
 from gostore.check.inconclusive_reasons import why_nodes_failed
-from gostore.check.specification import Specification
+from gostore.check.predicates import name_of
+from gostore.check.specification import Specification, specification_of
 from gostore.core.errors import BadRequest, Corrupt
 from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint
-from gostore.explore.replay.arguments import replay_specification
 from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.replay.result import ReplayResult
 from gostore.protocol import auxiliary_programs, prepare_nodes
@@ -42,6 +42,11 @@ class RecordingReplay(ReplayResult):
         self, recording: Recording, programs: Mapping[str, Runnable], spec: Specification, until: int | None = None,
         steps: list[RecordedStep] | None = None,
     ) -> None:  # fmt: skip
+        if spec.message_invariants:
+            raise BadRequest(
+                f"the invariant {name_of(spec.message_invariants[0])} reads the messages in flight, but a recording "
+                "does not say when a message was lost; check it with cluster.always(...) or gs.explore"
+            )
         self.recording, self.spec = recording, spec
         self._programs = programs
         self._checks = PropertyChecks(spec)
@@ -59,7 +64,9 @@ class RecordingReplay(ReplayResult):
             ) from error
         if (raised := self.cluster.invariant_error) is not None:
             self.cluster.stop_sync()
-            raised.add_note(f"while evaluating {spec.invariant_name} after step {self.step} of the recording")
+            raised.add_note(
+                f"while evaluating {spec.invariant_name or 'a predicate'} after step {self.step} of the recording"
+            )
             raise raised
         self._violation = ""
         self.broken_at: int | None = None
@@ -83,8 +90,6 @@ class RecordingReplay(ReplayResult):
     def _gaps(self) -> list[str]:
         failed = why_nodes_failed(self.cluster.node_failures())
         gaps = [failed] if failed else self._checks.gaps()
-        if self._invariant is not None and self._invariant.absent:
-            gaps.append(f"the invariant was not evaluated while {min(self._invariant.absent)} was not running")
         if self.parted is not None:
             gaps.append(f"the run diverges from the recording: {self.parted}")
         elif self.step < len(self.steps):
@@ -192,10 +197,10 @@ def _time_of(fact: Any) -> float | None:
 def replay_recording(recording: Recording | str | os.PathLike[str], protocol: Any, **fields: Any) -> RecordingReplay:
     """Replay a recording, or the recording in a file; see :func:`gostore.replay`.
 
-    ``protocol`` is a specification or a class. ``fields`` are those of :func:`replay_specification`. The nodes, their
+    ``protocol`` is a specification or a class. ``fields`` are those of :func:`specification_of`. The nodes, their
     channels and their inputs are those of the recording.
     """
-    loaded, spec = as_recording(recording), replay_specification(protocol, **fields)
+    loaded, spec = as_recording(recording), specification_of(protocol, **fields)
     if spec.protocol is None:
         raise BadRequest(
             f"a recording needs the class that its nodes ran: gs.replay(recording, {loaded.protocol}). "

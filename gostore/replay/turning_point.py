@@ -87,7 +87,7 @@ class RecordedTurningPointSearch:
         def look() -> bool:
             rules = config.rules(Network.of(config.channels), Budget())
             world = rules.first()
-            futures = RecoverabilitySearch(rules, config.spec.always, False, self._worlds_max, self._end_s)
+            futures = RecoverabilitySearch(rules, config.invariants, False, self._worlds_max, self._end_s)
 
             def is_lost(state: GlobalState) -> bool:
                 proven = futures.is_lost(state)

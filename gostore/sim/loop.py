@@ -231,6 +231,10 @@ class SimLoop(asyncio.AbstractEventLoop):
             self._ready.append(handle)
             self._arm()
 
+    def waiting_for(self, function: Callable[..., None]) -> list[tuple[Any, ...]]:
+        """Return the arguments of the calls of ``function`` that wait until this node is resumed or its CPU is free."""
+        return [handle.call[1:] for handle in self._ready if handle.call[0] == function]
+
     def _arm(self) -> None:
         self._armed = True
         if self.turn_s is not None:

@@ -8,15 +8,18 @@ latency but never lost, because the clients of a real cluster retransmit them un
 from __future__ import annotations
 
 import asyncio
+import warnings
 import weakref
-from collections.abc import Callable, Hashable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import Context
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, cast
 
-from gostore.check.api import invariant_violation
+from gostore.check.messages_in_flight import MessageInFlight, describe_in_flight
+from gostore.check.predicates import Invariant, Invariants, SkippedState, functions_in, normalize_functions
+from gostore.protocol.node import Send
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Unavailable
@@ -137,8 +140,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         world.scheduler.on_collect = weak_method_callback(self._limit_memory)
         self.unsaved = 0
         """The number of times that a node was killed while it was still saving a value."""
-        self._watchers: list[Callable[[Mapping[str, Any]], object]] = []
-        self.invariants: list[Callable[[Mapping[str, Any]], object]] = []
+        self._watchers: list[Invariants] = []
+        self.invariants: list[Invariant] = []
         """The functions that were passed to :meth:`always`."""
         self.faults = ProtocolFaults(cast(Any, self))
         is_reliable = channels != "lossy"
@@ -453,14 +456,28 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return {name: record.program for name, record in self._places.items()}
 
     def under_way(self) -> list[tuple[str, str, str, bytes]]:
-        """Return (sender, receiver, label, packed value) for each message in flight between nodes."""
+        """Return (sender, receiver, label, packed value) for each message between nodes that has not been handled yet.
+
+        The messages in the receive buffer of a paused or busy node precede those in the network. The copies of a
+        duplicated message count as one.
+        """
         carrier = self.mail.carrier
-        packets = carrier.waiting() if carrier is not None else self.sim.net.waiting(PORT)
-        messages = []
-        for source, target, packet in packets:
-            _, _, _, label, data = cast(SimProtocolMessage, packet).parts
-            messages.append((source.name, target.name, label, data))
-        return messages
+        packets = [] if carrier is None else carrier.waiting()
+        packets += self.sim.net.waiting(PORT)  # with a carrier, these are the messages of nodes to themselves
+        wires = {name: record.wire for name, record in self._places.items() if record.driver and record.wire}
+        messages = [(sender, name, parts) for name, wire in wires.items() for sender, parts in wire.unread_messages()]
+        messages += [(source.name, target.name, cast(SimProtocolMessage, data).parts) for source, target, data in packets]
+        return [(sender, to, label, data) for sender, to, (*_, label, data) in dict.fromkeys(messages)]
+
+    def sent_messages(self) -> list[tuple[str, str, str, bytes]]:
+        """Return the messages of :meth:`under_way`, followed by those that leave as soon as a save is on disk."""
+        held_back = [(name, action) for name, driver in self.drivers().items() for action in driver.core.held_back()]
+        return [*self.under_way(), *((name, *action) for name, action in held_back if isinstance(action, Send))]
+
+    def messages_in_flight(self) -> list[MessageInFlight]:
+        """Return ``(sender, receiver, value)`` for each message that was sent, and is neither delivered nor lost."""
+        packed = [(sender, to, data) for sender, to, _, data in self.sent_messages()]
+        return describe_in_flight(packed, self.classes, is_fifo=self.channels == "fifo")
 
     @property
     def asked(self) -> int:
@@ -471,18 +488,28 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         """Map the number of each unanswered client request to its operation's number in the recorded client history."""
         return {number: request.operation for number, request in self._asked.items()}
 
-    def always(self, function: Callable[[Mapping[str, Any]], object]) -> None:
-        """Check an invariant by calling ``function(apps)`` after every callback of a node.
+    def always(self, function: Invariant | Sequence[Invariant]) -> None:
+        """Check an invariant, or a list of them, after every callback of a node.
 
-        ``apps`` maps each running node's name to its instance of the user's protocol class. As for ``gs.check``, the
-        function returns a description of the violation, or None. A violation or an exception stops the run, and is
-        raised by the call that was advancing the simulation.
+        ``function`` receives the running nodes' instances of the protocol class by name and, if it has a second
+        parameter, :meth:`messages_in_flight`. As for ``gs.check``, it returns a description of the violation, or None.
+        A violation or an exception stops the run, and is raised by the call that was advancing the simulation. If it
+        looks up a node that is down, that state is skipped with a ``RuntimeWarning``.
         """
-        self.invariants.append(function)
-        self._add_watcher(function)
+        warned: set[SkippedState] = set()
 
-    def _add_watcher(self, function: Callable[[Mapping[str, Any]], object]) -> None:
-        self._watchers.append(function)
+        def warn(skipped: SkippedState) -> None:
+            if skipped not in warned:
+                warned.add(skipped)
+                warnings.warn(str(skipped), RuntimeWarning, stacklevel=1)
+
+        functions = functions_in(normalize_functions("always", function))
+        self.invariants += functions
+        self.watch_invariants(Invariants(functions, self._places, warn))
+
+    def watch_invariants(self, invariants: Invariants) -> None:
+        """Evaluate ``invariants`` after every callback of a node, as :meth:`always` does."""
+        self._watchers.append(invariants)
         for record in self._places.values():
             if record.wire is not None:
                 record.wire.watch()
@@ -492,11 +519,12 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     @contextmanager
     def _after_callbacks(self, observer: Callable[[Mapping[str, Any]], None]) -> Iterator[None]:
-        self._add_watcher(observer)
+        watcher = Invariants([observer], names=(), on_skip=lambda skipped: None)
+        self.watch_invariants(watcher)
         try:
             yield
         finally:
-            self._watchers.remove(observer)
+            self._watchers.remove(watcher)
 
     @property
     def has_invariants(self) -> bool:
@@ -508,8 +536,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         apps = self.running_instances()
         for watcher in self._watchers:
             try:
-                if violation := invariant_violation(watcher, apps):
-                    raise BrokenInvariant(violation)
+                if violation := watcher.violation(apps, self.messages_in_flight() if watcher.reads_messages else None):
+                    raise violation.assertion or BrokenInvariant(violation)
             except Exception as error:
                 error.add_note(f"at {self.sim.now:.6f} s of the run with seed {self.sim.scheduler.seed!r}")
                 self.sim.scheduler.fail(error)

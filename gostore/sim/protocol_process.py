@@ -266,6 +266,11 @@ class NodeWire:
         # Use one callback per message, so that an interrupt (Ctrl-C) loses at most the message being handled.
         self._loop.post(PlainHandle((self._take, data.parts, source, size), self._context))
 
+    def unread_messages(self) -> list[tuple[str, Parts]]:
+        """Return the sender and the fields of each message in the receive buffer, oldest first."""
+        hosts = self._net.by_address
+        return [(hosts[source[0]].name, parts) for parts, source, _ in self._loop.waiting_for(self._take)]
+
     def _take(self, parts: Parts, source: SocketAddress, size: int) -> None:
         self.queued_bytes -= size
         number, stamp, sent_s, label, value = parts

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from gostore.check.broadcasts import Restart, Submission
 from gostore.check.history import History, Outcome
-from gostore.check.predicates import satisfies
+from gostore.check.predicates import Invariant, satisfies
 from gostore.client.nodes import ProcessState
 from gostore.client.status.snapshot import SCHEMA_VERSION
 from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
@@ -336,7 +336,7 @@ class ProtocolCluster(Cluster):
         """Return the user's protocol objects, by node. Only a simulation supports this."""
         raise NotSupported("the objects are in the nodes' processes: use attributes(), or gs.simulate(...)")
 
-    def always(self, function: Callable[[Mapping[str, Any]], object]) -> None:
+    def always(self, function: Invariant | Sequence[Invariant]) -> None:
         """Check an invariant over the nodes' protocol objects after every step of a simulation.
 
         Real processes raise :class:`NotSupported`.

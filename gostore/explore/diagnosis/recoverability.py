@@ -20,8 +20,9 @@ import time
 from dataclasses import dataclass, field
 from typing import Final
 
+from gostore.check.predicates import Invariants
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
-from gostore.explore.search.subsumption_search import Invariant, violation_in
+from gostore.explore.search.state_checker import violation_in
 
 NO_MORE: Final = Budget()
 """The empty budget of a fault-free continuation: no timers, crashes or duplicates."""
@@ -52,14 +53,14 @@ class RecoverabilitySearch:
     """
 
     rules: Rules
-    always: Invariant | None
+    invariants: Invariants
     answers: bool
     worlds_max: int
     end_s: float
     worlds: int = 0
     """The number of states visited so far."""
     _lost: set[GlobalState] = field(default_factory=set)
-    _judged: dict[tuple[int, ...], bool] = field(default_factory=dict)
+    _judged: dict[object, bool] = field(default_factory=dict)
     _rng: random.Random = field(default_factory=lambda: random.Random(1))
 
     def is_lost(self, world: GlobalState) -> bool | None:
@@ -165,12 +166,13 @@ class RecoverabilitySearch:
         return None if self.is_broken(after) else after
 
     def is_broken(self, world: GlobalState) -> bool:
-        """Return whether the nodes' protocol objects in the global state ``world`` violate the user's invariant."""
-        if self.always is None:
+        """Return whether the global state ``world`` violates an invariant."""
+        if not self.invariants:
             return False
-        if world.nodes not in self._judged:
-            self._judged[world.nodes] = bool(violation_in(self.rules, self.always, world.nodes))
-        return self._judged[world.nodes]
+        key = (world.nodes, world.under_way) if self.invariants.reads_messages else world.nodes
+        if key not in self._judged:
+            self._judged[key] = bool(violation_in(self.rules, self.invariants, world))
+        return self._judged[key]
 
     def _is_stuck(self, world: GlobalState) -> bool:
         """Return whether a final state has a request that should have been answered, and that no timer can answer."""

@@ -10,8 +10,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
+from gostore.check.predicates import Invariants
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound, opening_of
-from gostore.explore.search.subsumption_search import Failure, Invariant, violation_in
+from gostore.explore.search.state_checker import violation_in
+from gostore.explore.search.subsumption_search import Failure
 
 STEPS_MAX: Final = 150_000
 """The number of steps that all attempts together may execute. That takes a few seconds."""
@@ -26,40 +28,31 @@ def shorten(rules: Rules, steps: Sequence[Step], is_target: Callable[[GlobalStat
     return _Shortener(rules, steps, is_target).run()
 
 
-def shrink_counterexample(rules: Rules, failure: Failure, always: Invariant | None) -> Failure:
-    """Shrink a counterexample by removing, one at a time, the steps that the violation does not need."""
-    steps, index = list(failure.steps), 0
-    while index < len(steps):
-        fewer = _still_wrong(rules, [*steps[:index], *steps[index + 1 :]], failure, always)
-        if fewer is None:
-            index += 1
+def shrink_counterexample(rules: Rules, failure: Failure, invariants: Invariants) -> Failure:
+    """Return a counterexample without the steps that its violation does not need."""
+    if failure.kind not in ("always", "waits"):
+        return Failure(failure.what, failure.kind, shorten(rules, failure.steps, failure.kind))
+    latest = failure.what
+
+    def is_violated(world: GlobalState) -> bool:
+        nonlocal latest
+        if failure.kind == "waits":
+            violation = rules.clients.at_end(world.clients) if rules.is_stuck(world) else ""
         else:
-            steps, index = fewer, 0
-    return Failure(failure.what, failure.kind, steps)
+            violation = violation_in(rules, invariants, world)
+        latest = violation or latest  # every execution that reaches a target replaces the previous one
+        return bool(violation)
 
-
-def _still_wrong(rules: Rules, steps: list[Step], failure: Failure, always: Invariant | None) -> list[Step] | None:
-    """Return ``steps`` up to the first violation if they still cause the same kind of violation as ``failure``.
-
-    Return None if they do not, or if a step is not enabled when its turn comes.
-    """
-    world = rules.first()
-    for index, step in enumerate(steps):
-        if step not in (rules.start_cuts(steps[:index]) if step.kind == "start" else rules.steps(world)):
-            return None
-        try:
-            world = rules.after(world, step)
-        except ViolationFound as error:
-            return steps[: index + 1] if error.kind == failure.kind else None
-        if failure.kind == "always" and always is not None and violation_in(rules, always, world.nodes):
-            return steps[: index + 1]
-    return steps if failure.kind == "waits" and rules.is_stuck(world) else None
+    steps = shorten(rules, failure.steps, is_violated)
+    return Failure(latest, failure.kind, steps)
 
 
 def is_enabled(rules: Rules, world: GlobalState, step: Step, taken: Sequence[Step]) -> bool:
     """Return whether ``step`` can follow the steps ``taken``, which have led to the global state ``world``."""
     if step.kind == "start":
         return all(one.kind == "start" for one in taken) and opening_of([*taken, step])[-1] == step
+    if rules.network.is_lossy and step.kind == "lose":  # only a game and an invariant of messages have this step
+        return bool(world.under_way >> step.what & 1)
     if rules.network.is_lossy:  # listing the deliveries of all other messages would take most of the time
         message = 1 << step.what if step.kind in ("message", "double") else 0
         world = world._replace(under_way=world.under_way & message)

@@ -43,8 +43,7 @@ def text_of(rules: Rules, world: GlobalState, step: Step) -> str:
         case "timer":
             text = f"{name}: the timer {step.what!r} expires"
         case "request":
-            client = rules.clients.asks[step.what]
-            ask = client[rules.clients.fronts[world.clients].at[step.what] // 2]
+            ask = rules.clients.next_request(world.clients, step.what)
             text = (
                 f"{ask.client} asks {name} to {ask.kind}" if ask.client != name else f"a client asks {name}: {ask.kind}"
             )

@@ -7,13 +7,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.check.predicates import Invariants
 from gostore.core.events import Event
-from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.diagnosis.model_states import ModelStates
 from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.transitions import Outcome
-from gostore.explore.search.subsumption_search import Failure, Invariant, evaluate_invariant
+from gostore.explore.search.state_checker import guilty_nodes
+from gostore.explore.search.subsumption_search import Failure
 from gostore.lazy_views import load_view
 from gostore.protocol.driver import fields_received, fields_sent
 from gostore.protocol.message_labels import content_of
@@ -38,7 +39,7 @@ class JournalContinuation:
     """
 
     def __init__(
-        self, start: SimProtocolCluster, rules: Rules, failure: Failure, always: Invariant | None, peek: str | None
+        self, start: SimProtocolCluster, rules: Rules, failure: Failure, invariants: Invariants, peek: str | None
     ) -> None:
         self.events: list[Event] = []
         self.about: list[Event] = []
@@ -75,8 +76,8 @@ class JournalContinuation:
             except ViolationFound:
                 self.about = self.events[-1:]
                 return
-        if failure.kind == "always" and always is not None:
-            self._judge(world, always, peek)
+        if failure.kind == "always":
+            self._judge(world, invariants, peek)
 
     def event_of(self, step: int) -> Event | None:
         """Return the first log event of the counterexample's step number ``step`` (counted from 1), or None."""
@@ -208,17 +209,14 @@ class JournalContinuation:
             self._add(name, "node_failed", callback=outcome.failed.callback, error=str(outcome.failed.error), line=0,
                       text="")  # fmt: skip
 
-    def _judge(self, world: GlobalState, always: Invariant, peek: str | None) -> None:
+    def _judge(self, world: GlobalState, invariants: Invariants, peek: str | None) -> None:
         """Record the events that show an invariant violation in ``about``, one for each node that the violation needs.
 
         That is the node's last event or, with ``peek``, a new event for its reply to the request of that name, which is
         what the invariant inspects.
         """
         nodes = self._rules.apps(world.nodes)
-        guilty = minimal_failing_subset(
-            list(nodes), lambda names: evaluate_invariant(always, {name: nodes[name] for name in names})
-        )
-        for name in guilty:
+        for name in guilty_nodes(self._rules, invariants, world):
             if peek is None:
                 self.about += [event for event in self.events if event.node == name][-1:]
                 continue

@@ -43,7 +43,6 @@ from gostore.explore.diagnosis.step_text import (
 )
 from gostore.explore.model.global_state import Budget, GlobalState
 from gostore.explore.model.network import Network
-from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack
@@ -212,7 +211,6 @@ def _is_asked_in_vain(course: FailureTrace, index: int) -> bool:
 def turning_point(
     token: Token,
     found: Setup,
-    always: Invariant | None = None,
     *,
     violation: str = "",
     picture: Callable[[], Any] | None = None,
@@ -221,7 +219,7 @@ def turning_point(
 ) -> TurningPoint:
     """Return the step after which the violation in the replay token ``token`` was unavoidable (its turning point).
 
-    ``found`` is the configuration of the search, and ``always`` replaces the invariant of its specification.
+    ``found`` is the configuration of the search.
     ``violation`` is the check's description of the violation, and ``picture`` draws the counterexample. Raises
     :class:`BadRequest` if the steps do not fit the protocol class, or if they violate ``eventually``.
     """
@@ -231,7 +229,6 @@ def turning_point(
             "names the step after which it is stuck, or the steps that repeat"
         )
     found = replace(found, spec=found.spec.without("prune"))  # a pruned state is not the end of an execution
-    always = found.spec.always if always is None else always
     what = (violation or token.what).partition("\n")[0]
     end_s = time.monotonic() + limit_s
 
@@ -239,7 +236,7 @@ def turning_point(
         rules = found.rules(Network.of(token.channels), Budget(), token.answers)
         course = FailureTrace.of(rules, token.steps)
         answers = not any(map(is_power_cut, course.steps))
-        search = _TurningPointSearch(course, RecoverabilitySearch(rules, always, answers, worlds_max, end_s))
+        search = _TurningPointSearch(course, RecoverabilitySearch(rules, found.invariants, answers, worlds_max, end_s))
         index = search.place()
         if token.kind == "waits" and index >= 0 and _is_asked_in_vain(course, index):
             index = len(course.steps) - 1

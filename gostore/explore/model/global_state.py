@@ -233,12 +233,9 @@ class Rules:
         ]
         # Messages that are held back for a save count as in flight: they leave as soon as it is on disk. Replies and
         # deliveries that are held back are part of the clients' initial history.
-        waiting = [
-            (name, *one) for name, driver in drivers.items() for one in driver.core.held_back() if isinstance(one, Send)
-        ]
         sent = [
             self.nodes.number(Message(names.index(sender), names.index(to), label, data))
-            for sender, to, label, data in [*cluster.under_way(), *waiting]
+            for sender, to, label, data in cluster.sent_messages()
         ]
         return world._replace(nodes=tuple(states), under_way=self._with(world.under_way, tuple(sent)))
 

@@ -8,16 +8,15 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
 
+from gostore.check.specification import specification_of
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.verdict import CheckCoverage
 from gostore.explore.counterexample_token import Token, hash_of
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint, turning_point
 from gostore.explore.liveness.trace_verdict import CYCLE_LANDMARK, REACHED_LANDMARK
-from gostore.explore.replay.arguments import replay_specification
 from gostore.explore.replay.director import Director
 from gostore.explore.replay.result import ReplayResult
-from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
 from gostore.explore.token_properties import describe_missing
 from gostore.lazy_views import load_view
@@ -91,7 +90,7 @@ class CounterexampleReplay(ReplayResult):
         """
         if type(step) is not int or not 0 <= step <= len(self.token.steps):
             raise BadRequest(f"at({step!r}): this token has the steps 1 to {len(self.token.steps):,}")
-        director = Director(self.token, self._director.found, self._director.always, self._director.seed, step)
+        director = Director(self.token, self._director.found, self._director.seed, step)
         director.perform()
         return CounterexampleReplay(director)
 
@@ -111,7 +110,7 @@ class CounterexampleReplay(ReplayResult):
         if self._turning is None or not self._turning.complete:
             director = self._director
             self._turning = turning_point(
-                replace(self.token, steps=self.token.steps[: self.step]), director.found, director.always,
+                replace(self.token, steps=self.token.steps[: self.step]), director.found,
                 violation=self.violation, picture=self.space_time, worlds_max=worlds_max, limit_s=limit_s,
             )  # fmt: skip
         return self._turning
@@ -142,9 +141,7 @@ class CounterexampleReplay(ReplayResult):
         if "too_late" not in shown and self._is_failure and self.token.steps and self.token.kind != "eventually":
             shown["too_late"] = self.turning_point().step
         director = self._director
-        shown.setdefault(
-            "branch", partial(load_view("open_failure", "play"), director.found, self.token, director.always)
-        )
+        shown.setdefault("branch", partial(load_view("open_failure", "play"), director.found, self.token))
         last = self.cluster.events.recent(1)
         if self.token.kind == "sometimes" and self.same and last:
             shown.setdefault("landmarks", [(last[0], REACHED_LANDMARK)])
@@ -159,16 +156,15 @@ class CounterexampleReplay(ReplayResult):
         return remark + cast(str, self.space_time()._repr_html_())
 
 
-def perform(token: Token, found: Setup, always: Invariant | None = None) -> CounterexampleReplay:
+def perform(token: Token, found: Setup) -> CounterexampleReplay:
     """Replay the steps of a counterexample's token in a simulated cluster, and return the result.
 
     The seed decides which unfinished writes survive a simulated crash, so up to :data:`SEEDS_MAX` seeds are tried until
-    the disks match those of the search. If none does, the result says so. ``always`` replaces the invariant of the
-    specification in ``found``. Raises :class:`BadRequest` if the protocol class does not behave as it did in the
-    search.
+    the disks match those of the search. If none does, the result says so. Raises :class:`BadRequest` if the protocol
+    class does not behave as it did in the search.
     """
     for seed in range(SEEDS_MAX):
-        director = Director(token, found, always, seed)
+        director = Director(token, found, seed)
         director.perform()
         if not director.strayed or seed == SEEDS_MAX - 1:
             break
@@ -179,11 +175,11 @@ def perform(token: Token, found: Setup, always: Invariant | None = None) -> Coun
 def replay(token: str, protocol: Any, **fields: Any) -> CounterexampleReplay:
     """Replay a counterexample that :func:`gostore.explore` has found: ``gs.replay(found.token, Turn)``.
 
-    ``protocol`` is a specification or a class. ``fields`` are those of :func:`replay_specification`. Raises
+    ``protocol`` is a specification or a class. ``fields`` are those of :func:`specification_of`. Raises
     :class:`BadRequest` if the token is damaged, if a class differs from the one that was searched, or if the violated
     property is the user's code and is not given.
     """
-    given = replay_specification(protocol, **fields)
+    given = specification_of(protocol, **fields)
     if given.protocol is None:
         raise BadRequest("this token is from gs.explore and needs the class: gs.replay(token, Turn)")
     parsed = Token.parse(token)

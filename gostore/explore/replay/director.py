@@ -18,17 +18,17 @@ from gostore.check.inconclusive_reasons import correct_nodes
 from gostore.check.predicates import subject_of
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, budget_of
-from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
 from gostore.explore.liveness.trace_verdict import Stall, stall_of
 from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
 from gostore.explore.model.global_state import Step, ViolationFound
 from gostore.explore.model.network import Network
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.replay.property_checks import PropertyChecks
-from gostore.explore.search.subsumption_search import Invariant, evaluate_invariant, violation_in
+from gostore.explore.search.state_checker import violation_in
 from gostore.explore.search_config import Setup
 from gostore.explore.walk import Walk, draws_by_incarnation
 from gostore.protocol.class_loading import Runnable
+from gostore.check.messages_in_flight import MessageInFlight
 from gostore.protocol.node import Action, CancelTimer, Core, SetTimer, Write
 from gostore.protocol.state_observer import Observation
 from gostore.sim import simulate
@@ -71,9 +71,10 @@ class ManualNetwork:
             if (sender, place) not in self.consumed
         ]
 
-    def deliver(self, sender: str, place: int) -> None:
+    def deliver(self, sender: str, place: int, *, keeps_copy: bool = False) -> None:
         source, target, data = self.sent[sender][place]
-        self.consumed.add((sender, place))
+        if not keeps_copy:
+            self.consumed.add((sender, place))
         deliver(target, source, data)
 
 
@@ -152,13 +153,10 @@ class _DirectedProgram:
 class Director:
     """Drives a simulated cluster through the steps of a replay token, and checks the property after each step.
 
-    ``found`` is the configuration of the search, and ``always`` replaces the invariant of its specification. ``until``
-    limits the number of steps.
+    ``found`` is the configuration of the search. ``until`` limits the number of steps.
     """
 
-    def __init__(
-        self, token: Token, found: Setup, always: Invariant | None, seed: int, until: int | None = None
-    ) -> None:
+    def __init__(self, token: Token, found: Setup, seed: int, until: int | None = None) -> None:
         self.token = token
         self.violation = ""
         self.about: tuple[Any, ...] = ()
@@ -171,9 +169,7 @@ class Director:
         self.due: dict[tuple[str, Any], float] = {}
         """Maps (node, timer name) to the virtual time at which the timer is due."""
         self.found = found
-        self.always = found.spec.always if always is None else always
-        reads_nodes = self.always is not None or found.spec.reads_nodes
-        self.checks = PropertyChecks(found.spec.replace(always=self.always, peek=found.peek if reads_nodes else None))
+        self.checks = PropertyChecks(found.spec)
         self.seed = seed
         self._steps = token.steps[:until]
         self.names = found.names
@@ -209,7 +205,7 @@ class Director:
             seed=seed,
             virtual_s_max=VIRTUAL_S_MAX,
         )
-        self.cluster.classes = found.classes
+        self.cluster.classes, self.cluster.channels = found.classes, found.channels
         self.cluster.printed = PRINTED_MAX  # suppress the nodes' printed output; the diagram shows it
         self.cluster.mail.carrier = self._carrier
         # The input logs lack the clocks and random numbers of the search, so the states are observed as the run goes.
@@ -296,9 +292,9 @@ class Director:
         Asking the simulated nodes would change the run, so the replay asks them only after its last step.
         """
         rules = self._walk.rules
-        if self.always is not None and self.found.peek is not None:
+        if self.found.invariants and self.found.peek is not None:
             with suppress(ViolationFound):
-                return bool(violation_in(rules, self.always, rules.after(self._walk.world, step).nodes))
+                return bool(violation_in(rules, self.found.invariants, rules.after(self._walk.world, step)))
         return False
 
     async def _take(self, name: str, step: Step, sent: Any) -> None:
@@ -307,7 +303,7 @@ class Director:
         match step.kind:
             case "message" | "double":
                 sender, index = sent
-                self._carrier.deliver(self.names[sender], index)
+                self._carrier.deliver(self.names[sender], index, keeps_copy=step.kind == "double")
             case "lose":
                 self._carrier.consumed.add((self.names[sent[0]], sent[1]))
             case "timer":
@@ -381,16 +377,17 @@ class Director:
         is_restarting = Network(self.token.network).is_lossy and not all(
             cluster.process_state(name).alive for name in self.names
         )
-        if self.violation or self.always is None or is_restarting:
+        if self.violation or not self.found.invariants or is_restarting:
             return
+        messages = cluster.messages_in_flight() if self.found.invariants.reads_messages else None
         if self.found.peek is None:
-            self._judge_nodes(self.always, cluster.instances(), {})
+            self._judge_nodes(cluster.instances(), messages, {})
         elif last:
             answers, facts = {}, {}
             for name in self.names:
                 if cluster.process_state(name).alive:
                     answers[name], facts[name] = await self._ask(name), cluster.history.latest
-            self._judge_nodes(self.always, answers, facts)
+            self._judge_nodes(answers, messages, facts)
 
     def _judge_silent_nodes(self) -> None:
         """Record a violation of agreement if a correct node has delivered nothing by the end, although others have.
@@ -405,16 +402,16 @@ class Director:
             violation = next((one for one in violations if one.text == self.token.what), violations[0])
             self.violation, self.about = violation.text, violation.about
 
-    def _judge_nodes(self, always: Invariant, nodes: Mapping[str, Any], facts: Mapping[str, Any]) -> None:
+    def _judge_nodes(
+        self, nodes: Mapping[str, Any], messages: list[MessageInFlight] | None, facts: Mapping[str, Any]
+    ) -> None:
         """Check the invariant on ``nodes``, and record the evidence for a violation.
 
         ``facts`` gives the evidence for each node; the default is the node's last event.
         """
-        self.violation = self.checks.invariant(nodes)
+        self.violation = self.checks.invariant(nodes, messages)
         if not self.violation:
             return
-        guilty = minimal_failing_subset(
-            list(nodes), lambda names: evaluate_invariant(always, {name: nodes[name] for name in names})
-        )
+        guilty = self.found.invariants.guilty_nodes(nodes, messages)
         latest = {event.node: event for event in self.cluster.events}
         self.about = tuple(facts.get(name) or latest[name] for name in guilty)

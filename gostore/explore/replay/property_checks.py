@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -11,11 +11,11 @@ from gostore.check.api import check as check_run
 from gostore.check.deliveries import RELIABLE_BROADCAST, Delivered
 from gostore.check.delivery_answers import check_deliveries
 from gostore.check.history import Outcome
-from gostore.check.predicates import name_of, open_predicate, satisfies
+from gostore.check.predicates import Invariants, SkippedState, name_of, open_predicate, satisfies
+from gostore.check.shrinking import minimal_failing_subset
 from gostore.check.specification import Specification
 from gostore.core.verdict import VIOLATED, CheckCoverage
-from gostore.explore.diagnosis.minimal_facts import minimal_failing_subset
-from gostore.explore.search.subsumption_search import evaluate_invariant
+from gostore.check.messages_in_flight import MessageInFlight
 from gostore.sim.protocol_cluster import SimProtocolCluster
 
 NOTHING_CHECKED: Final = "nothing was checked, because no property was given: pass check= or always="
@@ -27,7 +27,11 @@ class PropertyChecks:
     def __init__(self, spec: Specification) -> None:
         self.spec = spec
         self._latest: CheckResult | None = None
-        self._invariant_states = 0
+        self._skipped_now: list[SkippedState] = []
+        self._invariants = Invariants(spec.invariants, spec.names, self._skipped_now.append)
+        self._invariant_states = dict.fromkeys(spec.invariant_names, 0)
+        """Maps each invariant to the number of states in which it was evaluated."""
+        self._skipped: dict[SkippedState, None] = {}
         self.satisfied: dict[str, bool] = {}
         """Whether ``sometimes`` was true in any state so far, and ``eventually`` in the latest, by argument."""
 
@@ -51,15 +55,21 @@ class PropertyChecks:
             return replace(answer, about=tuple(minimal_failing_subset(cluster.deliveries, spec.check)))
         return answer
 
-    def invariant(self, nodes: Mapping[str, Any]) -> str:
-        """Evaluate the user's invariant on the nodes' objects or probe replies (``peek``); return the violation or "".
+    def invariant(
+        self, nodes: Mapping[str, Any], messages: Sequence[MessageInFlight] | None = None, future: Collection[str] = ()
+    ) -> str:
+        """Evaluate the invariants on the nodes' objects or replies to ``peek``; return the violation, or "".
 
-        Exceptions of the invariant propagate, except for a failed assertion, which is a violation.
+        An invariant that looks up one of the nodes ``future``, which are added later, applies once that node starts.
+        Exceptions of an invariant propagate, except for a failed assertion, which is a violation.
         """
-        assert self.spec.always is not None, "the caller has tested that there is an invariant"
-        violation = evaluate_invariant(self.spec.always, nodes)
+        self._skipped_now.clear()
+        violation = self._invariants.violation(nodes, messages)
+        self._skipped |= dict.fromkeys(skipped for skipped in self._skipped_now if skipped.node not in future)
         # A node that does not reply to ``peek`` appears as None, so such a state shows nothing about the protocol.
-        self._invariant_states += bool(violation) or any(node is not None for node in nodes.values())
+        if violation or any(node is not None for node in nodes.values()):
+            for name in self._invariant_states.keys() - {skipped.invariant for skipped in self._skipped_now}:
+                self._invariant_states[name] += 1
         return violation
 
     def observe(self, nodes: Mapping[str, Any]) -> None:
@@ -77,9 +87,10 @@ class PropertyChecks:
             gaps.append(f"the check {spec.check_name} was never evaluated")
         elif self._latest is not None and self._latest.reason:
             gaps.append(self._latest.reason)
-        if spec.always is not None and not self._invariant_states:
-            silent = "" if spec.peek is None else f" on a reply to {spec.peek!r}"
-            gaps.append(f"the invariant {spec.invariant_name} was never evaluated{silent}")
+        silent = "" if spec.peek is None else f" on a reply to {spec.peek!r}"
+        unevaluated = (name for name, states in self._invariant_states.items() if not states)
+        gaps += [f"the invariant {name} was never evaluated{silent}" for name in unevaluated]
+        gaps += map(str, self._skipped)
         unsatisfied = (one for one in spec.predicates.items() if not self.satisfied.get(one[0]))
         return gaps + [open_predicate(*one) for one in unsatisfied]
 
@@ -94,8 +105,8 @@ class PropertyChecks:
         }
         if self._latest is not None:
             properties += self._latest.checked.properties
-        if self._invariant_states:
-            properties.append(spec.invariant_name)
-            seen["states"] = self._invariant_states
+        if evaluated := [name for name, states in self._invariant_states.items() if states]:
+            properties += evaluated
+            seen["states"] = max(self._invariant_states.values())
         properties += [name_of(spec.predicates[argument]) for argument in self.satisfied]
         return CheckCoverage(tuple(dict.fromkeys(properties)), {"nodes": len(spec.names), "steps": steps_total}, seen)

@@ -16,7 +16,6 @@ from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.model.global_state import Step
 from gostore.explore.replay.property_checks import PropertyChecks
-from gostore.explore.search.subsumption_search import Invariant
 from gostore.explore.search_config import Setup
 from gostore.explore.walk import Walk
 from gostore.faults.scripted_scenario import STEPS_MAX
@@ -31,12 +30,8 @@ SEED: Final = 1
 Steps = list[tuple[Any, ...]]
 
 
-def schedule_of(token: Token, found: Setup, always: Invariant | None = None) -> Steps | None:
-    """Return a schedule that reproduces the counterexample, or None if requests, delays and crashes cannot.
-
-    ``always`` replaces the invariant of the specification in ``found``.
-    """
-    always = found.spec.always if always is None else always
+def schedule_of(token: Token, found: Setup) -> Steps | None:
+    """Return a schedule that reproduces the counterexample, or None if requests, delays and crashes cannot."""
     if found.names != Specification(nodes=len(found.names)).names:  # a simulation starts with the nodes n1, n2, ...
         return None
     if (
@@ -46,7 +41,7 @@ def schedule_of(token: Token, found: Setup, always: Invariant | None = None) -> 
     ):
         return None
     steps = _build_schedule(token, found)
-    return steps if len(steps) <= STEPS_MAX and _reproduces(steps, found, always) else None
+    return steps if len(steps) <= STEPS_MAX and _reproduces(steps, found) else None
 
 
 def _build_schedule(token: Token, config: Setup) -> Steps:
@@ -82,22 +77,22 @@ def _build_schedule(token: Token, config: Setup) -> Steps:
                 if twice:
                     schedule.append((before_s, "duplicate", 1.0, link))
         active |= wanted
-        schedule += [(at_s, *happens) for happens in _entries_for(token, walk, step)]
+        schedule += [(at_s, *happens) for happens in _entries_for(walk, step)]
     return schedule
 
 
-def _entries_for(token: Token, walk: Walk, step: Step) -> Steps:
+def _entries_for(walk: Walk, step: Step) -> Steps:
     """Return the schedule entries, without times, for a step's client request, crash or restart."""
     kind, node, what = step[:3]
     rules, world, name = walk.rules, walk.world, walk.rules.nodes.names[node]
     if kind == "request":
-        ask = token.asks[what][rules.clients.fronts[world.clients].at[what] // 2]
+        ask = rules.clients.next_request(world.clients, what)
         return [("ask", name, ask.kind, *ask.args)]
     cut: Steps = [("power_cut", name)] if rules.nodes.states[world.nodes[node]].app >= 0 else []
     return cut if kind == "crash" else [*cut, ("restart", name)] if kind == "restart" else []
 
 
-def _reproduces(schedule: Steps, config: Setup, always: Invariant | None) -> bool:
+def _reproduces(schedule: Steps, config: Setup) -> bool:
     """Return whether simulating ``schedule`` violates the same check or invariant as the counterexample."""
     programs: Any = dict(zip(config.names, config.programs, strict=True))
     first: Any = copy.copy(config.programs[0])
@@ -107,12 +102,12 @@ def _reproduces(schedule: Steps, config: Setup, always: Invariant | None) -> boo
         simulate(len(programs), protocol=first, others=programs, channels=config.channels, seed=SEED) as cluster,
     ):
         cluster.classes = config.classes
-        if always is not None:
-            cluster.always(always)
+        if config.invariants:
+            cluster.watch_invariants(config.invariants)
         try:
             cluster.run(cluster.perform(schedule))
         except (AssertionError, BaseExceptionGroup):
-            return always is not None
+            return bool(config.invariants)
         except GoStoreError:
             return False
         return bool(cluster.failures) or PropertyChecks(config.spec).find_violation(cluster) is not None

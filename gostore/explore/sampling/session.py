@@ -19,7 +19,8 @@ from gostore.explore.report import SearchReport
 from gostore.explore.result import Exploration
 from gostore.explore.sampling.execution import Execution
 from gostore.explore.sampling.random_search import STEPS_MAX, RandomSearch
-from gostore.explore.search.subsumption_search import Failure, violation_in
+from gostore.explore.search.state_checker import violation_in, violation_of_nodes
+from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search_config import Setup
 from gostore.explore.witness import Witness
 
@@ -106,8 +107,7 @@ class RandomSession:
         return None
 
     def _is_unsafe(self, rules: Rules, nodes: tuple[int, ...]) -> bool:
-        always = self._config.spec.always
-        return always is not None and bool(violation_in(rules, always, nodes))
+        return bool(violation_of_nodes(rules, self._config.invariants, nodes))
 
     def _is_sought(self, rules: Rules, nodes: tuple[int, ...]) -> bool:
         predicate, names = self._config.spec.sometimes, self._config.names
@@ -139,8 +139,7 @@ class RandomSession:
         steps = shorten(rules, steps, is_target)
         if isinstance(is_target, str):
             return rules, _end_of(rules, steps)
-        always = self._config.spec.always
-        what = "" if always is None else violation_in(rules, always, _last_state(rules, steps).nodes)
+        what = violation_in(rules, self._config.invariants, _last_state(rules, steps))
         return rules, Failure(what, "always", steps)
 
     def _stall(self, search: RandomSearch, execution: Execution) -> Counterexample | None:

@@ -1,6 +1,7 @@
 """The reference search: a breadth-first search of global states, without any reductions but symmetry.
 
-The search for FIFO channels builds on it. Tests compare the optimized searches with it.
+The search for FIFO channels builds on it. Tests compare the optimized searches with it. It also checks invariants that
+read the messages in flight, because the reductions of the other searches add and omit messages.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from collections.abc import Iterator
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound, cuts_in
 from gostore.explore.search.packed_transitions import NODE_BITS
-from gostore.explore.search.state_checker import Invariant, StateChecker
+from gostore.explore.search.state_checker import StateChecker, violation_in
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.symmetry.representatives import Representatives
 from gostore.explore.symmetry.swap import renamed_steps
@@ -24,7 +25,6 @@ class ReferenceSearch:
     def __init__(
         self,
         rules: Rules,
-        always: Invariant | None = None,
         *,
         below: int | None = None,
         checker: StateChecker | None = None,
@@ -32,7 +32,7 @@ class ReferenceSearch:
         self.rules = rules
         self.failure: Failure | None = None
         self.complete = False
-        self.checker = checker or StateChecker(rules, always)
+        self.checker = checker or StateChecker(rules)
         symmetry = self.checker.symmetry
         self._representatives = None if symmetry is None else Representatives(symmetry)
         self._below = below
@@ -108,7 +108,7 @@ class ReferenceSearch:
         if self._below is not None and self._depth_of(world) + 1 >= self._below:
             return
         quiet = True
-        for step in self.rules.steps(world):
+        for step in self._steps(world):
             try:
                 after = self.rules.after(world, step)
             except ViolationFound as error:
@@ -121,6 +121,14 @@ class ReferenceSearch:
         if quiet and self.rules.is_stuck(world):
             self.failure = Failure(self.rules.clients.at_end(world.clients), "waits", self.path_to(world))
 
+    def _steps(self, world: GlobalState) -> Iterator[Step]:
+        """Yield the enabled steps. A lossy network needs steps for its losses only if an invariant can see them."""
+        rules = self.rules
+        yield from rules.steps(world)
+        if self.checker.of_messages and rules.network.is_lossy and not rules.is_pruned(world.nodes):
+            for number in dict.fromkeys(rules.in_flight(world)):
+                yield Step("lose", rules.nodes.messages[number].to, number)
+
     def _enqueue(self, world: GlobalState, came_from: tuple[GlobalState, Step] | None) -> None:
         if world in self._from:
             return
@@ -128,7 +136,9 @@ class ReferenceSearch:
         self._found.append(world)
         used = 0 if self._below is not None else sum(self.rules.budget) - sum(world.left)
         self._levels[used].append(world)
-        if self.checker.is_needed:
+        if self.checker.of_messages and (violation := violation_in(self.rules, self.checker.of_messages, world)):
+            self.failure = Failure(violation, "always", self.path_to(world))
+        elif self.checker.is_needed:
             key = sum(number << node * NODE_BITS for node, number in enumerate(world.nodes))
             if key not in self.checker.passed and (violation := self.checker.violation(key)):
                 self.failure = Failure(violation, "always", self.path_to(world))

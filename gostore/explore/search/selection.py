@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.model.global_state import Rules
 from gostore.explore.model.network import Network
 from gostore.explore.search.fifo_search import FifoSearch
@@ -21,6 +22,7 @@ def unpacked_search(rules: Rules, **options: Any) -> ReferenceSearch:
     return (FifoSearch if rules.network is Network.FIFO else ReferenceSearch)(rules, **options)
 
 
-def safety_search(rules: Rules, **options: Any) -> Search | ReferenceSearch:
-    """Return the fastest search that reaches every combination of node states and client state."""
-    return Search(rules, **options) if can_pack(rules) else unpacked_search(rules, **options)
+def safety_search(rules: Rules, *, checker: StateChecker, **options: Any) -> Search | ReferenceSearch:
+    """Return the fastest search that reaches every state that ``checker`` and the clients can tell apart."""
+    search = Search if can_pack(rules) and not checker.of_messages else unpacked_search
+    return search(rules, checker=checker, **options)

@@ -2,23 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from functools import partial
+from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
-from gostore.check.api import invariant_violation
-from gostore.explore.model.global_state import Rules
+from gostore.check.predicates import Invariants
+from gostore.explore.model.global_state import GlobalState, Rules
 from gostore.explore.search.packed_transitions import NODE_BITS, nodes_in
 from gostore.explore.symmetry.invariance import InvarianceCheck
 from gostore.explore.symmetry.renaming import Symmetry
+from gostore.check.messages_in_flight import MessageInFlight, describe_in_flight
 
 HALVES_MAX: Final = 8_192
 """The number of cached arguments for each half of the nodes. Each takes about 300 bytes; a full cache is emptied."""
 
 SHARED_MAX: Final = 75_000
 """The number of verdicts that are kept only in case another search needs them. Its first turn is shorter than this."""
-
-Invariant = Callable[[Mapping[str, Any]], object]
 
 
 class SymmetryReduction(NamedTuple):
@@ -44,18 +42,21 @@ class SymmetryReduction(NamedTuple):
 class StateChecker:
     """The checks of single states that the searches over the same node transitions share.
 
-    ``passed`` holds the combinations of node states that satisfy ``always``, as keys without the clients' part. With
-    ``symmetry``, the searches visit one representative of the states that differ only in the names of interchangeable
-    nodes, and this class verifies that neither ``always`` nor the steering's ``prune`` tells these states apart.
+    ``passed`` holds the combinations of node states that satisfy the ``invariants``, as keys without the clients' part.
+    With ``symmetry``, the searches visit one representative of the states that differ only in the names of
+    interchangeable nodes, and this class verifies that neither an invariant nor ``prune`` tells these states apart.
     """
 
-    def __init__(self, rules: Rules, always: Invariant | None, symmetry: Symmetry | None = None) -> None:
+    def __init__(self, rules: Rules, invariants: Invariants | None = None, symmetry: Symmetry | None = None) -> None:
         self.symmetry = symmetry
         self.passed: set[int] = set()
-        self._rules, self._always = rules, always
-        functions = (always and partial(evaluate_invariant, always), rules.steering.prune)
+        self.of_messages = invariants if invariants and invariants.reads_messages else None
+        """The invariants if they read the messages in flight. A search must then evaluate them in every state."""
+        invariants = None if self.of_messages else invariants or None
+        self._rules, self._invariants = rules, invariants
+        functions = (invariants and invariants.violation, rules.steering.prune)
         self._invariances = [InvarianceCheck(symmetry, one) for one in functions if one] if symmetry else []
-        self.is_needed = always is not None or bool(self._invariances)
+        self.is_needed = bool(invariants or self._invariances)
         """Whether :meth:`violation` has anything to check."""
         self._split = rules.count // 2 * NODE_BITS
         self._low_bits = (1 << self._split) - 1
@@ -81,23 +82,23 @@ class StateChecker:
         depends on the names of interchangeable nodes.
         """
         violation = ""
-        if self._always is not None:
+        if self._invariants is not None:
             # Building the argument from two cached halves takes a fifth of the time of building it node by node.
             low, high = self._low.get(key & self._low_bits), self._high.get(key >> self._split)
             if low is None or high is None:
-                violation = self._violation_uncached(self._always, key)
+                violation = self._violation_uncached(self._invariants, key)
             else:
-                violation = evaluate_invariant(self._always, {**low, **high})
+                violation = self._invariants.violation({**low, **high})
         for invariance in self._invariances:
             invariance.verify(nodes_in(key, self._rules.count))
         if not violation and (recurs or len(self.passed) < SHARED_MAX):
             self.passed.add(key)
         return violation
 
-    def _violation_uncached(self, always: Invariant, key: int) -> str:
+    def _violation_uncached(self, invariants: Invariants, key: int) -> str:
         rules = self._rules
         numbers = nodes_in(key, rules.count)
-        violation = violation_in(rules, always, numbers)
+        violation = violation_of_nodes(rules, invariants, numbers)
         # A node has no lasting view while it is down, or if its state includes global variables.
         views = [rules.nodes.states[number].view for number in numbers]
         if not rules.peeks and all(view is not None for view in views):
@@ -109,14 +110,26 @@ class StateChecker:
         return violation
 
 
-def violation_in(rules: Rules, always: Invariant, nodes: Sequence[int]) -> str:
-    """Evaluate the invariant ``always`` on the node states of a global state; return the violation, or ""."""
-    return "" if rules.is_restarting(nodes) else evaluate_invariant(always, rules.apps(nodes))
+def violation_in(rules: Rules, invariants: Invariants, world: GlobalState) -> str:
+    """Evaluate the ``invariants`` on a global state; return the violation, or ""."""
+    messages = messages_in(rules, world) if invariants.reads_messages else None
+    return violation_of_nodes(rules, invariants, world.nodes, messages)
 
 
-def evaluate_invariant(always: Invariant, apps: Mapping[str, Any]) -> str:
-    """Evaluate the invariant ``always`` on the nodes' objects; return the violation, or "" if it holds."""
-    try:
-        return invariant_violation(always, apps)
-    except AssertionError as error:
-        return str(error) or "an assertion failed"
+def violation_of_nodes(
+    rules: Rules, invariants: Invariants, nodes: Sequence[int], messages: Sequence[MessageInFlight] | None = None
+) -> str:
+    """Evaluate the ``invariants`` on the states of the nodes; return the violation, or ""."""
+    return "" if not invariants or rules.is_restarting(nodes) else invariants.violation(rules.apps(nodes), messages)
+
+
+def guilty_nodes(rules: Rules, invariants: Invariants, world: GlobalState) -> list[str]:
+    """Return a minimal list of nodes whose states violate an invariant in a global state."""
+    return invariants.guilty_nodes(rules.apps(world.nodes), messages_in(rules, world))
+
+
+def messages_in(rules: Rules, world: GlobalState) -> list[MessageInFlight]:
+    """Return the messages in flight in a global state, as an invariant receives them."""
+    names, messages = rules.nodes.names, map(rules.nodes.messages.__getitem__, rules.in_flight(world))
+    packed = [(names[message.sender], names[message.to], message.data) for message in messages]
+    return describe_in_flight(packed, rules.clients.judge.classes, is_fifo=rules.network == "fifo")

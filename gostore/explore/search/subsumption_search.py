@@ -29,13 +29,10 @@ from gostore.explore.search.packed_transitions import (
     SearchMove,
     is_externally_visible,
 )
-from gostore.explore.search.state_checker import Invariant, StateChecker, evaluate_invariant, violation_in
+from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.symmetry.swap import Renaming, renamed_steps
 
-__all__ = [
-    "COVERS_MAX", "NODE_BITS", "Failure", "Invariant", "Search", "SearchMove", "evaluate_invariant",
-    "is_externally_visible", "violation_in",
-]  # fmt: skip
+__all__ = ["COVERS_MAX", "NODE_BITS", "Failure", "Search", "SearchMove", "is_externally_visible"]
 
 COVERS_MAX: Final = 32
 """The maximum number of masks per key that are tested for subsumption.
@@ -64,8 +61,8 @@ class Search(PackedTransitions):
     """A breadth-first search of all reachable global states, for a network that can reorder messages.
 
     If ``below`` is given, the search looks only for counterexamples that use the whole budget and have fewer steps than
-    ``below``, shortest first. ``checker`` replaces ``always`` by the checks of another search over the same node
-    transitions, including its symmetry.
+    ``below``, shortest first. ``checker`` has the invariants and the symmetry; searches over the same node
+    transitions share it.
 
     **Partial-order reduction.** Steps of two different nodes commute, so after a step of one node the search skips the
     deliveries to lower-numbered nodes that were already enabled. It tries them in the other order anyway. No state is
@@ -79,7 +76,6 @@ class Search(PackedTransitions):
     def __init__(
         self,
         rules: Rules,
-        always: Invariant | None = None,
         *,
         below: int | None = None,
         checker: StateChecker | None = None,
@@ -91,7 +87,7 @@ class Search(PackedTransitions):
         """Whether only one step remains before the depth limit. Its successors are checked but not expanded."""
         self.failure: Failure | None = None
         self.complete = False
-        self.checker = checker or StateChecker(rules, always)
+        self.checker = checker or StateChecker(rules)
         self._passed = self.checker.passed if self.checker.is_needed else None
         self._nodes_only = (1 << self._top) - 1
         symmetry = self.checker.symmetry

@@ -97,7 +97,7 @@ def quiet_end(game: Game, rng: random.Random) -> bool:
 def test_a_player_cannot_save_it_any_more_after_this_step_and_could_before():
     found = turns((FIRST, "self.want is not None and (self.want[0] < at[0] or self.request is None)"))
     step = found.turning_point().step
-    game = make_player(found._setup, None).game
+    game = make_player(found._setup).game
     game.load(found._token.steps)
     ways = [position.number for position in game.path()]
     ends = {}
