@@ -91,8 +91,9 @@ def check(
     answers = []
     if spec.check is not None or not (is_spec or spec.always is not None):
         answers.append(_check_observations(source, run, spec, strict, steps_max))
-    for function in spec.invariants:
-        answers.append(replace(_check_invariant(run, function), properties=(f"invariant {name_of(function)}",)))
+    answers += [
+        replace(_check_invariant(run, one), properties=(f"invariant {name_of(one)}",)) for one in spec.invariants
+    ]
     answers += [_check_predicate(run, *one, spec.names) for one in spec.predicates.items()]
     answer = _combined(answers or [inconclusive("the specification has no property")])
     if answer.outcome != VIOLATED and (failed := why_nodes_failed(_failures(source, run))):

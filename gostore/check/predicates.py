@@ -15,9 +15,9 @@ from functools import partial, update_wrapper
 from numbers import Number
 from typing import Any, Final, Literal, NamedTuple
 
+from gostore.check.messages_in_flight import MessageInFlight
 from gostore.check.shrinking import minimal_failing_subset
 from gostore.core.errors import ConfigError
-from gostore.check.messages_in_flight import MessageInFlight
 
 Predicate = Callable[[Mapping[str, Any]], object]
 
@@ -69,7 +69,9 @@ class Invariants:
     def __bool__(self) -> bool:
         return bool(self._functions)
 
-    def violation(self, nodes: Mapping[str, Any], messages: Sequence[MessageInFlight] | None = None) -> Violation | Literal[""]:
+    def violation(
+        self, nodes: Mapping[str, Any], messages: Sequence[MessageInFlight] | None = None
+    ) -> Violation | Literal[""]:
         """Return the violation of the first invariant that a state violates, or "".
 
         ``nodes`` has the running nodes. ``messages`` is required if :attr:`reads_messages` is true.

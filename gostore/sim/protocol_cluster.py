@@ -19,7 +19,6 @@ from typing import Any, Final, cast
 
 from gostore.check.messages_in_flight import MessageInFlight, describe_in_flight
 from gostore.check.predicates import Invariant, Invariants, SkippedState, functions_in, normalize_functions
-from gostore.protocol.node import Send
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Unavailable
@@ -30,6 +29,7 @@ from gostore.protocol import auxiliary_programs, names_of, open_programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.message_labels import attributes_of
+from gostore.protocol.node import Send
 from gostore.protocol.role_programs import RolePrograms
 from gostore.protocol.value_classes import table_of
 from gostore.protocol.values import pack, unpack
@@ -466,7 +466,9 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         packets += self.sim.net.waiting(PORT)  # with a carrier, these are the messages of nodes to themselves
         wires = {name: record.wire for name, record in self._places.items() if record.driver and record.wire}
         messages = [(sender, name, parts) for name, wire in wires.items() for sender, parts in wire.unread_messages()]
-        messages += [(source.name, target.name, cast(SimProtocolMessage, data).parts) for source, target, data in packets]
+        messages += [
+            (source.name, target.name, cast(SimProtocolMessage, data).parts) for source, target, data in packets
+        ]
         return [(sender, to, label, data) for sender, to, (*_, label, data) in dict.fromkeys(messages)]
 
     def sent_messages(self) -> list[tuple[str, str, str, bytes]]:

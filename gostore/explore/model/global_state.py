@@ -29,7 +29,7 @@ from gostore.explore.model.network import Network
 from gostore.explore.model.rescue import RescueSearch
 from gostore.explore.model.steering import Steering
 from gostore.explore.model.transitions import Event, Message, NodeTransitions, Outcome
-from gostore.protocol.node import Deliver, Failed, Send
+from gostore.protocol.node import Deliver, Failed
 from gostore.protocol.values import unpack
 from gostore.usercode.runtime.error_reports import failure_facts, line_below
 

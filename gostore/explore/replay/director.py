@@ -15,6 +15,7 @@ from typing import Any, Final, cast
 
 from gostore.check.deliveries import RELIABLE_BROADCAST, agreement
 from gostore.check.inconclusive_reasons import correct_nodes
+from gostore.check.messages_in_flight import MessageInFlight
 from gostore.check.predicates import subject_of
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, budget_of
@@ -28,7 +29,6 @@ from gostore.explore.search.state_checker import violation_in
 from gostore.explore.search_config import Setup
 from gostore.explore.walk import Walk, draws_by_incarnation
 from gostore.protocol.class_loading import Runnable
-from gostore.check.messages_in_flight import MessageInFlight
 from gostore.protocol.node import Action, CancelTimer, Core, SetTimer, Write
 from gostore.protocol.state_observer import Observation
 from gostore.sim import simulate

@@ -11,11 +11,11 @@ from gostore.check.api import check as check_run
 from gostore.check.deliveries import RELIABLE_BROADCAST, Delivered
 from gostore.check.delivery_answers import check_deliveries
 from gostore.check.history import Outcome
+from gostore.check.messages_in_flight import MessageInFlight
 from gostore.check.predicates import Invariants, SkippedState, name_of, open_predicate, satisfies
 from gostore.check.shrinking import minimal_failing_subset
 from gostore.check.specification import Specification
 from gostore.core.verdict import VIOLATED, CheckCoverage
-from gostore.check.messages_in_flight import MessageInFlight
 from gostore.sim.protocol_cluster import SimProtocolCluster
 
 NOTHING_CHECKED: Final = "nothing was checked, because no property was given: pass check= or always="

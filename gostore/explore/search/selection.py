@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.model.global_state import Rules
 from gostore.explore.model.network import Network
 from gostore.explore.search.fifo_search import FifoSearch
 from gostore.explore.search.reference import ReferenceSearch
+from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.search.subsumption_search import Search
 
 

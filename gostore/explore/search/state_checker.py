@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
+from gostore.check.messages_in_flight import MessageInFlight, describe_in_flight
 from gostore.check.predicates import Invariants
 from gostore.explore.model.global_state import GlobalState, Rules
 from gostore.explore.search.packed_transitions import NODE_BITS, nodes_in
 from gostore.explore.symmetry.invariance import InvarianceCheck
 from gostore.explore.symmetry.renaming import Symmetry
-from gostore.check.messages_in_flight import MessageInFlight, describe_in_flight
 
 HALVES_MAX: Final = 8_192
 """The number of cached arguments for each half of the nodes. Each takes about 300 bytes; a full cache is emptied."""
