@@ -220,7 +220,9 @@ def test_the_turning_point_and_the_situations_receive_the_specification() -> Non
 def test_an_invariant_needs_its_nodes() -> None:
     with gostore.simulate(2, protocol=Account) as cluster:
         cluster.faults.kill_sync("n1")
-        assert gostore.check(cluster, solvent).reason == "the invariant needs n1, which is not running"
+        assert gostore.check(cluster, solvent).reason.startswith(
+            "the invariant solvent was not evaluated while n1 was not"
+        )
         cluster.faults.kill_sync("n2")
         answer = gostore.check(cluster, lambda nodes: None)
     assert (bool(answer), answer.outcome, answer.checked.properties) == (False, "inconclusive", ())

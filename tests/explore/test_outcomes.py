@@ -88,7 +88,7 @@ def test_initial_and_kinds_apply_to_the_history_before_the_start():
         cluster.ask_sync("n1", "store", 5)
         options = {"check": "register", "initial": 100, "kinds": {"store": "write"}, "start": cluster}
         assert gs.explore(Cell, 2, ask={"n1": ["read"]}, **options)
-        assert "n2 read 100, although 5" in gs.explore(Cell, 2, ask={"n2": ["read"]}, **options).found
+        assert "n2 read 100 after write(5)" in gs.explore(Cell, 2, ask={"n2": ["read"]}, **options).found
 
 
 @pytest.mark.parametrize(

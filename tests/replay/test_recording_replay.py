@@ -102,7 +102,7 @@ def test_an_invariant_sees_the_members_of_each_moment():
     assert list(seen) == ["n1 n2 n3", "extra n1 n2 n3", "extra n1 n3"]
     assert gs.replay(cluster.recording_sync(), Copies, always=lambda nodes: nodes["extra"].value == 100)
     skipped = gs.replay(cluster.recording_sync(), Copies, always=lambda nodes: nodes["n2"].value == 100)
-    assert skipped.reason == "the invariant was not evaluated while n2 was not running"
+    assert skipped.reason.startswith("the invariant <lambda> was not evaluated while n2 was not running")
 
 
 @pytest.mark.parametrize("properties", [{"always": lambda nodes: nodes["n9"]}, {"check": Delivered(lambda v: v["n9"])}])

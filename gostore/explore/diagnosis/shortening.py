@@ -30,6 +30,8 @@ def shorten(rules: Rules, steps: Sequence[Step], is_target: Callable[[GlobalStat
 
 def shrink_counterexample(rules: Rules, failure: Failure, invariants: Invariants) -> Failure:
     """Return a counterexample without the steps that its violation does not need."""
+    if not failure.steps:
+        return failure
     if failure.kind not in ("always", "waits"):
         return Failure(failure.what, failure.kind, shorten(rules, failure.steps, failure.kind))
     latest = failure.what
