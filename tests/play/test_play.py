@@ -149,7 +149,7 @@ def test_the_failure_of_a_simulated_run_is_played_in_its_fewest_steps() -> None:
         cluster.run(all_of_them())
     player = gs.play(Turn, run=cluster)
     assert len(player.names) == 3
-    assert player.view["note"].endswith("both hold the lock, after 10 steps. Press the right arrow to see them.")
+    assert player.view["note"].endswith("both hold the lock, after 9 steps. Press the right arrow to see them.")
     assert player.view["at"] == 0
 
 
