@@ -94,7 +94,7 @@ def check(
     answers += [
         replace(_check_invariant(run, one), properties=(f"invariant {name_of(one)}",)) for one in spec.invariants
     ]
-    answers += [_check_predicate(run, *one, spec.names) for one in spec.predicates.items()]
+    answers += [_check_predicate(run, *one, spec.names) for one in spec.single_predicates]
     answer = _combined(answers or [inconclusive("the specification has no property")])
     if answer.outcome != VIOLATED and (failed := why_nodes_failed(_failures(source, run))):
         answer = replace(

@@ -79,6 +79,7 @@ class Specification:
     * ``sometimes`` and ``eventually`` are predicates: they receive the same argument as ``always``, but return True if
       their condition holds. ``sometimes`` must be true in some reachable state. ``eventually`` must become true once
       faults stop.
+    * Each of ``always``, ``sometimes`` and ``eventually`` may be a list of functions, which are checked separately.
 
     Raises :class:`ConfigError` for an invalid argument.
     """
@@ -97,8 +98,8 @@ class Specification:
     kinds: Mapping[str, str | None] | None = None
     always: Invariant | Sequence[Invariant] | None = None
     peek: str | None = None
-    sometimes: Predicate | None = None
-    eventually: Predicate | None = None
+    sometimes: Predicate | Sequence[Predicate] | None = None
+    eventually: Predicate | Sequence[Predicate] | None = None
     partition: Sequence[Sequence[str]] | None = None
     prune: Predicate | None = None
     symmetric: str | Collection[str | Collection[str]] | None = None
@@ -108,9 +109,10 @@ class Specification:
             object.__setattr__(self, "protocol", _filled(self.nodes, self.protocol))
             object.__setattr__(self, "nodes", DEFAULT_NODES)
         check, always = normalize_checks(self.check, self.always)
-        always = normalize_functions("always", always)
+        given = {"always": always, "sometimes": self.sometimes, "eventually": self.eventually}
+        functions = {name: normalize_functions(name, value) for name, value in given.items()}
         numbers = {name: from_numpy_scalar(getattr(self, name)) for name in ("nodes", "timers", "crashes")}
-        for name, value in {"check": check, "always": always, **numbers}.items():
+        for name, value in {"check": check, **functions, **numbers}.items():
             object.__setattr__(self, name, value)
         self._validate_scenario()
         self._validate_steering()
@@ -157,11 +159,10 @@ class Specification:
             )
 
     def _validate_properties(self) -> None:
-        for name in ("sometimes", "eventually", "prune"):
-            if (value := getattr(self, name)) is not None and not callable(value):
-                raise ConfigError(
-                    f"{name} = {value!r:.100}: expected a function of the nodes' objects, which returns True or False"
-                )
+        if self.prune is not None and not callable(self.prune):
+            raise ConfigError(
+                f"prune = {self.prune!r:.100}: expected a function of the nodes' objects, which returns True or False"
+            )
         if self.peek is not None and not isinstance(self.peek, str):
             raise ConfigError(f"peek = {self.peek!r}: expected the name of a request, such as 'leader'")
         if self.peek is not None and not self.reads_nodes:
@@ -306,10 +307,15 @@ class Specification:
         return any(one is not None for one in (self.always, self.sometimes, self.eventually, self.prune))
 
     @property
-    def predicates(self) -> dict[str, Predicate]:
+    def predicates(self) -> dict[str, Predicate | Sequence[Predicate]]:
         """Those of ``sometimes`` and ``eventually`` that are given, by field name."""
         given = {"sometimes": self.sometimes, "eventually": self.eventually}
         return {name: predicate for name, predicate in given.items() if predicate is not None}
+
+    @property
+    def single_predicates(self) -> list[tuple[str, Predicate]]:
+        """Each function of ``sometimes`` and ``eventually``, after the name of its field."""
+        return [(name, predicate) for name, given in self.predicates.items() for predicate in functions_in(given)]
 
     @property
     def has_property(self) -> bool:

@@ -20,6 +20,7 @@ from gostore.cli.fs import fs
 from gostore.cli.glossary import glossary
 from gostore.cli.lab import lab
 from gostore.cli.materials import materials
+from gostore.cli.repeated_options import refuse_repeated_options
 from gostore.cli.reproduce import reproduce
 from gostore.cli.sim import sim
 from gostore.cli.status import status
@@ -31,13 +32,18 @@ __all__ = ["accessors", "main"]
 
 
 class _Program(click.Group):
-    """The top-level command, which adapts its arguments and its output on Windows."""
+    """The top-level command, which refuses repeated options, and adapts its arguments and its output on Windows."""
 
     def main(self, *args: Any, **options: Any) -> Any:
         use_utf8_output()
         # Click expands *, ~ and $NAME on Windows, even within quotes. That would corrupt keys, values and remote paths.
         options.setdefault("windows_expand_args", sys.argv[1:2] not in (["db"], ["fs"]))
         return super().main(*args, **options)
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        if not ctx.resilient_parsing:  # shell completion never fails
+            refuse_repeated_options(ctx, args)
+        return super().parse_args(ctx, args)
 
 
 @click.group(cls=_Program, context_settings={"help_option_names": ["-h", "--help"]})

@@ -15,7 +15,10 @@ from gostore.core.errors import BadRequest
 
 @click.command()
 @click.argument("where", metavar="FILE.py:CLASS")
-@click.option("--nodes", default=3, show_default=True, type=click.IntRange(1, 16))
+@click.option(
+    "--nodes", default=3, show_default=True, type=click.IntRange(1, 16),
+    help="The number of nodes, which are named n1, n2 and so on. Roles give their own numbers.",
+)  # fmt: skip
 @click.option(
     "--ask", multiple=True, metavar="NODE:REQUEST,...",
     help="The requests that a node's client sends, in order: --ask n1:enter,leave. Write arguments as in add(5). "
@@ -40,27 +43,34 @@ from gostore.core.errors import BadRequest
     help="The operation of the model that a request means: --kind grab=acquire. --kind status= omits the request.",
 )  # fmt: skip
 @click.option(
-    "--always", metavar="FUNCTION",
-    help="An invariant in the file: a function that gets the nodes' objects by name and returns what is wrong.",
+    "--always", multiple=True, metavar="FUNCTION",
+    help="An invariant in the file: a function that gets the nodes' objects by name, and the messages in flight if "
+    "it has a second parameter. It returns True, or what is wrong. May be repeated.",
 )  # fmt: skip
 @click.option(
-    "--sometimes", metavar="FUNCTION",
-    help="A function in the file that must return True in some reachable state. The shortest way there is shown.",
+    "--sometimes", multiple=True, metavar="FUNCTION",
+    help="A function in the file that must return True in some reachable state. Prints the shortest witness. "
+    "May be repeated.",
 )  # fmt: skip
 @click.option(
-    "--eventually", metavar="FUNCTION",
-    help="A function in the file that must come to return True in every fair execution, once faults stop.",
+    "--eventually", multiple=True, metavar="FUNCTION",
+    help="A function in the file that must eventually return True in every fair execution, once faults stop. "
+    "May be repeated.",
 )  # fmt: skip
 @click.option(
     "--peek", metavar="REQUEST", help="Pass each node's reply to this request to the functions, instead of its object."
 )
 @click.option(
     "--timers", metavar="N|NODE=N,...",
-    help="Timer expiries per run: a total, or a budget for each node, as in n1=2,n3=1. The default is 2, or 200 in "
+    help="Timeouts per execution: a total, or a budget for each node, as in n1=2,n3=1. The default is 2, or 200 in "
     "the random mode.",
 )  # fmt: skip
-@click.option("--crashes", default=0, show_default=True, type=click.IntRange(0, 50), help="Power failures per run.")
-@click.option("--channels", default="lossy", show_default=True, type=click.Choice(["lossy", "reliable", "fifo"]))
+@click.option("--crashes", default=0, show_default=True, type=click.IntRange(0, 50), help="Crashes per execution.")
+@click.option(
+    "--channels", default="lossy", show_default=True, type=click.Choice(["lossy", "reliable", "fifo"]),
+    help="Lossy channels may lose, reorder and duplicate messages. Reliable ones deliver each message once, in any "
+    "order; FIFO ones also keep the order.",
+)  # fmt: skip
 @click.option(
     "--symmetric", multiple=True, metavar="NODE,...",
     help="Interchangeable nodes, such as n2,n3,n4. The search verifies the symmetry, and skips the states that differ "
@@ -71,14 +81,17 @@ from gostore.core.errors import BadRequest
     help="A group of nodes that no message enters or leaves. Repeat the option for another group.",
 )  # fmt: skip
 @click.option(
-    "--prune", metavar="FUNCTION", help="A function in the file: no step follows a state in which it is True."
+    "--prune", metavar="FUNCTION", help="A function in the file: states in which it is True are not expanded."
 )
 @click.option(
     "--mode", default="exhaustive", show_default=True, type=click.Choice(["exhaustive", "random"]),
     help="The random mode finds deep bugs in large instances, but never reports that a property holds.",
 )  # fmt: skip
 @click.option("--seed", type=int, help="The seed of the random mode. The default is 0.")
-@click.option("--limit", "limit_s", default=45.0, show_default=True, type=float, metavar="SECONDS")
+@click.option(
+    "--limit", "limit_s", default=45.0, show_default=True, type=float, metavar="SECONDS",
+    help="The time limit. A search that reaches it is inconclusive.",
+)  # fmt: skip
 @checking_command
 def explore(
     where: str,
@@ -88,9 +101,9 @@ def explore(
     consistency: str | None,
     initial: str | None,
     kinds: tuple[str, ...],
-    always: str | None,
-    sometimes: str | None,
-    eventually: str | None,
+    always: tuple[str, ...],
+    sometimes: tuple[str, ...],
+    eventually: tuple[str, ...],
     peek: str | None,
     timers: str | None,
     crashes: int,
@@ -116,12 +129,12 @@ def explore(
     from gostore.usercode.reference_loading import load_reference
 
     module, protocol = load_reference(where, "protocol", context=where)
-    named = {"always": always, "sometimes": sometimes, "eventually": eventually, "prune": prune}
+    named = {"always": always, "sometimes": sometimes, "eventually": eventually}
     functions: dict[str, Any] = {
-        option: getattr(module, name, None) for option, name in named.items() if name is not None
+        option: [_function(where, module, option, name) for name in dict.fromkeys(names)]
+        for option, names in named.items()
     }
-    if missing := [option for option, function in functions.items() if function is None]:
-        raise BadRequest(f"--{missing[0]} {named[missing[0]]}: {where.rpartition(':')[0]} has no such function")
+    functions["prune"] = None if prune is None else _function(where, module, "prune", prune)
     requests = _requests(ask, vars(module))
     spec = Specification(
         protocol, nodes, channels=channels, ask=requests, timers=_timers(timers), crashes=crashes, check=_check(check),
@@ -151,6 +164,13 @@ def load_class(where: str) -> tuple[Any, Any]:
     from gostore.usercode.reference_loading import load_reference
 
     return load_reference(where, "class", context=where)
+
+
+def _function(where: str, module: Any, option: str, name: str) -> Any:
+    """Return the function of the protocol's file that an option names. Raises :class:`BadRequest`."""
+    if not callable(function := getattr(module, name, None)):
+        raise BadRequest(f"--{option} {name}: {where.rpartition(':')[0]} has no such function")
+    return function
 
 
 def _check(text: str | None) -> Any:

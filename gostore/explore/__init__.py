@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.initial_value import FROM_HISTORY
-from gostore.check.predicates import Invariant
+from gostore.check.predicates import Invariant, Predicate
 from gostore.check.specification import DEFAULT_TIMERS, accepts_specification
 from gostore.lazy import callable_package
 
@@ -39,8 +39,8 @@ def explore(
     initial: Any = FROM_HISTORY,
     kinds: Mapping[str, str | None] | None = None,
     always: Invariant | Sequence[Invariant] | None = None,
-    sometimes: Callable[[Mapping[str, Any]], object] | None = None,
-    eventually: Callable[[Mapping[str, Any]], object] | None = None,
+    sometimes: Predicate | Sequence[Predicate] | None = None,
+    eventually: Predicate | Sequence[Predicate] | None = None,
     peek: str | None = None,
     timers: int | Mapping[str, int] = DEFAULT_TIMERS,
     crashes: int = 0,
@@ -76,7 +76,9 @@ def explore(
     ``sometimes`` and ``eventually`` are predicates: they receive the same argument as ``always``, but return True if
     their condition holds. ``sometimes`` must be true in some reachable state, and the result's ``witness`` leads there.
     ``eventually`` must become true in every fair execution once faults stop; a counterexample is a stuck state or a
-    cycle. ``docs/liveness.md`` states the fairness assumption.
+    cycle. ``docs/liveness.md`` states the fairness assumption. Each of ``always``, ``sometimes`` and ``eventually`` may
+    be a list of functions. An invariant with a second parameter also receives the messages in flight, as a list of
+    ``(sender, receiver, value)``.
 
     Messages can be lost, reordered and duplicated. ``timers`` and ``crashes`` bound the number of timer expiries and
     power failures, summed over all nodes; executions with fewer are tried first. ``others`` and ``channels`` have the

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, Self
 
 import msgpack
 
+from gostore.check.predicates import Predicate, functions_in, name_of
 from gostore.check.specification import Specification
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest
@@ -79,6 +80,12 @@ class Token:
     def names(self) -> tuple[str, ...]:
         """The names of the nodes."""
         return tuple(self.classes)
+
+    def predicates_in(self, spec: Specification) -> tuple[Predicate, ...]:
+        """Return the predicate of ``spec`` that this token violates or reaches, or all of its kind for another name."""
+        given = functions_in(spec.predicates.get(self.kind))
+        stored = self.properties.sometimes if self.kind == "sometimes" else self.properties.eventually
+        return tuple(predicate for predicate in given if name_of(predicate) == stored) or given
 
     def specification(self, given: Specification) -> Specification:
         """Return the specification stored in this replay token, with the classes and user code from ``given``.

@@ -12,7 +12,7 @@ from typing import Any, Final, Self
 
 from gostore.check.deliveries import Delivered
 from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
-from gostore.check.predicates import name_of
+from gostore.check.predicates import functions_in, name_of
 from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied
 from gostore.protocol.value_classes import PLAIN_ONLY
@@ -55,14 +55,14 @@ class TokenProperties:
         return cls(
             model=None if is_of_deliveries else own_check,
             delivery_check=own_check if is_of_deliveries else None,
-            invariant=spec.invariant_name or None,
+            invariant=_names_of(spec.always),
             peek=spec.peek,
             consistency=spec.consistency,
             kinds=dict(spec.kinds) if spec.kinds else None,
             initial=initial,
             initial_text=short(spec.initial) if initial is None and spec.initial is not FROM_HISTORY else None,
-            sometimes=None if spec.sometimes is None else name_of(spec.sometimes),
-            eventually=None if spec.eventually is None else name_of(spec.eventually),
+            sometimes=_names_of(spec.sometimes),
+            eventually=_names_of(spec.eventually),
             timers=spec.timers_by_node,
             partition=[list(side) for side in spec.sides] or None,
         )
@@ -126,6 +126,10 @@ class TokenProperties:
 def describe_missing(missing: Mapping[str, str]) -> str:
     """Describe the properties that a replay token needs but was not given, and name the arguments that supply them."""
     return f"{' and '.join(missing.values())}: pass {' and '.join(f'{argument}=' for argument in missing)}"
+
+
+def _names_of(functions: Any) -> str | None:
+    return ", ".join(map(name_of, functions_in(functions))) or None
 
 
 def _packed(initial: Any) -> bytes | None:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
-from gostore.check.predicates import Invariants, SkippedState, satisfies, subject_of
+from gostore.check.predicates import Invariants, Predicate, SkippedState, functions_in, name_of, satisfies, subject_of
 from gostore.core.errors import BadRequest, PolicyError
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.shortening import shrink_counterexample
@@ -66,10 +66,12 @@ class Position:
     """The invariants that were not evaluated here, because they look up a node that is down."""
     after_loss: bool = False
     """Whether a message was dropped on the way here, so that a request may remain unanswered."""
-    reached: bool = False
-    """Whether ``sometimes`` was true here or on the way here."""
-    settled: bool = False
-    """Whether ``eventually`` is true here."""
+    reached: tuple[str, ...] = ()
+    """The names of the predicates of ``sometimes`` that were true here or on the way here."""
+    settled: tuple[str, ...] = ()
+    """The names of the predicates of ``eventually`` that are true here."""
+    stalled: str = ""
+    """The name of the predicate of ``eventually`` that is violated here, or ""."""
     cycle: int = 0
     """The number of steps up to here that can repeat for ever, if that violates ``eventually``."""
 
@@ -115,7 +117,7 @@ class Game:
         self._skipped: list[SkippedState] = []
         self._invariants = Invariants(found.spec.invariants, found.names, self._skipped.append)
         self.answers = answers
-        self._fair: FairModel | None = None
+        self._goals: list[tuple[Predicate, FairModel]] = []
         self._stale = True
         self._safely(lambda: None)
 
@@ -217,16 +219,21 @@ class Game:
     def _judge_predicates(self, position: Position, positions: list[Position]) -> None:
         """Evaluate ``sometimes`` and ``eventually`` for the execution through ``positions`` to the new ``position``."""
         spec, rules, nodes = self.found.spec, position.walk.rules, position.walk.world.nodes
-        position.reached = position.parent is not None and positions[position.parent].reached
-        if spec.sometimes is not None and not position.reached and not rules.is_restarting(nodes):
-            position.reached = satisfies("sometimes", spec.sometimes, rules.apps(nodes), self.names)
-        if spec.eventually is None or self._fair is None or position.wrong:
+        position.reached = () if position.parent is None else positions[position.parent].reached
+        for predicate in () if rules.is_restarting(nodes) else functions_in(spec.sometimes):
+            name = name_of(predicate)
+            if name not in position.reached and satisfies("sometimes", predicate, rules.apps(nodes), self.names):
+                position.reached += (name,)
+        if not self._goals or position.wrong:
             return
-        position.settled, path = self._fair.is_goal(nodes), _path_to(position, positions)
-        stall = stall_at_end(self._fair, [one.walk.world for one in path], [one.step for one in path if one.step])
-        if stall is not None:
-            position.wrong, position.kind = stall.describe(subject_of("eventually", spec.eventually)), "eventually"
-            position.cycle = stall.cycle
+        position.settled = tuple(name_of(goal) for goal, model in self._goals if model.is_goal(nodes))
+        path = _path_to(position, positions)
+        worlds, steps = [one.walk.world for one in path], [one.step for one in path if one.step]
+        for goal, model in self._goals:
+            if (stall := stall_at_end(model, worlds, steps)) is not None:
+                position.wrong, position.kind = stall.describe(subject_of("eventually", goal)), "eventually"
+                position.stalled, position.cycle = name_of(goal), stall.cycle
+                return
 
     # A step may reveal more node state to track (Depends); all positions are then rebuilt.
 
@@ -253,8 +260,7 @@ class Game:
         walk = Walk(rules)
         words = "All nodes have started." if self.found.start is None else "So far, all is as in the recording."
         first = Position(0, None, None, words, walk.world, None, (), walk)
-        goal = self.found.spec.eventually
-        self._fair = None if goal is None else FairModel(rules, goal)
+        self._goals = [(goal, FairModel(rules, goal)) for goal in functions_in(self.found.spec.eventually)]
         self._judge(first)
         self._judge_predicates(first, [])
         rebuilt = [first]

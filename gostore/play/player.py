@@ -9,7 +9,7 @@ from os import PathLike
 from typing import Any, Final
 
 from gostore.check.initial_value import FROM_HISTORY
-from gostore.check.predicates import Invariant
+from gostore.check.predicates import Invariant, Predicate
 from gostore.check.specification import BUDGET_MAX, Specification, specification_of
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import Event
@@ -489,8 +489,8 @@ def play(
     initial: Any = FROM_HISTORY,
     kinds: Mapping[str, str | None] | None = None,
     always: Invariant | Sequence[Invariant] | None = None,
-    sometimes: Callable[[Any], object] | None = None,
-    eventually: Callable[[Any], object] | None = None,
+    sometimes: Predicate | Sequence[Predicate] | None = None,
+    eventually: Predicate | Sequence[Predicate] | None = None,
     peek: str | None = None,
     timers: int | Mapping[str, int] | None = None,
     crashes: int | None = None,

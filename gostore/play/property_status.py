@@ -28,6 +28,11 @@ _DELIVERY_CHECKS: Final = {
     "once": "No node delivers a value twice.",
 }
 
+_PREDICATES: Final = {
+    "sometimes": "Some execution reaches a state in which {} is true.",
+    "eventually": "Once faults stop, {} becomes true.",
+}
+
 
 @dataclass(frozen=True, slots=True)
 class Light:
@@ -56,11 +61,10 @@ def lights_of(game: Game, journal: GameJournal) -> list[Light]:
         for name in spec.invariant_names:
             violated = violated_invariant(game.now.wrong) == name
             lights.append(Light(_readable(name), violated, violated or (answered and name not in game.now.skipped)))
-    if spec.sometimes is not None:
-        lights.append(Light(_predicate_name("sometimes", spec.sometimes), False, game.now.reached))
-    if spec.eventually is not None:
-        violated = kind == "eventually"
-        lights.append(Light(_predicate_name("eventually", spec.eventually), violated, violated or game.now.settled))
+    for argument, predicate in spec.single_predicates:
+        name, true_now = name_of(predicate), game.now.reached if argument == "sometimes" else game.now.settled
+        violated = argument == "eventually" and name == game.now.stalled
+        lights.append(Light(_predicate_name(argument, predicate), violated, violated or name in true_now))
     return [*lights, Light(NO_EXCEPTION, kind == "failed")]
 
 
@@ -86,10 +90,7 @@ def describe_checked(spec: Specification) -> str:
         return NO_PROPERTY
     sentences = [] if spec.check is None else [_describe_check(spec)]
     sentences += [_summary(function) or f"The invariant {name_of(function)} holds." for function in spec.invariants]
-    if spec.sometimes is not None:
-        sentences.append(f"Some execution reaches a state in which {subject_of('sometimes', spec.sometimes)} is true.")
-    if spec.eventually is not None:
-        sentences.append(f"Once faults stop, {subject_of('eventually', spec.eventually)} becomes true.")
+    sentences += [_PREDICATES[one[0]].format(subject_of(*one)) for one in spec.single_predicates]
     return f"Checked: {' '.join(sentences)}"
 
 
@@ -112,6 +113,8 @@ def _summary(function: object) -> str:
 
 def _predicate_name(argument: str, predicate: Predicate) -> str:
     name = name_of(predicate)
+    if name.startswith(f"{argument}["):  # a lambda in a list
+        return name
     return argument if name == "<lambda>" else f"{argument} {_readable(name)}"
 
 

@@ -55,7 +55,8 @@ class CounterexampleReplay(ReplayResult):
 
         For a replay token without a violation, as from an interactive game, it says whether all steps were reproduced.
         """
-        if self.token.kind == "sometimes" and not self._director.checks.satisfied.get("sometimes"):
+        is_reached = partial(self._director.checks.is_satisfied, "sometimes")
+        if self.token.kind == "sometimes" and not any(map(is_reached, self.token.predicates_in(self.spec))):
             return False
         if not self.violation:
             return not self.token.what and not self._director.strayed and self.step == len(self.token.steps)

@@ -16,7 +16,7 @@ from typing import Any, Final, cast
 from gostore.check.deliveries import RELIABLE_BROADCAST, agreement
 from gostore.check.inconclusive_reasons import correct_nodes
 from gostore.check.messages_in_flight import MessageInFlight
-from gostore.check.predicates import subject_of
+from gostore.check.predicates import Predicate, subject_of
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.liveness.trace_verdict import Stall, stall_of
@@ -184,8 +184,10 @@ class Director:
         )
         self.stall: Stall | None = None
         """How the steps violate ``eventually``, if they are a counterexample of it."""
-        if token.kind == "eventually" and (goal := found.spec.eventually) is not None:
-            self.stall = found.settled(lambda: stall_of(found.rules(token.network, budget, token.answers), goal, token))
+        self._goal: Predicate | None = None
+        for goal in token.predicates_in(found.spec) if token.kind == "eventually" else ():
+            if self.stall is None:
+                self._goal, self.stall = goal, found.settled(partial(self._stall_of, goal))
         self._walk = Walk(found.rules(token.network, budget, token.answers))
         self.halts: dict[str, Outcome] = {
             self.names[node]: self._walk.rules.nodes.start(node, tuple(draws)).cuts[abs(cut) - 1]
@@ -269,12 +271,16 @@ class Director:
             if not rules.is_restarting(nodes):
                 self.checks.observe(rules.apps(nodes) if rules.peeks else self.cluster.running_instances())
 
+    def _stall_of(self, goal: Predicate) -> Stall | None:
+        token = self.token
+        return stall_of(self.found.rules(token.network, budget_of(token.steps), token.answers), goal, token)
+
     def _judge_stall(self) -> None:
         """Record the violation of ``eventually`` if the cluster has taken all steps of its counterexample."""
-        goal = self.checks.spec.eventually
+        goal = self._goal
         if self.stall is None or goal is None or self.violation or self.strayed or len(self.began) < self.stall.length:
             return
-        if not self.checks.satisfied.get("eventually"):
+        if not self.checks.is_satisfied("eventually", goal):
             self.violation = self.stall.describe(subject_of("eventually", goal))
 
     def _is_possible(self, step: Step, sent: Any) -> bool:

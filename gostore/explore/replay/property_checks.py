@@ -12,7 +12,7 @@ from gostore.check.deliveries import RELIABLE_BROADCAST, Delivered
 from gostore.check.delivery_answers import check_deliveries
 from gostore.check.history import Outcome
 from gostore.check.messages_in_flight import MessageInFlight
-from gostore.check.predicates import Invariants, SkippedState, name_of, open_predicate, satisfies
+from gostore.check.predicates import Invariants, Predicate, SkippedState, name_of, open_predicate, satisfies
 from gostore.check.shrinking import minimal_failing_subset
 from gostore.check.specification import Specification
 from gostore.core.verdict import VIOLATED, CheckCoverage
@@ -32,8 +32,8 @@ class PropertyChecks:
         self._invariant_states = dict.fromkeys(spec.invariant_names, 0)
         """Maps each invariant to the number of states in which it was evaluated."""
         self._skipped: dict[SkippedState, None] = {}
-        self.satisfied: dict[str, bool] = {}
-        """Whether ``sometimes`` was true in any state so far, and ``eventually`` in the latest, by argument."""
+        self._is_true: dict[tuple[str, str], bool] = {}
+        """Maps the argument and the name of each evaluated predicate to the result of :meth:`is_satisfied`."""
 
     def find_violation(self, cluster: SimProtocolCluster, *, ended: bool = False) -> CheckResult | None:
         """Apply the specification's ``check`` to ``cluster``. Return its result if that is a violation, or None.
@@ -74,9 +74,13 @@ class PropertyChecks:
 
     def observe(self, nodes: Mapping[str, Any]) -> None:
         """Evaluate ``sometimes`` and ``eventually`` on the nodes' objects or probe replies in the next state."""
-        for argument, predicate in self.spec.predicates.items():
-            if argument == "eventually" or not self.satisfied.get(argument):
-                self.satisfied[argument] = satisfies(argument, predicate, nodes, self.spec.names)
+        for argument, predicate in self.spec.single_predicates:
+            if argument == "eventually" or not self.is_satisfied(argument, predicate):
+                self._is_true[argument, name_of(predicate)] = satisfies(argument, predicate, nodes, self.spec.names)
+
+    def is_satisfied(self, argument: str, predicate: Predicate) -> bool:
+        """Return whether a predicate of ``sometimes`` was true in any state, or one of ``eventually`` in the latest."""
+        return self._is_true.get((argument, name_of(predicate)), False)
 
     def gaps(self) -> list[str]:
         """Return one clause for each property that was not evaluated conclusively."""
@@ -91,7 +95,7 @@ class PropertyChecks:
         unevaluated = (name for name, states in self._invariant_states.items() if not states)
         gaps += [f"the invariant {name} was never evaluated{silent}" for name in unevaluated]
         gaps += map(str, self._skipped)
-        unsatisfied = (one for one in spec.predicates.items() if not self.satisfied.get(one[0]))
+        unsatisfied = (one for one in spec.single_predicates if not self.is_satisfied(*one))
         return gaps + [open_predicate(*one) for one in unsatisfied]
 
     def coverage(self, cluster: SimProtocolCluster, steps: int, steps_total: int) -> CheckCoverage:
@@ -108,5 +112,5 @@ class PropertyChecks:
         if evaluated := [name for name, states in self._invariant_states.items() if states]:
             properties += evaluated
             seen["states"] = max(self._invariant_states.values())
-        properties += [name_of(spec.predicates[argument]) for argument in self.satisfied]
+        properties += [name for _, name in self._is_true]
         return CheckCoverage(tuple(dict.fromkeys(properties)), {"nodes": len(spec.names), "steps": steps_total}, seen)
