@@ -28,7 +28,7 @@ def test_the_witness_is_shown_replayed_and_played(bounds):
     again = gs.replay(witness.token, Election, sometimes=has_leader)
     assert (again.outcome, again.same, has_leader(again.cluster.instances())) == ("holds", True, True)
     assert result.replay().at(2).outcome == "inconclusive"
-    assert [position.reached for position in result.play().game.positions] == [False, False, False, True]
+    assert [bool(position.reached) for position in result.play().game.positions] == [False, False, False, True]
     with pytest.raises(BadRequest, match="pass sometimes="):
         gs.replay(witness.token, Election)
 
