@@ -18,7 +18,7 @@ from gostore.lazy import lazy  # noqa: E402
 from gostore.system.browser import IN_TAB  # noqa: E402
 
 if TYPE_CHECKING:
-    from gostore import check, lab
+    from gostore.callable_packages import check, lab
     from gostore.check.specification import Specification
     from gostore.cluster import HashRing
     from gostore.core.errors import GoStoreError

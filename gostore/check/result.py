@@ -20,6 +20,7 @@ from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, CheckOutcome, Verdict, verdict_line
 from gostore.lazy_views import load_view
+from gostore.tab_completion import hidden_members
 
 _OUTCOMES: Final[Mapping[str, CheckOutcome]] = {"not": VIOLATED, "unknown": INCONCLUSIVE}
 """The outcome for each value of :attr:`CheckResult.verdict` that does not mean that the property holds."""
@@ -34,6 +35,7 @@ class MultilineText(str):
         return str(self)
 
 
+@hidden_members("description", "finding", "holds", "properties", "run")
 @renamed_members(sentence="description", fine="holds", figures="metrics")
 @dataclass(frozen=True, slots=True, repr=False)
 class CheckResult(Verdict):

@@ -16,7 +16,13 @@ from gostore.core.errors import BadRequest
     help="Other systems to compare with, separated by commas (launch: dask; db: etcd, redis, pysyncobj; "
     "rpc: aiorpcx, rpyc, pyzmq, grpc, raw; explore: spin).",
 )
-@click.option("--rounds", default=5, show_default=True, type=click.IntRange(1, 100))
+@click.option(
+    "--rounds",
+    default=5,
+    show_default=True,
+    type=click.IntRange(1, 100),
+    help="Number of times that each case is measured.",
+)
 @click.option(
     "--full",
     is_flag=True,

@@ -61,6 +61,7 @@ class NodeHandle(SyncTwins):
         self._owner = owner
         self._runner = runner
         self.name = name
+        """The node's name."""
 
     @property
     def life(self) -> ProcessState:

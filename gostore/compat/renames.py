@@ -17,6 +17,8 @@ from functools import wraps
 from inspect import iscoroutinefunction
 from typing import Any, TypeVar, cast
 
+from gostore.tab_completion import hidden_members
+
 C = TypeVar("C", bound=type)
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -49,8 +51,7 @@ def renamed_members(**present_names: str) -> Callable[[C], C]:
             setattr(cls, old, OldMember(cls, old, present))
         _accept_in_constructor(cls, present_names)
         _forward_overrides(cls, present_names)
-        _hide(cls, frozenset(present_names))
-        return cls
+        return hidden_members(*present_names)(cls)
 
     return decorate
 
@@ -75,7 +76,7 @@ def _accept_in_constructor(cls: Any, present_names: Mapping[str, str]) -> None:
 def _forward_overrides(cls: Any, present_names: Mapping[str, str]) -> None:
     own_hook = vars(cls).get("__init_subclass__")
 
-    def on_subclass(subclass: Any, **kwargs: Any) -> None:
+    def on_subclass(subclass: Any, /, **kwargs: Any) -> None:
         hook = super(cls, subclass).__init_subclass__ if own_hook is None else own_hook.__get__(None, subclass)
         hook(**kwargs)
         for old, present in present_names.items():
@@ -83,11 +84,6 @@ def _forward_overrides(cls: Any, present_names: Mapping[str, str]) -> None:
                 setattr(subclass, present, vars(subclass)[old])
 
     cls.__init_subclass__ = classmethod(on_subclass)
-
-
-def _hide(cls: Any, old_names: frozenset[str]) -> None:
-    list_names = cls.__dir__
-    cls.__dir__ = lambda self: [name for name in list_names(self) if name not in old_names]
 
 
 def renamed_keywords(**present_names: str) -> Callable[[F], F]:

@@ -19,6 +19,8 @@ import inspect
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar, cast
 
+from gostore.core.forgotten_await import explain_in_notebook
+
 P = ParamSpec("P")
 S = TypeVar("S", bound="SyncTwins")
 T = TypeVar("T")
@@ -130,3 +132,6 @@ def _dispatch_iterator(function: Callable[..., Any]) -> Callable[..., AsyncItera
 
 async def _step(iterator: Any) -> Any:
     return await anext(iterator, _END)
+
+
+explain_in_notebook(_dispatch(_step).__code__)  # all dispatched methods share this code object

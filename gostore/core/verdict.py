@@ -11,6 +11,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal
 
+from gostore.tab_completion import hidden_members
+
 CheckOutcome = Literal["holds", "violated", "inconclusive"]
 
 HOLDS: Final = "holds"
@@ -78,6 +80,7 @@ class CheckCoverage:
         return "; ".join(parts)
 
 
+@hidden_members("verdict_fields")
 class Verdict:
     """The base class of every result that reports whether a property holds.
 

@@ -23,6 +23,7 @@ from typing import Any, Final, Protocol
 from gostore.core.errors import BadRequest, NotSupported
 from gostore.core.link_fault import NO_FAULT, LinkFault, check_probability, check_seconds, combine_faults
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
+from gostore.tab_completion import hidden_members
 
 FAULTS_MAX: Final = 1_000
 """The most network faults that can be active at the same time."""
@@ -93,6 +94,7 @@ def unknown_fault(word: str) -> UnknownFault:
     return UnknownFault(f"fault {word!r} does not exist; {hint}existing faults: {', '.join(WORDS)}")
 
 
+@hidden_members("plain_messages")
 class Faults(SyncTwins, ABC):
     """Injects faults into a cluster: ``cluster.faults``.
 

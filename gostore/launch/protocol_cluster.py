@@ -54,7 +54,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
     def __init__(
         self,
         place: ClusterDirectory,
-        nodes: int | None,
+        nodes: int | tuple[str, ...] | None,
         protocol: ProtocolArgument,
         *,
         others: Mapping[str, Any] | None,
@@ -69,7 +69,8 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
             raise ConfigError(f"services = {list(services)}: only a simulated cluster has them; use gs.simulate(...)")
         self._others_run = overrides if self._roles is None else self._roles.others
         self.classes = table_of((self._program, *overrides.values(), *(self._roles.programs if self._roles else ())))
-        nodes = nodes if self._roles is None else len(self._roles.names)
+        self._given_names = nodes if isinstance(nodes, tuple) else ()
+        nodes = len(nodes) if isinstance(nodes, tuple) else nodes if self._roles is None else len(self._roles.names)
         self._known: dict[str, None] = {}
         """The names of all nodes on which the protocol has started, including removed ones."""
         self._left: Recording | None = None
@@ -81,6 +82,8 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         self._subscriptions.append(("messages", ("message",), -1.0))
         if unknown := [node for node in self._others_run if node not in self.nodes]:
             raise ConfigError(f"others: node {unknown[0]!r} does not exist; existing nodes: {', '.join(self.nodes)}")
+        if self._given_names and set(self._given_names) != set(self.nodes):
+            raise ConfigError(f"{place.root} holds the nodes {', '.join(self.nodes)}; give these names")
         if (roles := self._roles) and Counter(role_of(node, roles.roles) for node in self.nodes) != Counter(
             role_of(node, roles.roles) for node in roles.names
         ):
@@ -88,7 +91,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
 
     def _first_names(self, count: int) -> list[str]:
         if self._roles is None:
-            return super()._first_names(count)
+            return list(self._given_names) or super()._first_names(count)
         if taken := [name for name in self._roles.names if name.lower() in FILES]:
             raise ConfigError(
                 f"the role {taken[0]!r}: the cluster's directory has a file of this name; choose another one, or give "

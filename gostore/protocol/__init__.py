@@ -73,20 +73,6 @@ def prepare_nodes(
     return NodePrograms(next(iter(overrides.values())), overrides | roles.others, roles)
 
 
-def split_arguments(nodes: Any, protocol: Any) -> tuple[Any, Any]:
-    """Return ``nodes`` and ``protocol`` of ``gs.simulate`` or ``gs.launch``, either of which may be a mapping of roles.
-
-    The number of nodes is None if there are roles. Raises :class:`ConfigError` if a class or count is also given.
-    """
-    if isinstance(nodes, Mapping):
-        if protocol is not None:
-            raise ConfigError("protocol: the roles already name the class of every node; leave it out")
-        return None, nodes
-    if isinstance(protocol, Mapping) and nodes is not None:
-        raise ConfigError(f"nodes = {nodes!r:.100}: the roles already give the number of nodes; leave it out")
-    return nodes, protocol
-
-
 def programs(others: Mapping[str, Any] | None, channels: str) -> dict[str, Runnable]:
     """Validate the options ``others`` and ``channels``, and return the prepared protocol of each node in ``others``.
 
@@ -112,8 +98,10 @@ def open_programs(
     return instances[id(program)], {name: instances[id(other)] for name, other in others.items()}, closers
 
 
-def names_of(program: Runnable, nodes: int) -> list[str]:
-    """Return the names for a cluster of ``nodes`` nodes: n1, n2, ..., unless the program has its own naming scheme."""
+def names_of(program: Runnable, nodes: int | Sequence[str]) -> list[str]:
+    """Return the given names, or those of ``nodes`` nodes: n1, n2, ..., unless the program has a naming scheme."""
+    if not isinstance(nodes, int):
+        return list(nodes)
     if (names := getattr(program, "names", None)) is not None:
         return list(names)
     first = getattr(program, "first", 1)

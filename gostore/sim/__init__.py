@@ -11,11 +11,12 @@ example, the event loop opens sockets in the network, and the network posts call
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, overload
+from typing import TYPE_CHECKING, Any, Final, overload
 
 from gostore.lazy import lazy
 
 if TYPE_CHECKING:
+    from gostore.check.specification import Specification
     from gostore.protocol import ProtocolArgument
     from gostore.protocol.roles import Role
     from gostore.sim.cluster import SimCluster
@@ -32,29 +33,52 @@ _HOMES = {
     "World": "gostore.sim.world",
 }
 
-
-class _DefaultCount(int):
-    """A number of nodes that the user has not chosen, so that it does not conflict with roles."""
-
-    __slots__ = ()
-
-
-_DEFAULT_NODES = _DefaultCount(5)
+DEFAULT_NODES: Final = 5
 
 
 @overload
-def simulate(nodes: int = ..., *, protocol: None = None, **options: Any) -> SimCluster: ...
-@overload
-def simulate(nodes: Mapping[str, type | Role], **options: Any) -> SimProtocolCluster: ...
-@overload
-def simulate(nodes: int = ..., *, protocol: ProtocolArgument, **options: Any) -> SimProtocolCluster: ...
 def simulate(
-    nodes: int | Mapping[str, type | Role] = _DEFAULT_NODES,
+    what: int | None = ..., /, *, nodes: int | None = ..., protocol: None = ...,
+    seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
+    processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
+    callbacks_max: int = ..., hashed: bool = ...,
+    placement: type | None = ..., policies: Mapping[str, type] | None = ...,
+    services: Sequence[type | str] | None = ..., **settings: Any,
+) -> SimCluster: ...  # fmt: skip
+@overload
+def simulate(
+    what: ProtocolArgument | Specification, /, nodes: int | Sequence[str] | None = ..., *,
+    others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
+    seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
+    processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
+    callbacks_max: int = ..., hashed: bool = ...,
+) -> SimProtocolCluster: ...  # fmt: skip
+@overload
+def simulate(
+    what: int | Sequence[str] | None = ..., /, *, nodes: int | Sequence[str] | None = ...,
+    protocol: ProtocolArgument | Specification,
+    others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
+    seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
+    processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
+    callbacks_max: int = ..., hashed: bool = ...,
+) -> SimProtocolCluster: ...  # fmt: skip
+@overload
+def simulate(
+    *, nodes: Mapping[str, type | Role],
+    others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
+    seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
+    processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
+    callbacks_max: int = ..., hashed: bool = ...,
+) -> SimProtocolCluster: ...  # fmt: skip
+def simulate(
+    what: int | Sequence[str] | ProtocolArgument | Specification | None = None,
+    /,
+    nodes: int | Sequence[str] | Mapping[str, type | Role] | None = None,
     *,
     seed: int | str = 0,
-    protocol: ProtocolArgument | None = None,
+    protocol: ProtocolArgument | Specification | None = None,
     others: Mapping[str, type | Role] | None = None,
-    channels: str = "lossy",
+    channels: str | None = None,
     name: str = "gostore",
     placement: type | None = None,
     policies: Mapping[str, type] | None = None,
@@ -71,12 +95,12 @@ def simulate(
 ) -> SimCluster | SimProtocolCluster:
     """Simulate a cluster in this process: ``cluster = await gs.simulate(5, seed=7)``.
 
-    The cluster can also be started with ``async with``, ``with`` or ``start_sync()``. Time is virtual. ``seed`` and
-    your calls determine everything that happens, so every run is reproducible.
+    ``gs.simulate(Register, 3)`` runs your own class instead of the store. The cluster can also be started with
+    ``async with``, ``with`` or ``start_sync()``. Time is virtual. ``seed`` and your calls determine everything that
+    happens, so every run is reproducible.
 
-    ``placement``, ``policies``, ``services``, ``settings``, ``timeout_s``, ``protocol``, ``others`` and ``channels``
-    have the same meaning as in :func:`gostore.launch.launch`. So has a mapping of roles in place of ``nodes``:
-    ``gs.simulate({"server": gs.role(Server, 3), "client": Client})``.
+    ``what``, ``nodes``, ``protocol``, ``others``, ``channels``, ``placement``, ``policies``, ``services``, ``settings``
+    and ``timeout_s`` have the same meaning as in :func:`gostore.launch.launch`.
 
     ``latency`` sets the delay of messages between nodes, in seconds. It is a number, a list of measured times, a
     distribution of ``scipy.stats``, a function that takes any of ``rng``, ``sender``, ``receiver`` and ``message``, or
@@ -96,16 +120,14 @@ def simulate(
     from gostore.usercode.runtime.cluster_start_guard import refuse_cluster
 
     refuse_cluster()
+    from gostore.cluster_arguments import cluster_arguments
     from gostore.config import refuse_misspelled
     from gostore.core.user_arguments import from_numpy_scalar
     from gostore.sim.base import SimOptions
 
     refuse_misspelled(simulate, settings)
-    count, seed = int(nodes) if nodes is _DEFAULT_NODES else from_numpy_scalar(nodes), from_numpy_scalar(seed)
-    if isinstance(nodes, Mapping) or isinstance(protocol, Mapping):
-        from gostore.protocol import split_arguments
-
-        _, protocol = split_arguments(None if nodes is _DEFAULT_NODES else nodes, protocol)
+    given, protocol, others, channels = cluster_arguments(what, nodes, protocol, others, channels)
+    count, seed = DEFAULT_NODES if given is None else given, from_numpy_scalar(seed)
     options = SimOptions(
         seed, name, net, processor, trace_sink, timeout_s, virtual_s_max, callbacks_max, latency, hashed
     )

@@ -17,6 +17,7 @@ from gostore.sim.loop import ERRORS_KEPT_MAX, Processor
 from gostore.sim.net import NetConfig
 from gostore.sim.scheduler import EPOCH_S
 from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, World, check_world
+from gostore.tab_completion import hidden_members
 from gostore.testbed.base import Cluster, check_number
 from gostore.usercode.runtime.error_reports import describe_user_error, line_below
 
@@ -57,6 +58,7 @@ class ProcessRecord(Protocol):
     life: ProcessState
 
 
+@hidden_members("check_fault")
 class SimulatedCluster(Cluster):
     """Base class of simulated clusters. It kills, pauses and resumes the processes of the nodes.
 

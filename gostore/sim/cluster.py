@@ -31,6 +31,7 @@ from gostore.sim.disk_loss_safety import can_spare
 from gostore.sim.faults import SimFaults
 from gostore.sim.packet_codec import SharedCodec
 from gostore.sim.world import SimNode
+from gostore.tab_completion import hidden_members
 from gostore.testbed import Testbed
 from gostore.testbed.user_class_validation import checked_policies
 
@@ -115,6 +116,7 @@ class Machine:
         node.stop_process()
 
 
+@hidden_members("can_spare", "running", "states", "watch_client")
 class SimCluster(SimulatedCluster, Testbed):
     """A simulated cluster whose nodes run the database and file system. :func:`gostore.sim.simulate` creates it."""
 

@@ -54,6 +54,7 @@ from gostore.sim.protocol_process import (
     deliver,
 )
 from gostore.sim.world import SimNode, World
+from gostore.tab_completion import hidden_members
 from gostore.testbed.protocol_cluster import ProtocolCluster, unwrap_reply
 from gostore.testbed.recording_builder import recording_of
 from gostore.testbed.state_history import InputLog, history_of_logs
@@ -94,6 +95,25 @@ class _Runner(SimRunner):
             super()._drive(*args)
 
 
+@hidden_members(
+    "asked",
+    "check_invariants",
+    "drivers",
+    "has_invariants",
+    "invariants",
+    "mail",
+    "messages_in_flight",
+    "misses_notes",
+    "noted",
+    "open_requests",
+    "programs",
+    "sent_messages",
+    "step_within",
+    "under_way",
+    "unsaved",
+    "watch_invariants",
+    "wire_of",
+)
 @renamed_members(forgo_notes="disable_recording", running_apps="running_instances")
 class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     """A simulated cluster that runs the user's protocol. :func:`gostore.sim.simulate` creates it."""
@@ -103,13 +123,14 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     heard = frozenset({"deliver", "node_failed", "node_started", "note", "request"})
 
     def __init__(
-        self, nodes: int, program: Runnable, options: SimOptions, *, others: Mapping[str, Runnable], channels: str,
-        roles: RolePrograms | None = None,
+        self, given: int | tuple[str, ...], program: Runnable, options: SimOptions, *, others: Mapping[str, Runnable],
+        channels: str, roles: RolePrograms | None = None,
     ) -> None:  # fmt: skip
+        nodes = len(given) if isinstance(given, tuple) else given
         if type(nodes) is not int or not 1 <= nodes <= NODES_MAX:
             raise ConfigError(f"nodes must be between 1 and {NODES_MAX}, got {nodes!r}")
         world = options.world()
-        names = names_of(program, nodes) if roles is None else roles.names
+        names = names_of(program, given) if roles is None else roles.names
         if world.net.client in (*names, *(roles.roles if roles else ())):
             world.net.client = OUTSIDE_CLIENT
         classes = table_of((program, *others.values(), *(roles.programs if roles else ())))

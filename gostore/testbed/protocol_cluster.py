@@ -40,6 +40,7 @@ from gostore.protocol.class_loading import Runnable
 from gostore.protocol.role_programs import RolePrograms
 from gostore.protocol.value_classes import ClassTable
 from gostore.recordings.recording import Recording
+from gostore.tab_completion import hidden_members
 from gostore.testbed.base import STATUS_TIMEOUT_S, WAIT_STATUS_TIMEOUT_S_MAX, Cluster, check_number
 from gostore.testbed.eventual_condition import ConditionWait
 from gostore.usercode.runtime.error_reports import line_below
@@ -121,9 +122,10 @@ class Failure:
         return f"{self.node} failed in {self.callback} at {self.time_s:.3f} s{run}: {self.error}{where}"
 
 
+@hidden_members("classes", "late_nodes", "original_programs", "printed", "state_history")
 @renamed_members(apps="instances")
 class ProtocolCluster(Cluster):
-    """A cluster that runs the user's protocol. ``gs.simulate`` and ``gs.launch`` create it if ``protocol=`` is given.
+    """A cluster that runs the user's protocol. ``gs.simulate`` and ``gs.launch`` create it for a class.
 
     ``history``: all requests with their replies, ready for ``gs.check``.
     """
@@ -131,6 +133,7 @@ class ProtocolCluster(Cluster):
     protocol: str
     """The name of the class that the nodes run."""
     channels: str
+    """The kind of channels between the nodes: "lossy", "reliable" or "fifo"."""
     classes: ClassTable
     """The user's own classes of typed values, in which replies and deliveries arrive."""
     _roles: RolePrograms | None

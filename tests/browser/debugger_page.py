@@ -224,7 +224,7 @@ class DebuggerPage:
         assert self.texts(".gd-lights [data-holds=true]") == ["register", "no exception"]
         self._move_in_game(lambda: self.press("u"))
         self._move_in_game(lambda: self.act("branch-line", "1"))
-        self.wait("the recorded violation", lambda: "although" in self.text(".gd-wrong"))
+        self.wait("the recorded violation", lambda: "had completed" in self.text(".gd-wrong"))
         self._move_in_game(lambda: self.act("again"))
         self.act("search-failure")
         self.wait("a failure", lambda: self.texts(".gd-places [data-kind=violation]"))

@@ -281,7 +281,7 @@ def test_a_link_takes_probabilities_and_times_only(value):
     if 0 <= value <= 1:
         Link(loss=value, duplicate=value, reorder=value)
     else:
-        with pytest.raises(ValueError, match="(from 0 to|between 0 and) 1"):
+        with pytest.raises(ValueError, match="from 0 to 1"):
             Link(loss=value)
     if value < 0:
         with pytest.raises(ValueError, match="delay_s"):

@@ -1,0 +1,72 @@
+# How type checkers see ``gs.check`` and ``gs.lab``. Each is a package that can also be called, which no annotation can
+# express. A class comes closest: a call gives an instance of its base, and its attributes may be types.
+from collections.abc import Mapping
+from typing import Any, TypeAlias
+
+import gostore.check as _check
+import gostore.lab as _lab
+
+class check(_check.CheckResult):  # noqa: N801
+    def __init__(
+        self,
+        what: Any,
+        model: Any = ...,
+        *,
+        consistency: str | None = ...,
+        strict: bool = ...,
+        kinds: Mapping[str, str | None] | None = ...,
+        steps_max: int = ...,
+        initial: Any = ...,
+    ) -> None: ...
+    FORMATS = _check.FORMATS
+    REFUSED = _check.REFUSED
+    TRANSACTIONS = _check.TRANSACTIONS
+    Access: TypeAlias = _check.Access
+    CheckResult: TypeAlias = _check.CheckResult
+    History: TypeAlias = _check.History
+    Invariant: TypeAlias = _check.Invariant
+    InvariantMonitor: TypeAlias = _check.InvariantMonitor
+    JournalResult: TypeAlias = _check.JournalResult
+    Linearizability: TypeAlias = _check.Linearizability
+    Operation: TypeAlias = _check.Operation
+    Outcome: TypeAlias = _check.Outcome
+    Serializability: TypeAlias = _check.Serializability
+    Serializable: TypeAlias = _check.Serializable
+    Transaction: TypeAlias = _check.Transaction
+    Verdict: TypeAlias = _check.Verdict
+    Violation: TypeAlias = _check.Violation
+    check_journal = staticmethod(_check.check_journal)
+    check_linearizable = staticmethod(_check.check_linearizable)
+    check_serializable = staticmethod(_check.check_serializable)
+    delivered = staticmethod(_check.delivered)
+    judge = staticmethod(_check.judge)
+    lost_writes = staticmethod(_check.lost_writes)
+    read_history = staticmethod(_check.read_history)
+    replied = staticmethod(_check.replied)
+    standard_invariants = staticmethod(_check.standard_invariants)
+    unequal_replicas = staticmethod(_check.unequal_replicas)
+
+class lab(_lab.OpenLab):  # noqa: N801
+    def __init__(self, name: str | int, folder: str | None = ...) -> None: ...
+    Check: TypeAlias = _lab.Check
+    CheckResult: TypeAlias = _lab.CheckResult
+    Grade: TypeAlias = _lab.Grade
+    GraderError: TypeAlias = _lab.GraderError
+    Inconclusive: TypeAlias = _lab.Inconclusive
+    Lab: TypeAlias = _lab.Lab
+    OpenLab: TypeAlias = _lab.OpenLab
+    Wrong: TypeAlias = _lab.Wrong
+    asked = staticmethod(_lab.asked)
+    bars = staticmethod(_lab.bars)
+    check = staticmethod(_lab.check)
+    find_labs = staticmethod(_lab.find_labs)
+    # Without `grade`, which must remain the method of an opened lab. Import that function from gostore.lab.
+    labs_folder = staticmethod(_lab.labs_folder)
+    last_fault = staticmethod(_lab.last_fault)
+    last_message = staticmethod(_lab.last_message)
+    load_lab = staticmethod(_lab.load_lab)
+    prove = staticmethod(_lab.prove)
+    read_submission = staticmethod(_lab.read_submission)
+    request_events = staticmethod(_lab.request_events)
+    require = staticmethod(_lab.require)
+    simplest = staticmethod(_lab.simplest)

@@ -1,0 +1,86 @@
+"""Interprets the arguments of ``gs.simulate`` and ``gs.launch`` that say which classes run on which nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple
+
+from gostore.core.errors import ConfigError
+from gostore.core.user_arguments import from_numpy_scalar
+from gostore.protocol.roles import node_names, roles_in
+
+DEFAULT_CHANNELS: Final = "lossy"
+
+_EXAMPLE: Final = "write the class first, as in gs.simulate(Register, 3)"
+
+
+class ClusterArguments(NamedTuple):
+    """The nodes of a cluster and their classes. ``protocol`` is None for the store.
+
+    ``nodes`` is a number or a tuple of names. It is None for the default, and if the roles in ``protocol`` give them.
+    """
+
+    nodes: Any
+    protocol: Any
+    others: Mapping[str, Any] | None
+    channels: str
+
+
+def cluster_arguments(what: Any, nodes: Any, protocol: Any, others: Any, channels: str | None) -> ClusterArguments:
+    """Normalize the ways to describe a cluster. ``what`` is the first positional argument.
+
+    It is the nodes, a protocol, a mapping of roles or a specification, whose fields the other arguments replace.
+    Raises :class:`ConfigError` if the arguments contradict each other.
+    """
+    if _is_protocol(what):
+        if protocol is not None:
+            raise ConfigError("protocol: the first argument already gives the protocol; leave it out")
+        protocol = what
+    elif what is not None:
+        if nodes is not None:
+            raise ConfigError(f"the nodes are given twice, as {what!r:.60} and {nodes!r:.60}; {_EXAMPLE}")
+        nodes = what
+    if _is_protocol(nodes):
+        raise ConfigError(f"nodes = {nodes!r:.100}: expected a number of nodes or a list of names; {_EXAMPLE}")
+    if _is_specification(protocol):
+        return _from_specification(protocol, nodes=nodes, others=others, channels=channels)
+    if isinstance(nodes, Mapping):
+        if protocol is not None:
+            raise ConfigError("protocol: the roles already name the class of every node; leave it out")
+        nodes, protocol = None, nodes
+    if isinstance(protocol, Mapping) and nodes is not None:
+        raise ConfigError(f"nodes = {nodes!r:.100}: the roles already give the number of nodes; leave it out")
+    if isinstance(nodes, list | tuple):
+        nodes = _checked_names(nodes, protocol)
+    return ClusterArguments(
+        from_numpy_scalar(nodes), protocol, others, DEFAULT_CHANNELS if channels is None else channels
+    )
+
+
+def _is_specification(value: Any) -> bool:
+    # Recognized by its fields, because the package that defines it imports this one.
+    return not isinstance(value, type) and all(hasattr(value, name) for name in ("protocol", "names", "ask"))
+
+
+def _is_protocol(value: Any) -> bool:
+    """Return whether ``value`` is a class, a role, a source text, an external program or a specification."""
+    return isinstance(value, type) or any(hasattr(value, name) for name in ("protocol", "source", "core"))
+
+
+def _from_specification(spec: Any, **given: Any) -> ClusterArguments:
+    spec = spec.replace(**{name: value for name, value in given.items() if value is not None})
+    if spec.protocol is None:
+        raise ConfigError("the specification has no protocol; add your class with spec.replace(protocol=...)")
+    if not (roles := roles_in(spec.protocol)):
+        return cluster_arguments(None, spec.nodes, spec.protocol, spec.others, spec.channels)
+    if spec.names != node_names(roles):
+        raise ConfigError(f"nodes = {spec.nodes!r:.100}: a cluster's roles name its nodes; change the roles' counts")
+    return ClusterArguments(None, spec.protocol, spec.others, spec.channels)
+
+
+def _checked_names(names: list[Any] | tuple[Any, ...], protocol: Any) -> tuple[str, ...]:
+    if protocol is None:
+        raise ConfigError(f"nodes = {names!r:.100}: only the nodes of a protocol can be named; pass their number")
+    if not (names and all(isinstance(name, str) and name for name in names) and len(set(names)) == len(names)):
+        raise ConfigError(f"nodes = {names!r:.100}: expected a number of nodes, or a list of distinct names")
+    return tuple(names)

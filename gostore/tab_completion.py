@@ -1,0 +1,28 @@
+"""Keeps names that only GoStore's own packages use out of tab completion."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+C = TypeVar("C", bound=type)
+
+
+def hidden_members(*names: str) -> Callable[[C], C]:
+    """Return a class decorator that omits these members, and their ``_sync`` twins, from ``dir()`` of instances.
+
+    Use it for a member that other packages need, so that it cannot be private, but that the API reference omits.
+    """
+    hidden = {*names, *(f"{name}_sync" for name in names)}
+
+    def decorate(cls: Any) -> Any:
+        own = vars(cls).get("__dir__")
+
+        def list_names(self: Any) -> list[str]:
+            listed = super(cls, self).__dir__() if own is None else own(self)
+            return [name for name in listed if name not in hidden]
+
+        cls.__dir__ = list_names
+        return cls
+
+    return decorate
