@@ -58,6 +58,9 @@ def _why_nothing_judged(history: History, result: HistoryResult) -> str:
     model = None if isinstance(result, Serializability) else MODELS.get(result.model)
     if isinstance(model, BuiltinModel) and all(model.rejected(operation) for operation in history if operation.known):
         return "every operation that completed was refused, so nothing took effect"
+    only_adds = all(one.kind == "add" and one.result is None for one in history if one.known)
+    if isinstance(model, BuiltinModel) and model.name in ("set", "counter") and only_adds:
+        return "no read completed, so no result could contradict the additions"
     return ""
 
 

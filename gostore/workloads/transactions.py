@@ -13,7 +13,7 @@ from gostore.check.history import History
 from gostore.check.io.invocation_pairing import HistoryLine, HistoryReadOptions
 from gostore.check.io.list_append import transactions_history
 from gostore.check.models import freeze
-from gostore.check.txn.checker import Anomaly, check_serializable, cycles
+from gostore.check.txn.checker import Anomaly, cycles
 from gostore.check.txn.isolation import check_isolation, forbids
 from gostore.check.txn.reads_from import find_reads_from, known_order, txn_of
 from gostore.check.txn.register_checker import NO_ORDER, check_registers
@@ -121,7 +121,7 @@ class ListAppendWorkload(Workload):
         return judgement
 
     def _anomalies(self, history: History, judgement: Judgement) -> Sequence[Anomaly]:
-        result = check_serializable(history, strict=self._model == "strict-serializable")
+        result = check_isolation(history, self._model)
         judgement.unknown += result.doubts
         return result.anomalies
 

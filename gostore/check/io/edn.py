@@ -88,6 +88,10 @@ class Reader:
         self.start = 0
         """The character offset at which the most recently yielded form starts."""
 
+    def last_text(self) -> str:
+        """Return the text of the most recently yielded form."""
+        return self._text[self.start : self._at]
+
     def forms(self) -> Iterator[Any]:
         """Yield each top-level form in turn, setting :attr:`start` to its offset."""
         while True:

@@ -17,6 +17,7 @@ nemesis are skipped.
 
 from __future__ import annotations
 
+import json
 import re
 from bisect import bisect_right
 from collections.abc import Iterable
@@ -60,7 +61,7 @@ def read_maps(text: str, name: str) -> list[HistoryLine]:
     try:
         for form in reader.items():
             line = bisect_right(ends, reader.start - 1) + 1
-            entries += _entry(form, line, name, str(form))
+            entries += _entry(form, line, name, reader.last_text())
     except EdnSyntaxError as error:
         line = bisect_right(ends, error.position - 1) + 1
         source_line = text[ends[line - 2] + 1 if line > 1 else 0 :].partition("\n")[0]
@@ -71,7 +72,11 @@ def read_maps(text: str, name: str) -> list[HistoryLine]:
 @deep_values
 def read_objects(objects: Iterable[tuple[int, Any]], name: str) -> list[HistoryLine]:
     """Convert (line number, JSON object) pairs into history lines. Raises :class:`BadRequest` for an invalid one."""
-    return [entry for line, item in objects for entry in _entry(item, line, name, str(item))]
+    return [entry for line, item in objects for entry in _entry(item, line, name, _as_json(item))]
+
+
+def _as_json(item: Any) -> str:
+    return json.dumps(item, ensure_ascii=False, default=str)
 
 
 def _entry(form: Any, line: int, name: str, text: str) -> list[HistoryLine]:
@@ -203,6 +208,10 @@ def _own_history(entries: list[HistoryLine], name: str, model: CustomModel) -> H
 
 def _model(entries: list[HistoryLine], name: str, expected: str, models: tuple[str, ...]) -> str:
     kinds = {entry.f for entry in entries}
+    is_map = (entry for entry in entries if isinstance(entry.value, dict))
+    if kinds == {"read"} and (read := next(is_map, None)):
+        expected = "a write, or the name of the data model (--model or model=), because reads alone do not show it"
+        raise line_error(name, read.line, expected, read.text)
     for model in models:
         if kinds <= set(_FAMILIES[model]) and (model != "set" or "add" in kinds):
             if model == "set" and _reads_numbers(entries, _separate_keys(entries, model)):

@@ -1,9 +1,9 @@
 """Convert the list-append transactions of Elle and Maelstrom into transactions with versions.
 
 A read returns the whole list, so it reveals the order in which the elements were appended (Kingsbury & Alvaro, "Elle",
-VLDB 2020, section 4). An element's version is its position in the longest list that was read. An anomaly that is
-visible in a list itself is stored in the ``faults`` of the transaction that read it. A committed element that was never
-read is ordered after all those that were.
+VLDB 2020, section 4). An element's version is its position in the longest list that was read, without the aborted
+appends. An anomaly that is visible in a list itself is stored in the ``faults`` of the transaction that read it. A
+committed element that was never read is ordered after all those that were.
 """
 
 from __future__ import annotations
@@ -130,6 +130,7 @@ class _ListVersions:
     transactions: list[tuple[Operation, list[Step]]]
     writers: dict[tuple[FrozenValue, FrozenValue], Operation]
     longest: dict[FrozenValue, list[FrozenValue]] = field(default_factory=dict)
+    versions: dict[FrozenValue, dict[FrozenValue, int]] = field(default_factory=dict)
     appended: dict[tuple[FrozenValue, int], list[FrozenValue]] = field(default_factory=dict)
     """The elements that a transaction appended to a key, in order: (key, id of the transaction) -> elements."""
     labels: dict[FrozenValue, str] = field(default_factory=dict)
@@ -137,17 +138,34 @@ class _ListVersions:
 
     def judge(self) -> None:
         self._name_keys()
+        sizes: dict[FrozenValue, tuple[int, int]] = {}
         for operation, steps in self.transactions:
-            for kind, key, value in steps:
+            for kind, raw, value in steps:
+                key = freeze(raw)
                 if kind == "append":
-                    self.appended.setdefault((freeze(key), operation.id), []).append(freeze(value))
-                elif operation.known and len(value or ()) > len(self.longest.get(freeze(key), ())):
-                    self.longest[freeze(key)] = [freeze(item) for item in value]
-        versions = {
-            key: {item: version for version, item in enumerate(items, 1)} for key, items in self.longest.items()
-        }
+                    self.appended.setdefault((key, operation.id), []).append(freeze(value))
+                elif operation.known:
+                    items = self._surviving(key, map(freeze, value or ()))
+                    # An append with an unknown outcome may have been rolled back, so the certain ones count first.
+                    size = len(self._certain(key, items)), len(items)
+                    if size > sizes.get(key, (0, 0)):
+                        sizes[key], self.longest[key] = size, items
+        for key, items in self.longest.items():
+            self.versions[key] = {item: version for version, item in enumerate(items, 1)}
         for operation, steps in self.transactions:
-            operation.result = self._result(operation, steps, versions)
+            operation.result = self._result(operation, steps)
+
+    def _outcome(self, key: FrozenValue, item: FrozenValue) -> Outcome | None:
+        writer = self.writers.get((key, item))
+        return None if writer is None else writer.outcome
+
+    def _surviving(self, key: FrozenValue, items: Iterable[FrozenValue]) -> list[FrozenValue]:
+        """Return a list without the elements that aborted transactions have appended."""
+        return [item for item in items if self._outcome(key, item) is not Outcome.FAIL]
+
+    def _certain(self, key: FrozenValue, items: Iterable[FrozenValue]) -> list[FrozenValue]:
+        """Return a list without the elements whose append may have been rolled back."""
+        return [item for item in items if self._outcome(key, item) not in (Outcome.FAIL, Outcome.INFO)]
 
     def _name_keys(self) -> None:
         keys = {freeze(key): key for _, steps in self.transactions for _, key, _ in steps}
@@ -157,10 +175,8 @@ class _ListVersions:
             uses[label] += 1
             self.labels[frozen] = label if uses[label] == 1 else f"{label} (key {uses[label]} of that name)"
 
-    def _result(
-        self, operation: Operation, steps: list[Step], versions: dict[FrozenValue, dict[FrozenValue, int]]
-    ) -> dict[str, Any]:
-        reads: dict[str, int] = {}
+    def _result(self, operation: Operation, steps: list[Step]) -> dict[str, Any]:
+        reads: dict[tuple[str, int], None] = {}
         writes: list[list[Any]] = []
         later: list[str] = []
         faults: list[list[str]] = []
@@ -169,13 +185,12 @@ class _ListVersions:
         me = f"T{operation.id}"
         for kind, raw, value in steps:
             key = freeze(raw)
-            label = self.labels[key]
+            label, versions = self.labels[key], self.versions.get(key, {})
             if kind == "append":
                 item = freeze(value)
                 own.setdefault(key, []).append(item)
-                version = versions.get(key, {}).get(item)
-                if version is not None:
-                    writes.append([label, version])
+                if item in versions:
+                    writes.append([label, versions[item]])
                 elif operation.outcome is not Outcome.FAIL and label not in later:
                     later.append(label)
                 continue
@@ -189,22 +204,31 @@ class _ListVersions:
                 internal = f"{me} read {_show(items)} from {label}, which contradicts its own steps"
             elif ahead := [item for item in before if self.writers.get((key, item)) is operation]:
                 internal = f"{me} read {ahead[0]!r} from {label} before it appended that itself"
-            # Weak isolation levels allow an internal anomaly, so it must not hide the others.
+            # Weak isolation levels allow an internal anomaly, so it must hide neither the others nor a dependency.
             impossible = self._faults(me, key, label, items)
-            foreign = [item for item in items if self.writers.get((key, item), operation) is not operation]
-            dirty = self._dirty_reads(me, key, label, foreign, in_order=not impossible)
+            foreign = [item for item in items if self.writers.get((key, item)) is not operation]
+            known = [item for item in foreign if (key, item) in self.writers]
+            dirty = self._dirty_reads(me, key, label, known, in_order=not impossible)
             faults += [["internal", internal]] * bool(internal) + impossible + dirty
-            if not (internal or dirty):  # such a read has no committed version to enter into the graph
-                reads[label] = len(before)
-        for key, mine in own.items():
-            own_versions = [versions[key][item] for item in mine if item in versions.get(key, {})]
-            if (
-                own_versions != list(range(own_versions[0], own_versions[0] + len(own_versions)))
-                if own_versions
-                else False
-            ):
-                faults.append(["G0", f"others appended between the appends of {me} to {show_value(key)}"])
-        return {"reads": [[k, v] for k, v in reads.items()], "writes": writes, "later": later, "faults": faults}
+            if not (impossible or dirty):  # such a read has no committed version to enter into the graph
+                reads[label, versions[foreign[-1]] if foreign else 0] = None
+        for key, mine in own.items() if operation.outcome is not Outcome.FAIL else ():
+            faults += self._interleaved(me, key, mine)
+        return {"reads": [list(read) for read in reads], "writes": writes, "later": later, "faults": faults}
+
+    def _interleaved(self, me: str, key: FrozenValue, mine: list[FrozenValue]) -> list[list[str]]:
+        """Check that a transaction's appends to a key are adjacent and in order, the unread ones after all others."""
+        longest, versions = self.longest.get(key, []), self.versions.get(key, {})
+        read = [item for item in mine if item in versions]
+        if not read:
+            return []
+        end = versions[read[-1]] if read == mine else len(longest)
+        between = [item for item in longest[versions[read[0]] : end] if item not in read]
+        if read != mine[: len(read)] or read != sorted(read, key=versions.__getitem__):
+            return [["G0", f"the appends of {me} to {show_value(key)} are not in their own order"]]
+        # Only a committed transaction makes a dirty write; with another, the list is at least an intermediate read.
+        name = "G0" if any(self._outcome(key, item) is Outcome.OK for item in between) else "G1b"
+        return [[name, f"others appended between the appends of {me} to {show_value(key)}"]] if between else []
 
     def _faults(self, me: str, key: FrozenValue, label: str, items: list[FrozenValue]) -> list[list[str]]:
         faults: list[list[str]] = []
@@ -212,12 +236,15 @@ class _ListVersions:
         if twice:
             faults.append(["duplicate elements", f"{me} read {twice[0]!r} twice in {label}: {_show(items)}"])
         longest = self.longest.get(key, [])
-        if items != longest[: len(items)]:
+        if not _is_prefix(self._surviving(key, items), longest):
             text = (
                 f"{me} read {_show(items)} from {label}, another read {_show(longest)}: "
                 "neither is a prefix of the other"
             )
-            faults.append(["incompatible order", text])
+            if _is_prefix(self._certain(key, items), self._certain(key, longest)):
+                faults.append(["G1a", f"{text}, so one has an append of unknown outcome that was rolled back"])
+            else:
+                faults.append(["incompatible order", text])
         unwritten = [item for item in items if (key, item) not in self.writers]
         if unwritten:
             faults.append(["garbage read", f"{me} read {unwritten[0]!r} from {label}, which was never appended"])
@@ -240,6 +267,10 @@ class _ListVersions:
             elif in_order and together != whole:
                 found.setdefault("G1b", f"T{number} appended {_show(whole)} together")
         return [[name, f"{me} read {_show(items)} from {label}, although {why}"] for name, why in found.items()]
+
+
+def _is_prefix(items: list[FrozenValue], longer: list[FrozenValue]) -> bool:
+    return items == longer[: len(items)]
 
 
 def _show(items: list[FrozenValue]) -> str:

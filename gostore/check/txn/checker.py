@@ -22,8 +22,8 @@ The name of a cycle that includes a real-time edge ends in ``-realtime``. Such a
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import pairwise
 from typing import Any, Final, NamedTuple
@@ -35,6 +35,7 @@ from gostore.check.models import show_value
 from gostore.check.txn.cycles import Edge, components, edges_of, nonadjacent_cycle, shortest_path
 from gostore.check.txn.dependency_graph import Dependencies, dependencies
 from gostore.check.txn.transactions import Transaction, transactions_of
+from gostore.check.txn.unordered_writes import OutOfSteps, contradiction
 from gostore.system.files.input_limits import deep_values
 
 TRIES_MAX: Final = 500
@@ -47,11 +48,11 @@ SHOWN_MAX: Final = 10
 """The most anomalies, and the most reasons for an unknown verdict, that the text of a result lists."""
 
 BREAKS: Final[dict[str, str]] = {
-    "duplicate version": "versions are unique",
-    "duplicate elements": "an append happens once",
-    "incompatible order": "all see one order of the appends",
-    "garbage read": "only what was written is read",
-    "internal": "a transaction sees its own writes, and nothing changes while it runs",
+    "duplicate version": "read uncommitted (PL-1)",
+    "duplicate elements": "read uncommitted (PL-1)",
+    "garbage read": "read uncommitted (PL-1)",
+    "incompatible order": "read uncommitted (PL-1)",
+    "internal": "repeatable read (PL-2.99)",
     "G0": "read uncommitted (PL-1)",
     "G1a": "read committed (PL-2)",
     "G1b": "read committed (PL-2)",
@@ -195,22 +196,47 @@ class Serializability:
 
 @deep_values
 def check_serializable(
-    history: History | Iterable[Transaction], *, strict: bool = False, steps_max: int = STEPS_MAX
+    history: History | Iterable[Transaction],
+    *,
+    strict: bool = False,
+    steps_max: int = STEPS_MAX,
+    orders_writes: bool = True,
 ) -> Serializability:
     """Check whether transactions are serializable. With ``strict``, the serial order must also respect real time.
 
-    ``steps_max`` only bounds the search for short cycles; if a cycle exists, one is always found.
+    ``steps_max`` bounds the search for short cycles; if a cycle exists, one is always found. With ``orders_writes``, it
+    also bounds the search for an order of the unread appends, which tells a lost update from a write skew.
 
     Raises :class:`gostore.core.errors.BadRequest` for a history whose operations are not transactions.
     """
     transactions = transactions_of(history) if isinstance(history, History) else list(history)
     graph = dependencies(transactions, strict=strict)
     anomalies = [Anomaly(name, (), text) for name, text in graph.anomalies]
-    anomalies += cycles(graph, (), steps_max)
+    found = cycles(graph, (), steps_max)
+    if orders_writes and found and not anomalies and all(one.name == "G2" and not one.apart for one in found):
+        anomalies += _in_every_order(graph, Budget(steps_max))
+    anomalies += found
     if strict:
         anomalies += (a for a in cycles(graph, ("rt",), steps_max) if a.name.endswith("-realtime"))
     verdict = Serializable.NOT if anomalies else Serializable.UNKNOWN if graph.doubts else Serializable.SERIALIZABLE
     return Serializability(verdict, len(transactions), graph.edges, tuple(anomalies), tuple(graph.doubts))
+
+
+def _in_every_order(found: Dependencies, budget: Budget) -> Iterator[Anomaly]:
+    """Yield a cycle for each component in which snapshot isolation forbids every order of the unread appends."""
+    for inside in components(found.graph, ALL_KINDS):
+        try:
+            order = contradiction(found.graph, inside, found.later, budget)
+        except OutOfSteps:
+            found.doubts.append("the search for an order of the unread appends has reached steps_max")
+            return
+        if order:
+            graph = {node: {to: dict(kinds) for to, kinds in found.graph[node].items()} for node in inside}
+            assumed = Dependencies(found.names, graph)
+            for edge in order:
+                why = f"both appended to {edge.key}; no read shows their order, but every order has such a cycle"
+                assumed.add(replace(edge, why=why))
+            yield _anomaly(assumed, nonadjacent_cycle(graph, inside, ALL_KINDS, "rw") or [])
 
 
 def cycles(found: Dependencies, more: tuple[str, ...] = (), steps_max: int = STEPS_MAX) -> list[Anomaly]:

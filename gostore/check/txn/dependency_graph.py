@@ -38,13 +38,15 @@ class Dependencies:
 
     ``names`` holds the transaction name of each graph node. ``anomalies`` holds (name, description) for each anomaly
     that needs no cycle. ``doubts`` lists the missing information that makes the verdict "unknown" if there is no
-    anomaly.
+    anomaly. ``later`` lists, for each key, the transactions that wrote it after all numbered versions, in an unknown
+    order.
     """
 
     names: list[str]
     graph: dict[int, dict[int, dict[str, Edge]]] = field(default_factory=dict)
     anomalies: list[tuple[str, str]] = field(default_factory=list)
     doubts: list[str] = field(default_factory=list)
+    later: dict[str, list[int]] = field(default_factory=dict)
 
     def add(self, edge: Edge) -> None:
         if edge.source != edge.target:
@@ -73,8 +75,6 @@ class _Builder:
         self.deleted: dict[str, list[int]] = {}
         self.unresolved: dict[str, list[int]] = {}
         """For each key, the transactions with an unknown outcome that tried to write it."""
-        self.later: dict[str, list[int]] = {}
-        """For each key, the transactions that wrote it after all numbered versions, in an unknown order."""
         self.refused: dict[str, list[int]] = {}
         """For each key, the aborted transactions that tried to write it and got no version."""
 
@@ -189,7 +189,7 @@ class _Builder:
                 self.result.add(Edge(self.writers[key][before], self.writers[key][after], "ww", key, before, after))
         for node, transaction in enumerate(self.transactions):
             for key in transaction.later if self.committed[node] else ():
-                self.later.setdefault(key, []).append(node)
+                self.result.later.setdefault(key, []).append(node)
                 if last := self._order.get(key, [])[-1:]:
                     self.result.add(Edge(self.writers[key][last[0]], node, "ww", key, last[0], last[0] + 1))
 
@@ -226,7 +226,7 @@ class _Builder:
                 Edge(node, self.writers[key][order[next_index]], "rw", key, version, order[next_index], phantom)
             )
         else:
-            for after in self.later.get(key, ()):
+            for after in self.result.later.get(key, ()):
                 self.result.add(Edge(node, after, "rw", key, version, version + 1))
 
 

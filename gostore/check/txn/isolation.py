@@ -36,7 +36,7 @@ from gostore.check.txn.dependency_graph import Dependencies
 from gostore.check.txn.reads_from import RegisterValue, find_reads_from, known_order, read_anomaly, show, txn_of
 from gostore.check.txn.register_checker import NO_ORDER, check_registers, first_values
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
-from gostore.check.txn.transactions import show_transaction
+from gostore.check.txn.transactions import Transaction, show_transaction, transactions_of
 from gostore.system.files.input_limits import deep_values
 
 ALWAYS: Final = ("duplicate version", "duplicate elements", "incompatible order", "garbage read", "G0")
@@ -74,7 +74,12 @@ def check_isolation(
     to a minimal set of transactions. Raises :class:`BadRequest` for an operation that is not such a transaction.
     """
     if history.model == TRANSACTIONS:
-        result = check_serializable(history, strict=level == STRICT_SERIALIZABLE, steps_max=steps_max)
+        result = check_serializable(
+            _certain_writes(history) if level == READ_UNCOMMITTED else history,
+            strict=level == STRICT_SERIALIZABLE,
+            steps_max=steps_max,
+            orders_writes=level not in (READ_UNCOMMITTED, READ_COMMITTED),
+        )
         return _judged(result, level, [anomaly for anomaly in result.anomalies if forbids(level, anomaly)])
     for operation in history:
         Registers().call(operation)
@@ -91,6 +96,14 @@ def check_isolation(
     result = next((one for one in results if one.verdict is Serializable.UNKNOWN), results[0])
     is_vague = any(one.name.startswith((NO_ORDER, NO_SNAPSHOTS)) and not one.transactions for one in result.anomalies)
     return _shrunk(history, result, tried[0], steps_max) if explained and is_vague else result
+
+
+def _certain_writes(history: History) -> list[Transaction]:
+    """Return the transactions for read uncommitted, at which a read does not show that the writer has committed."""
+    return [
+        replace(transaction, outcome=Outcome.FAIL) if transaction.outcome is Outcome.INFO else transaction
+        for transaction in transactions_of(history)
+    ]
 
 
 def _judged(result: Serializability, level: str, anomalies: Sequence[Anomaly]) -> Serializability:

@@ -6,6 +6,7 @@ import codecs
 
 import pytest
 
+import gostore as gs
 from gostore.check import History, judge, read_history
 from gostore.core.errors import BadRequest
 
@@ -59,6 +60,19 @@ def test_every_notation_gives_the_same_verdict(text: str, expected: str) -> None
         b"\n \n" + text.encode() + b"\n\n\t\n",
     ):
         assert verdict(data) == expected
+
+
+def test_an_error_quotes_the_operation_as_the_file_has_it() -> None:
+    with pytest.raises(BadRequest, match=r"found '\{:type :invoke, :f :read, :process 1.5\}'"):
+        read_history(["{:type :invoke, :f :read, :process 1.5}"])
+
+
+def test_a_history_that_does_not_show_its_model_does_not_hold() -> None:
+    adds = [f"{{:process 0, :type :{kind}, :f :add, :value 1}}" for kind in ("invoke", "ok")]
+    assert "no read completed" in gs.check(read_history(adds)).reason
+    reads = ["{:process 0, :type :invoke, :f :read}", "{:process 0, :type :ok, :f :read, :value {0 50, 1 50}}"]
+    with pytest.raises(BadRequest, match="--model"):
+        read_history(reads)
 
 
 def test_keys_of_independent_registers_are_told_apart() -> None:
