@@ -18,6 +18,7 @@ from typing import Any, Final, Literal, NamedTuple
 from gostore.check.messages_in_flight import MessageInFlight
 from gostore.check.shrinking import minimal_failing_subset
 from gostore.core.errors import ConfigError
+from gostore.usercode.copied_names import refuse_copied_names
 
 Predicate = Callable[[Mapping[str, Any]], object]
 
@@ -63,6 +64,7 @@ class Invariants:
     ) -> None:
         self._functions = tuple((function, reads_messages(function)) for function in functions)
         self._names, self._on_skip = names, on_skip
+        self._nodes_seen = 0
         self.reads_messages = any(reads for _, reads in self._functions)
         """Whether an invariant needs the messages in flight."""
 
@@ -76,6 +78,10 @@ class Invariants:
 
         ``nodes`` has the running nodes. ``messages`` is required if :attr:`reads_messages` is true.
         """
+        if len(nodes) > self._nodes_seen:
+            for function, _ in self._functions:
+                refuse_copied_names(function, nodes)
+            self._nodes_seen = len(nodes)
         for function, reads in self._functions:
             try:
                 result = function(nodes, list(_given(messages))) if reads else function(nodes)
@@ -192,6 +198,7 @@ def satisfies(argument: str, predicate: Predicate, nodes: Mapping[str, Any], nam
     ``names`` that is not running. Raises :class:`ConfigError` if it behaves like an invariant; its other exceptions
     propagate.
     """
+    refuse_copied_names(predicate, nodes)
     try:
         result: Any = predicate(nodes)
     except KeyError as error:
@@ -226,6 +233,8 @@ def invariant_violation(function: Callable[[Any], object], apps: Any) -> str:
     an empty collection then mean that it holds. Or it may be a predicate: True means that it holds, and False that it
     is violated. Any other value is a violation, and so is a failed assertion. Other exceptions propagate.
     """
+    if isinstance(apps, Mapping):
+        refuse_copied_names(function, apps)
     try:
         return _describe_result(function, function(apps))
     except AssertionError as error:

@@ -22,6 +22,7 @@ from gostore.explore.model.fixed_random import BRANCHING
 from gostore.explore.model.global_state import PEEK, Budget, Rules
 from gostore.explore.model.history_monitor import HistoryMonitor
 from gostore.explore.model.monitors import AgreementMonitor, Check, PlannedRequest, PropertyMonitor, make_monitor
+from gostore.explore.model.network import Network
 from gostore.explore.model.object_states import NODES_MAX, HiddenStateFound
 from gostore.explore.model.observations import AssumptionRevised, Observations
 from gostore.explore.model.steering import Steering
@@ -99,6 +100,7 @@ class Setup:
         if self.peek is not None:
             requests[PEEK] = self.peek, ()
         nodes = NodeTransitions(list(self.programs), names, requests, self.parts, answers, self.observed.approximations)
+        nodes.is_fifo = network == Network.FIFO
         clients = Clients([list(asks) for asks in self.asks], judge, before)
         kind = AgreementRules if isinstance(judge, AgreementMonitor) and judge.rejects_conflicts else Rules
         return kind(nodes, clients, network, budget, self.peek, self.start, Steering.of(self.spec))

@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Any, Protocol, Self, TypedDict, Unpack, cast
+from typing import Any, Final, Protocol, Self, TypedDict, Unpack, cast
 
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import PolicyError
@@ -28,9 +28,16 @@ from gostore.usercode.runtime.environment import ProtocolEnvironment
 from gostore.usercode.runtime.error_reports import describe_failure
 from gostore.usercode.runtime.loader import ROLE, Code
 from gostore.usercode.runtime.module_isolation import IsolatedModules
-from gostore.usercode.runtime.original_classes import ORIGINALS
+from gostore.usercode.runtime.original_classes import ORIGINALS, compare_across_copies
 from gostore.usercode.runtime.resource_limits import ResourceLimits
 from gostore.usercode.runtime.virtual_time import Clock
+
+_KIND: Final = "protocol"
+
+
+def is_node_module(name: object) -> bool:
+    """Return whether ``name`` is that of a module into which a node loads the source of its class."""
+    return isinstance(name, str) and name.startswith(f"{_KIND}_")
 
 
 class StartArguments(TypedDict):
@@ -76,16 +83,18 @@ class Program:
         self._may_suspend = may_suspend(source.source)
         self._definitions: Mapping[str, object] = {}
         """The objects of the user's program from which the source was captured, by name."""
-        self._originals: Mapping[str, type] = {}
+        self._originals: Mapping[str, object] = {}
+        self._copied: dict[str, type] = {}
+        """The classes of the user's program that the source defines, by name."""
         self._in_roles: dict[bytes, Program] = {}
 
     @classmethod
     def of(cls, protocol: type, role: Mapping[str, Any] | None = None, also: Iterable[type] = ()) -> Self:
         """Compile a class of the running program. The other arguments are as for :func:`capture`."""
         # Real nodes and the grader's sandbox never capture a class, and start faster without these modules.
-        from gostore.protocol.shared_classes import shareable_classes
         from gostore.usercode.capture.dependencies import is_local
         from gostore.usercode.capture.from_object import capture
+        from gostore.usercode.shared_classes import shared_in_source
 
         source, definitions = capture(protocol, role, also)
         program = cls(source)
@@ -93,9 +102,10 @@ class Program:
         copied = {
             name: value
             for name, value in definitions.items()
-            if isinstance(value, type) and (value is protocol or is_local(value))
+            if type(value) is object or (isinstance(value, type) and (value is protocol or is_local(value)))
         }
-        program._originals = shareable_classes(copied, protocol, source.source)
+        program._originals = shared_in_source(copied, protocol, source.source)
+        program._copied = {name: value for name, value in copied.items() if isinstance(value, type)}
         return program
 
     def in_role(self, role: bytes | None) -> Program:
@@ -107,7 +117,7 @@ class Program:
     def with_source(self, source: PolicySource) -> Program:
         """Compile a variant of this class's source that has the same classes of typed values."""
         program = Program(source)
-        program._definitions, program._originals = self._definitions, self._originals
+        program._definitions, program._originals, program._copied = self._definitions, self._originals, self._copied
         return program
 
     @property
@@ -162,9 +172,13 @@ class Program:
         try:
             around = outside.builtins()
             around[ORIGINALS] = self._originals
-            return self._code.load("protocol", around)
+            cls = self._code.load(_KIND, around)
         finally:
             outside.is_loading = False
+        for name, original in self._copied.items():
+            if isinstance(loaded := self._code.latest.get(name), type):
+                compare_across_copies(loaded, original)
+        return cls
 
     def check(self, clock: Callable[[], float] = float) -> None:
         """Load the user's protocol class once and validate the names and signatures of its callbacks.

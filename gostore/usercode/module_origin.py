@@ -58,6 +58,15 @@ def is_own(name: str) -> bool:
     return not _is_foreign(file)
 
 
+def is_library(name: object) -> bool:
+    """Return whether ``name`` is a module of Python, of an installed package or of GoStore."""
+    if not isinstance(name, str) or name == "__main__":
+        return False
+    if isinstance(file := getattr(sys.modules.get(name), "__file__", None), str):
+        return _is_foreign(file)
+    return name.partition(".")[0] in sys.stdlib_module_names
+
+
 @functools.lru_cache(maxsize=10_000)
 def _is_foreign(file: str) -> bool:
     path = Path(file).resolve()

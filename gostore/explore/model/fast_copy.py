@@ -1,20 +1,23 @@
 """A fast path for copying protocol objects, ten times as fast as :mod:`gostore.explore.model.state_copy`.
 
 Most protocol classes hold only numbers, strings, containers, their node handle ``me`` and unanswered requests. The C
-pickler copies these without calling back into Python for each part. It rejects everything else, so states with
-functions, classes or instances from the user's own module fall back to the general implementation.
+pickler copies these without calling back into Python for each part. It writes classes and functions by name, so states
+with those of the node's own copy of the source fall back to the general implementation, and so do bound methods.
 """
 
 from __future__ import annotations
 
+import functools
 import io
 import pickle
 import types
-from typing import Any, Final, NoReturn
+from typing import Any, Final
 
 from gostore.explore.model.fixed_random import FixedRandom
-from gostore.explore.model.state_copy import defines_slots, uses_default_pickling
+from gostore.explore.model.state_copy import defeats_pickle, defines_slots, uses_default_pickling
+from gostore.protocol.class_loading import is_node_module
 from gostore.protocol.node import Core, Me, Request
+from gostore.usercode.runtime.original_classes import sentinel_name
 
 REFUSED_MAX: Final = 20
 """After this many failed attempts, the fast path is no longer tried for a node's object."""
@@ -22,6 +25,25 @@ REFUSED_MAX: Final = 20
 
 class _NotPlainData(Exception):
     """Raised when the fast pickler meets a value that is not plain data."""
+
+
+class _PlainPickler(pickle.Pickler):
+    def reducer_override(self, value: Any) -> Any:
+        kind = type(value)
+        if kind is Request:
+            _requests_seen[0] += 1
+            return _request, (value.number, value.kind, value.args, value.answered)
+        if _needs_general_copier(kind) or sentinel_name(value):
+            raise _NotPlainData
+        # The name of such a definition leads to the copy of whichever node has started last.
+        if isinstance(value, type | types.FunctionType) and is_node_module(value.__module__):
+            raise _NotPlainData
+        return NotImplemented
+
+
+@functools.lru_cache(maxsize=10_000)
+def _needs_general_copier(cls: Any) -> bool:
+    return issubclass(cls, (Core, Me, FixedRandom, types.MethodType, types.BuiltinMethodType)) or defeats_pickle(cls)
 
 
 class FastCopier:
@@ -32,8 +54,7 @@ class FastCopier:
         self._cls = cls
         self._left = REFUSED_MAX if _is_usual(self._cls) else 0
         self._data = io.BytesIO()
-        self._pickler = pickle.Pickler(self._data, protocol=5)
-        self._pickler.dispatch_table = _TABLE
+        self._pickler = _PlainPickler(self._data, protocol=5)
         self._requests: tuple[str, ...] = ()
         """The attributes that each hold a request to which nothing else in the state refers."""
 
@@ -116,22 +137,7 @@ _requests_seen: Final = [0]
 """Holds the number of requests that the pickler has met during the current freeze."""
 
 
-def _reduced(value: Request) -> tuple[Any, ...]:
-    _requests_seen[0] += 1
-    return _request, (value.number, value.kind, value.args, value.answered)
-
-
 def _request(number: int, kind: str, args: tuple[Any, ...], answered: bool) -> Request:
     request = Request(_thawing[0], number, kind, args)
     request.answered = answered
     return request
-
-
-def _refuse(_: object) -> NoReturn:
-    raise _NotPlainData
-
-
-_TABLE: Final[dict[type, Any]] = {
-    Request: _reduced,
-    **dict.fromkeys((Core, Me, FixedRandom, types.MethodType, types.BuiltinMethodType), _refuse),
-}

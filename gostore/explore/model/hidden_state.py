@@ -13,12 +13,12 @@ import types
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from enum import Enum
-from typing import Any, Final, NamedTuple, cast
+from typing import Any, Final, NamedTuple
 
 from gostore.usercode.free_names import names_in
 from gostore.usercode.module_origin import is_own
-from gostore.usercode.runtime.environment import ProtocolEnvironment
-from gostore.usercode.runtime.module_isolation import IsolatedModules
+from gostore.usercode.runtime.original_classes import sentinel_name
+from gostore.usercode.shared_classes import is_constant_table
 
 DEFINITIONS: Final = (type, types.FunctionType, types.ModuleType, property, classmethod, staticmethod,
                       functools.cached_property, functools._lru_cache_wrapper, types.MemberDescriptorType,
@@ -92,21 +92,9 @@ def is_immutable(value: Any) -> bool:
         return is_immutable((value.func, *value.args, *value.keywords.values()))
     if isinstance(value, Iterator | types.SimpleNamespace):
         return False
+    if sentinel_name(value):
+        return True
     return isinstance(value, (*_IMMUTABLE, *DEFINITIONS)) or type(value).__module__.partition(".")[0] in _LIBRARIES
-
-
-def modules_of(cls: type) -> IsolatedModules | None:
-    """Return the private copies of the user's modules that were loaded with the protocol class ``cls``, or None.
-
-    Each node has its own copies, so the result is None for a class that was not loaded for a node.
-    """
-    for base in cls.__mro__:
-        for value in vars(base).values():
-            if isinstance(value, types.FunctionType):
-                importer = getattr(cast(Any, value).__builtins__.get("__import__"), "__self__", None)
-                if isinstance(importer, ProtocolEnvironment | IsolatedModules):
-                    return importer if isinstance(importer, IsolatedModules) else importer.modules
-    return None
 
 
 class ReachableVariables:
@@ -154,6 +142,8 @@ class ReachableVariables:
                 continue
             self._listed.add((id(namespace.holder), name))
             is_changing = (namespace.label, name) in self._changing
+            if namespace.is_shared and is_constant_table(namespace.values, name):
+                continue  # A shared enum reads it.
             if name in namespace.values or is_changing:
                 self._waiting.append((namespace.values.get(name), not is_changing))
                 if not is_special(name) or isinstance(namespace.values, _Attributes):

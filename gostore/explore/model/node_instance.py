@@ -17,13 +17,14 @@ from gostore.explore.model.hidden_state import (
     Unset,
     is_immutable,
     is_special,
-    modules_of,
 )
+from gostore.explore.model.set_order import OrderProbe
 from gostore.explore.model.state_copy import Constants, Frames, UncomparableValue, attribute_at_fault, key_of
 from gostore.explore.model.state_recipes import FrozenState, StoredState
 from gostore.protocol.node import Core
 from gostore.protocol.tasks import Wait
 from gostore.usercode.literals import is_plain
+from gostore.usercode.runtime.module_isolation import modules_of
 
 CLOCK: Final = ("me", "now")
 NAMES: Final = ("me", "names")
@@ -84,6 +85,7 @@ class NodeInstance:
         self._loaded_count = len(self._loaded)
         reachable = ReachableVariables(cls, self._loaded.values(), changing)
         self._definitions = reachable.definitions
+        self._labels = {id(definition): label for label, definition in self._definitions.items()}
         for definition in self._definitions.values():
             self._constants.place_of(definition)
         self._changing: dict[tuple[str, str], Namespace] = {}
@@ -179,10 +181,21 @@ class NodeInstance:
 
     def key(self) -> tuple[Any, str]:
         """Return the key of the live state without its call counters, and what is missing from that key, or ""."""
-        tasks, frames = self.core.tasks, Frames()
+        tasks, frames = self.core.tasks, Frames(self._labels)
         key = frames.key_of((self.state(), *(tasks.waits() if tasks is not None else ())))
         self._frames = frames
         return key, frames.unidentified
+
+    def has_sets_outside(self, attributes: Collection[str]) -> bool:
+        """Return whether the key that :meth:`key` has just returned has a set that is not one of these attributes."""
+        assert self._frames is not None
+        held = getattr(self.core.app, "__dict__", {})
+        return self._frames.sets > sum(type(held.get(name)) in (set, frozenset) for name in attributes)
+
+    def watch_sets(self, probe: OrderProbe) -> None:
+        """Replace the sets of the live state by those that ``probe`` watches."""
+        self.begin_callback()
+        self.core.app = self._install(probe.watch(self.state()))
 
     def begin_callback(self) -> None:
         """Note that the live state is about to change."""
@@ -270,11 +283,10 @@ class NodeInstance:
         """Copy the state of ``other``, a separately loaded instance of the same class without suspended frames."""
         self._close_frames()
         frozen = other._constants.freeze(other.state())
-        labels = {id(definition): label for label, definition in other._definitions.items()}
         constants = [
             self._constants.found[2]
             if isinstance(value, random.Random)
-            else self._definitions.get(labels.get(id(value), ""), value)
+            else self._definitions.get(other._labels.get(id(value), ""), value)
             for value in other._constants.found[2:]
         ]
         self.core.app = self._install(Constants.thawed(frozen, [self.core, self.core.me, *constants]))

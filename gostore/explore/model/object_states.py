@@ -15,8 +15,9 @@ from gostore.explore.model.approximations import Approximation, Cause
 from gostore.explore.model.fixed_random import KINDS, Draws, FixedRandom, first_unique_id
 from gostore.explore.model.node_instance import CALLS, CLOCK, NAMES, HiddenStateFound, NodeInstance
 from gostore.explore.model.random_branches import Batches, Probe, TimerRange, branches_of
+from gostore.explore.model.set_order import OrderProbe, order_dependence, unordered_attributes
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
-from gostore.explore.model.state_copy import UncomparableValue
+from gostore.explore.model.state_copy import UncomparableValue, key_of
 from gostore.explore.model.state_recipes import (
     FrozenState,
     NodeInput,
@@ -140,6 +141,7 @@ class LocalCallbacks:
         """The approximations of the running callback."""
         self._states: list[tuple[NodeInstance, FrozenState | Recipe]] = []
         self._facts: list[StateFacts] = []
+        self._with_sets: set[int] = set()
         self._numbers: dict[Any, int] = {}
         """Maps a key without call counters to the first state that has it."""
         self._renumbered: dict[tuple[int, tuple[tuple[str, int], ...]], int] = {}
@@ -251,7 +253,30 @@ class LocalCallbacks:
             batches = self._apply(instance, step, draws)
             return batches, lambda: self._finish(instance, batches, (stored, step))
 
-        return self._branches(draws, execute)
+        result = self._branches(draws, execute)
+        for branch in (result, *result.others) if app in self._with_sets else ():
+            if found := self._order_dependence(instance, stored, step._replace(draws=branch.draws)):
+                return result._replace(approximations=(*result.approximations, found))
+        return result
+
+    def _order_dependence(self, instance: NodeInstance, stored: StoredState, step: NodeInput) -> Approximation | None:
+        """Run an input again with other orders of the state's sets; see :mod:`gostore.explore.model.set_order`."""
+
+        def run(probe: OrderProbe) -> Batches:
+            self._restore(instance, stored)
+            with probe.applied(instance.core.cls):
+                instance.watch_sets(probe)
+                batches = self._apply(instance, step, step.draws)
+            instance.compare()
+            return batches
+
+        def state_key() -> Any:
+            return None if instance.core.failed else instance.key()
+
+        try:
+            return order_dependence(step.callback, run, state_key, lambda member: repr(key_of(member)))
+        except UncomparableValue as error:
+            raise PolicyError(instance.explain(error)) from None
 
     def _restore(self, instance: NodeInstance, stored: StoredState) -> None:
         """Put the live node into a stored state, replaying inputs from the nearest state that it holds or can thaw."""
@@ -401,6 +426,8 @@ class LocalCallbacks:
         number = self._renumbered.setdefault((shape, instance.calls), new)
         if number == new:
             self._states.append((instance, stored))
+            if instance.has_sets_outside(unordered_attributes(self._programs[instance.node].source.source)):
+                self._with_sets.add(number)
             self._facts.append(StateFacts(-1 if tasks is not None and tasks.has_open_calls() else shape, unidentified))
         return number
 

@@ -2,8 +2,10 @@
 
 Students define neither equality nor copying, so this module implements both for arbitrary Python objects.
 :meth:`Constants.freeze` serializes the attributes to bytes, and :func:`key_of` computes a key that is equal for equal
-states. A key ignores the order of sets, but not that of dictionaries and lists, because a class can depend on it.
-Aliasing matters too: two references to one list differ from two equal lists.
+states. Equal keys must imply equal behaviour. A key therefore contains the order of dictionaries and lists, and the
+aliasing of mutable objects: two references to one set differ from two equal sets. It leaves out the order of an
+object's attributes, the identity of immutable values, and the order of sets, which
+:mod:`gostore.explore.model.set_order` checks instead.
 
 Objects that a node does not modify are *constants*, which all copies share: classes, functions, modules, and the node's
 runtime (:class:`Core`).
@@ -20,14 +22,19 @@ import io
 import itertools
 import operator
 import pickle
+import traceback
 import types
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final, NoReturn
 
+from gostore.core.errors import PolicyError
 from gostore.explore.model.frame_state import FRAME_OWNERS, UnreadableFrame, read_frame
+from gostore.explore.model.set_order import WATCHED, unwatched
+from gostore.protocol.class_loading import is_node_module
 from gostore.protocol.node import Core, Me, Request
 from gostore.protocol.tasks import Wait
 from gostore.usercode.runtime.bounded_iterators import LimitSlice
+from gostore.usercode.runtime.original_classes import sentinel_name
 
 DEPTH_MAX: Final = 200
 """The maximum nesting depth of the values in a node's state."""
@@ -112,8 +119,25 @@ class Constants:
 
     @staticmethod
     def thawed(data: bytes, constants: list[Any]) -> Any:
-        """Deserialize a node's state, looking up the objects that all copies share by their index in ``constants``."""
-        return _Thawer(io.BytesIO(data), constants).load()
+        """Deserialize a node's state, looking up the objects that all copies share by their index in ``constants``.
+
+        Raises :class:`PolicyError` if a class of the user fails while its instance is rebuilt.
+        """
+        try:
+            return _Thawer(io.BytesIO(data), constants).load()
+        except MemoryError:
+            raise
+        except Exception as error:  # any class inside the user's object may raise anything
+            raise PolicyError(_cannot_rebuild(error)) from None
+
+
+def _cannot_rebuild(error: Exception) -> str:
+    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__) if frame.f_globals is not globals()]
+    method = frames[0].f_code.co_qualname if frames else "a __reduce__ method"
+    return (
+        f"the search must copy a node's state, but {method} fails on the copy ({type(error).__name__}: {error}); "
+        "make copy.deepcopy work for that class, or keep plain values in the node's attributes"
+    )
 
 
 class _Freezer(pickle.Pickler):
@@ -137,9 +161,53 @@ class _Freezer(pickle.Pickler):
                 return types.CellType, (), value.cell_contents, None, None, _fill
             except ValueError:
                 return types.CellType, ()
-        if isinstance(value, _SHARED) or self._constants.has(value):
+        if isinstance(value, _SHARED) or self._constants.has(value) or sentinel_name(value):
             return constant, (self._constants.place_of(value),)
-        return NotImplemented
+        if type(value) is types.MethodType and not _is_found_by_name(value):
+            return types.MethodType, (value.__func__, value.__self__)
+        return _reduce_directly(value) if defeats_pickle(type(value)) else NotImplemented
+
+
+def _is_found_by_name(method: types.MethodType) -> bool:
+    """Return whether a bound method is the one that its object's class has under the name of its function."""
+    return getattr(type(method.__self__), getattr(method.__func__, "__name__", ""), None) is method.__func__
+
+
+@functools.lru_cache(maxsize=10_000)
+def defeats_pickle(cls: Any) -> bool:
+    """Return whether ``pickle`` would rebuild an instance of ``cls`` wrongly, although the class asks for nothing.
+
+    It calls an exception's class with other arguments than the user did, and drops the exception's cause. And it looks
+    up ``__setstate__`` on an empty instance, on which ``__getattr__`` fails.
+    """
+    if issubclass(cls, BaseException):
+        return bool(cls.__reduce__ is BaseException.__reduce__ and cls.__reduce_ex__ is object.__reduce_ex__)
+    return hasattr(cls, "__getattr__") and not hasattr(cls, "__setstate__") and not issubclass(cls, enum.Enum)
+
+
+def _reduce_directly(value: Any) -> Any:
+    """Return a reduction for a class that :func:`defeats_pickle`, which sets the attributes without its methods."""
+    if isinstance(value, BaseException):
+        slots = {name: getattr(value, name) for name in ("__cause__", "__context__", "__suppress_context__")}
+        state = object.__getstate__(value)
+        attributes, own = state if isinstance(state, tuple) else (state, {})
+        return _new_exception, (type(value), value.args), (attributes, slots | own), None, None, _set_attributes
+    parts = value.__reduce_ex__(5)
+    return parts if isinstance(parts, str) else (*parts[:5], *[None] * (5 - len(parts)), _set_attributes)
+
+
+def _new_exception(cls: Any, args: tuple[Any, ...]) -> BaseException:
+    error: BaseException = cls.__new__(cls, *args)
+    next(base for base in cls.__mro__ if base.__module__ == "builtins").__init__(error, *args)
+    return error
+
+
+def _set_attributes(value: Any, state: Any) -> None:
+    attributes, slots = state if isinstance(state, tuple) else (state, {})
+    if attributes:
+        vars(value).update(attributes)
+    for name, part in slots.items():
+        object.__setattr__(value, name, part)
 
 
 class Placeholder:
@@ -251,12 +319,24 @@ class Frames:
     """What the computation of a key has found inside a value.
 
     ``owners`` lists the coroutines, generators and waits. ``unidentified`` describes the first of them whose state is
-    only partly in the key, or is "".
+    only partly in the key, or is "". ``sets`` counts the references to sets, whose order it omits. ``labels`` tells
+    apart the user's classes and modules by their ``id``, since several may have one name.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, labels: Mapping[int, str] | None = None) -> None:
         self.owners: list[Any] = []
         self.unidentified = ""
+        self.sets = 0
+        self._labels = labels or {}
+
+    def name_of(self, shared: Any) -> str:
+        """Return a name for a class, module or built-in function that is the same in every load of the protocol."""
+        if label := self._labels.get(id(shared)):
+            return label
+        if isinstance(shared, types.ModuleType):
+            return shared.__name__
+        name, home = getattr(shared, "__qualname__", type(shared).__name__), getattr(shared, "__module__", "")
+        return name if is_node_module(home) else f"{home}.{name}"
 
     def note_unidentified(self, what: str) -> None:
         self.unidentified = self.unidentified or f"{what}, which cannot be compared"
@@ -273,6 +353,8 @@ class _Keys:
         self._frames = frames
         self._seen: dict[int, int] = {}
         self._visited: list[Any] = []
+        self._is_in_set = False
+        self._is_in_frame = False
 
     def of(self, value: Any, depth: int) -> Any:
         kind = type(value)
@@ -285,26 +367,59 @@ class _Keys:
         depth += 1
         if kind is tuple:
             return "tuple", *[self.of(item, depth) for item in value]
-        if kind is set or kind is frozenset:
-            return kind.__name__, *sorted([_Keys(self._frames).of(item, depth) for item in value], key=repr)
-        if kind is types.BuiltinMethodType and _is_bound_builtin(value):
-            return "method", value.__name__, self.of(value.__self__, depth)
-        if isinstance(value, _SHARED):
-            return "same", getattr(value, "__qualname__", kind.__name__)
-        if isinstance(value, enum.Enum):
-            return kind.__qualname__, value.name
+        kind = WATCHED.get(kind, kind)
+        self._frames.sets += kind is set or kind is frozenset
+        if (key := self._without_identity(value, kind, depth)) is not None:
+            return key
         if id(value) in self._seen:
             return "again", self._seen[id(value)]
-        self._seen[id(value)] = len(self._seen)
+        if not (self._is_in_set and _is_record(kind)):
+            self._seen[id(value)] = len(self._seen)
+        if kind is set:
+            return "set", *self._members(value, depth)
         if kind is list:
             return "list", *[self.of(item, depth) for item in value]
         if kind is dict:
             return "dict", *[(self.of(name, depth), self.of(item, depth)) for name, item in value.items()]
-        return kind.__qualname__, *self._inside(value, depth)
+        return self._frames.name_of(kind), *self._inside(value, depth)
+
+    def _without_identity(self, value: Any, kind: type, depth: int) -> Any:
+        """Return the key of a value that is immutable or shared by all states, else None."""
+        if kind is frozenset:
+            return "frozenset", *self._members(value, depth)
+        if kind is types.BuiltinMethodType and _is_bound_builtin(value):
+            return "method", value.__name__, self.of(value.__self__, depth)
+        if isinstance(value, _SHARED):
+            return "same", self._frames.name_of(value)
+        if isinstance(value, enum.Enum):
+            return self._frames.name_of(kind), value._value_ if isinstance(value, enum.Flag) else value._name_
+        return ("sentinel", name) if kind is object and (name := sentinel_name(value)) else None
+
+    def _members(self, members: Any, depth: int) -> list[Any]:
+        """Return the keys of a set's members in a canonical order.
+
+        A set in a suspended frame keeps its own order, because no probe can reach it there, and a replay rebuilds it.
+        """
+        if self._is_in_frame and type(members) not in WATCHED:
+            return [self.of(member, depth) for member in members]
+        members = unwatched(members)
+        if _ATOMS.issuperset(map(type, members)):
+            return sorted(members, key=repr)
+        was_in_set, self._is_in_set = self._is_in_set, True
+        seen, owners, has_identities, keyed = len(self._seen), len(self._frames.owners), False, []
+        for member in members:  # The number of an object must not depend on the members that happen to precede it.
+            keyed.append((self.of(member, depth), member))
+            while len(self._seen) > seen:
+                has_identities = bool(self._seen.popitem())
+            del self._frames.owners[owners:]
+        keyed.sort(key=lambda pair: repr(pair[0]))
+        keys = [self.of(member, depth) if has_identities else key for key, member in keyed]
+        self._is_in_set = was_in_set
+        return keys
 
     def _inside(self, value: Any, depth: int) -> Iterator[Any]:
         if isinstance(value, Request):
-            yield from (value.number, value.answered)
+            yield from (value.number, value.answered, self.of((value.kind, value.args), depth))
             return
         if isinstance(value, types.FunctionType):
             code = value.__code__  # Two lambdas on one line differ in their columns.
@@ -320,7 +435,8 @@ class _Keys:
                 return
             return
         if isinstance(value, types.MethodType):
-            yield value.__func__.__qualname__
+            function = value.__func__
+            yield function.__name__ if _is_found_by_name(value) else self.of(function, depth)
             yield self.of(value.__self__, depth)
             return
         kind: Any = type(value)
@@ -366,6 +482,7 @@ class _Keys:
     def _frame(self, owner: Any, depth: int) -> Any:
         """Return the key of a coroutine or generator. If a part of it has no key, record that instead of raising."""
         self._frames.owners.append(owner)
+        was_in_frame, self._is_in_frame = self._is_in_frame, True
         try:
             state = read_frame(owner)
             if state is None:
@@ -376,11 +493,11 @@ class _Keys:
             parts = (*state.live, *state.rest, *dead)
             return code.co_qualname, code.co_firstlineno, code.co_linetable, state.position, self.of(parts, depth)
         except (UnreadableFrame, UncomparableValue) as error:
-            what = (
-                f"holds a {error.kind}" if isinstance(error, UncomparableValue) else "has hidden state in this Python"
-            )
+            what = f"holds a {error.kind}" if isinstance(error, UncomparableValue) else str(error)
             self._frames.note_unidentified(f"{owner.__qualname__} {what}")
             return None
+        finally:
+            self._is_in_frame = was_in_frame
 
     def _wait(self, wait: Wait, depth: int) -> Iterator[Any]:
         self._frames.owners.append(wait)
@@ -423,6 +540,12 @@ class _Keys:
             for item in items or ():
                 self._visited.append(item)
                 yield self.of(item, depth)
+
+
+def _is_record(cls: type) -> bool:
+    """Return whether the instances of ``cls`` are immutable and compared by value, like tuples."""
+    parameters = vars(cls).get("__dataclass_params__")
+    return issubclass(cls, tuple) or (parameters is not None and parameters.frozen and parameters.eq)
 
 
 def _has_finalizer(value: Any) -> bool:

@@ -36,6 +36,7 @@ from gostore.explore.model.object_states import (
     LocalCallbacks,
     RemoteProgramHost,
 )
+from gostore.explore.model.set_order import SEND_ORDER
 from gostore.explore.model.source_lines import TracedEffect
 from gostore.explore.model.timer_order import TimerBounds, after_expiry, may_expire, with_timer, without_timer
 from gostore.protocol.class_loading import Runnable
@@ -206,6 +207,8 @@ class NodeTransitions:
         self.names = names
         self.approximations = approximations or Approximations()
         """The record of what the search leaves out."""
+        self.is_fifo = False
+        """Whether the order in which a callback sends to one node matters."""
         self.states: list[State] = []
         self.messages: list[Message] = []
         self.callbacks = 0
@@ -384,7 +387,7 @@ class NodeTransitions:
         """
         self._shapes[effects.node, ran.app] = ran.facts.shape
         self.unidentified = self.unidentified or ran.facts.unidentified
-        self.approximations.extend(ran.approximations)
+        self.approximations.extend(one for one in ran.approximations if self.is_fifo or one != SEND_ORDER)
         before_writes: list[Outcome] = []
         after_writes: list[Outcome] = []
         for writes, batch in enumerate(ran.batches):

@@ -4,15 +4,14 @@ If simulated nodes used the modules that the program has imported, they would sh
 would begin with the state left by the first. The standard library, installed packages and GoStore are not reloaded.
 
 Two things are taken over from the user's program, because it sets or compares them: the literal values, functions and
-classes that it has assigned (``settings.TIMEOUT_S = 2``), and stateless classes (``app.role is Role.LEADER``).
+classes that it has assigned (``settings.TIMEOUT_S = 2``), and sentinels and stateless classes
+(``app.role is Role.LEADER``; see :mod:`gostore.usercode.shared_classes`).
 """
 
 from __future__ import annotations
 
 import builtins
 import copy
-import dataclasses
-import enum
 import functools
 import importlib
 import importlib.util
@@ -23,10 +22,11 @@ from collections import UserDict
 from collections.abc import Callable, Mapping
 from typing import Any, Final, cast
 
-from gostore.usercode.free_names import mangled, names_in
-from gostore.usercode.literals import NOTHING, is_fixed, is_plain, refilled
-from gostore.usercode.module_origin import GIVEN, home_of, imported, is_own, is_replaced_on_node
+from gostore.usercode.free_names import mangled
+from gostore.usercode.literals import NOTHING, is_plain, refilled
+from gostore.usercode.module_origin import GIVEN, imported, is_own
 from gostore.usercode.runtime.cluster_start_guard import loading
+from gostore.usercode.runtime.original_classes import compare_across_copies, share_sentinel
 from gostore.usercode.runtime.step_limit import UNCOUNTED
 from gostore.usercode.syntax_trees import parse
 
@@ -48,8 +48,8 @@ class IsolatedModules:
         self._steps = steps
         self._given = given
         self._note = note
-        self.known: dict[str, tuple[types.CodeType, Mapping[str, Any]]] = {}
-        """Maps a module name to its compiled code and to the attributes that the program has assigned or changed.
+        self.known: dict[str, tuple[types.CodeType, Mapping[str, Any], dict[type, bool]]] = {}
+        """Maps a module name to its code, the attributes that the program has changed, and which classes are shared.
 
         Nodes of the same class share this cache, because computing an entry takes longer than executing it.
         """
@@ -97,10 +97,10 @@ class IsolatedModules:
                 self._assigned = assigned_by_program() if self._assigned is None else self._assigned
                 code, changes = module_code(original)
                 within = {path: value for path, value in changes.values.items() if "." in path}
-                self.known[name] = code, within | assigned_in_module(original, self._assigned)
-            code, overrides = self.known[name]
+                self.known[name] = code, within | assigned_in_module(original, self._assigned), {}
+            code, overrides, is_shared = self.known[name]
             with loading(name):
-                exec(code, scope, _Names(scope, original))
+                exec(code, scope, _Names(scope, original, is_shared))
         except Exception as error:  # user code may raise anything, even though the program's own import succeeded
             self._note(f"{name} cannot be loaded twice, so all nodes share it: {type(error).__name__}: {error}")
             self.loaded[name] = original
@@ -185,19 +185,43 @@ _ABOUT: Final = ("__file__", "__path__", "__package__", "__spec__", "__loader__"
 
 
 class _Names(UserDict[str, Any]):
-    """The namespace in which a module is reloaded.
+    """The namespace in which a module is reloaded. It keeps the originals of sentinels and shared classes.
 
-    It keeps the original of each stateless class instead of the new copy.
+    ``is_shared`` caches the decision for each class.
     """
 
-    def __init__(self, scope: dict[str, Any], original: types.ModuleType) -> None:
+    def __init__(self, scope: dict[str, Any], original: types.ModuleType, is_shared: dict[type, bool]) -> None:
         self.data = scope
-        self._original = original
+        self._original, self._is_shared = original, is_shared
 
     def __setitem__(self, name: str, value: Any) -> None:
+        from gostore.usercode.shared_classes import is_shared_in_module
+
         first = vars(self._original).get(name)
-        same = isinstance(value, type) and isinstance(first, type) and first.__module__ == self._original.__name__
-        self.data[name] = first if same and _is_stateless(cast("type", first)) else value
+        if type(value) is object and type(first) is object:
+            share_sentinel(value := first, name)
+        elif isinstance(value, type) and isinstance(first, type) and first.__module__ == self._original.__name__:
+            if first not in self._is_shared:
+                self._is_shared[first] = is_shared_in_module(first)
+            if self._is_shared[first]:
+                value = first
+            elif value.__qualname__ == first.__qualname__ == name:
+                compare_across_copies(value, first)
+        self.data[name] = value
+
+
+def modules_of(cls: type) -> IsolatedModules | None:
+    """Return the private copies of the user's modules that were loaded with the protocol class ``cls``, or None.
+
+    Each node has its own copies, so the result is None for a class that was not loaded for a node.
+    """
+    for base in cls.__mro__:
+        for value in vars(base).values():
+            if isinstance(value, types.FunctionType):
+                importer = getattr(cast(Any, value).__builtins__.get("__import__"), "__self__", None)
+                if isinstance(modules := getattr(importer, "modules", importer), IsolatedModules):
+                    return modules
+    return None
 
 
 def _is_assigned(value: object, loaded: object) -> bool:
@@ -227,80 +251,3 @@ def _times_of(module: types.ModuleType) -> set[str]:
     text_and_changes = module_text(module)
     assignments = assignments_in(parse(text_and_changes[0]).body) if text_and_changes is not None else {}
     return {name for name, expression in assignments.items() if is_clock_reading(expression, vars(module))}
-
-
-def _is_stateless(cls: type) -> bool:
-    """Return whether nodes can share a class, because neither it nor any of its dependencies has mutable state."""
-    seen: dict[int, object] = {}
-    waiting: list[Any] = [cls]
-    while waiting:
-        thing = waiting.pop()
-        if id(thing) in seen:
-            continue
-        seen[id(thing)] = thing
-        used = _used_by_class(thing) if isinstance(thing, type) else _used_by_function(thing)
-        if used is None:
-            return False
-        waiting += used
-    return True
-
-
-def _used_by_class(cls: Any) -> list[Any] | None:
-    """Return the classes and functions that ``cls`` depends on, or None if it has mutable state.
-
-    An enum always counts as stateless, because its members are compared by identity.
-    """
-    if not is_own(cls.__module__):
-        return []
-    if issubclass(cls, enum.Enum):
-        return []
-    fields = {field.name: field for field in dataclasses.fields(cls)} if dataclasses.is_dataclass(cls) else {}
-    if not all(field.default_factory in (dataclasses.MISSING, list, dict, set) for field in fields.values()):
-        return None
-    used: list[Any] = [base for base in cls.__bases__ if is_own(base.__module__)]
-    for name, value in vars(cls).items():
-        inner = getattr(value, "__func__", None) or getattr(value, "fget", None) or value
-        if isinstance(inner, types.FunctionType):
-            used.append(inner)
-        elif not (
-            name in fields
-            or name.startswith("__")
-            or name == "_abc_impl"
-            or hasattr(cls, "_fields")
-            or isinstance(value, types.MemberDescriptorType)
-            or _is_constant(name, value)
-        ):
-            return None
-    return used
-
-
-def _used_by_function(function: types.FunctionType) -> list[Any] | None:
-    """Return the classes and functions that ``function`` uses, or None if it has state or uses a mutable global."""
-    code, scope = function.__code__, function.__globals__
-    home = scope.get("__name__", "")
-    if not is_own(home):
-        return None if is_replaced_on_node(home, ()) else []  # defined by a library
-    closed = set(code.co_freevars) - {"__class__", "__classdict__"}
-    defaults = (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
-    if (closed and code.co_filename != "<string>") or any(isinstance(value, list | dict | set) for value in defaults):
-        return None
-    used: list[Any] = []
-    names = {name: scope.get(name, NOTHING) for name in names_in(code)}
-    for name, value in names.items():
-        if is_replaced_on_node(home_of(value), names):
-            return None
-        if isinstance(value, type | types.FunctionType):
-            used.append(value)
-        elif not (value is NOTHING or _is_constant(name, value) or _is_of_library(value)):
-            return None
-    return used
-
-
-def _is_constant(name: str, value: object) -> bool:
-    """Return whether ``name`` is in upper case and ``value`` is immutable."""
-    return name.isupper() and is_fixed(value)
-
-
-def _is_of_library(value: object) -> bool:
-    """Return whether ``value`` is a library module or a C function, which all nodes can share."""
-    return isinstance(value, types.ModuleType | types.BuiltinFunctionType) and not is_own(home_of(value))

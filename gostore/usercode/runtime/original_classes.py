@@ -1,14 +1,79 @@
-"""Lets the loaded copy of a user's source take some of its classes from the user's program instead of defining them."""
+"""Lets the loaded copy of a user's source take classes and sentinels from the user's program instead of defining them.
+
+:mod:`gostore.usercode.shared_classes` selects the classes. A sentinel is a bare ``object()``, which has no state.
+"""
 
 from __future__ import annotations
 
 import ast
-from typing import Final
+import copy
+import enum
+import functools
+import types
+from typing import Any, Final
 
 ORIGINALS: Final = "__originals__"
 """The builtin of user code that maps a dotted path, such as ``Server.Get``, to the class that is used there."""
 
 _CLASS_MAKERS: Final = ("namedtuple", "NamedTuple", "Enum", "Flag")
+_SENTINEL_MAKERS: Final = ("object", "loads")
+"""A global sentinel is captured as a pickle."""
+
+_SENTINELS: Final[dict[int, tuple[object, str]]] = {}
+"""The shared sentinels and their names by ``id``. Keeping them alive keeps that unique."""
+
+
+def share_sentinel(sentinel: object, name: str) -> None:
+    """Record that nodes share ``sentinel``, so that the model checker does not copy it."""
+    _SENTINELS.setdefault(id(sentinel), (sentinel, f"{name}#{len(_SENTINELS)}"))
+
+
+def sentinel_name(value: object) -> str:
+    """Return a unique name of ``value`` if it is a sentinel that nodes share, else ""."""
+    return _SENTINELS[id(value)][1] if id(value) in _SENTINELS else ""
+
+
+def compare_across_copies(cls: Any, original: type) -> None:
+    """Let ``==`` on a node's copy of a class accept the instances of other nodes' copies, and of ``original``.
+
+    Otherwise ``n1.ballot == n2.ballot`` in an invariant would be false for equal ballots.
+    """
+    if cls is original:
+        return
+    for name, inner in vars(original).items():
+        is_nested = isinstance(inner, type) and inner.__qualname__ == f"{original.__qualname__}.{name}"
+        if is_nested and isinstance(vars(cls).get(name), type):
+            compare_across_copies(vars(cls)[name], inner)
+    is_enum = issubclass(cls, enum.Enum) and cls.__eq__ is object.__eq__
+    equals = object.__eq__ if is_enum else vars(cls).get("__eq__")
+    if not (is_enum or isinstance(equals, types.FunctionType)):
+        return
+
+    @functools.wraps(equals)
+    def accepting_copies(self: Any, other: Any) -> Any:
+        kind, own = type(other), type(self)
+        is_copy = kind is not own and kind.__name__ == own.__name__
+        if is_copy and (kind is original or compares_with(kind, original)):
+            other = own.__members__.get(other.name, other) if is_enum else _converted(other, own)
+        return equals(self, other)
+
+    accepting_copies.__original__ = original  # type: ignore[attr-defined]
+    cls.__eq__ = accepting_copies
+
+
+def compares_with(cls: type, original: type) -> bool:
+    """Return whether :func:`compare_across_copies` has made ``==`` on ``cls`` accept instances of ``original``."""
+    return getattr(cls.__eq__, "__original__", None) is original
+
+
+def _converted(value: Any, cls: type) -> Any:
+    """Return a shallow copy of ``value`` as an instance of ``cls``, or ``value`` if the layouts do not allow that."""
+    try:
+        converted = copy.copy(value)
+        object.__setattr__(converted, "__class__", cls)
+    except TypeError:
+        return value
+    return converted
 
 
 def use_originals(body: list[ast.stmt], prefix: str = "") -> None:
@@ -23,7 +88,7 @@ def use_originals(body: list[ast.stmt], prefix: str = "") -> None:
                 assignment = ast.Assign([ast.Name(name, ast.Store())], given)
                 body[index] = ast.copy_location(ast.If(is_given, [assignment], [node]), node)
             case ast.Assign([ast.Name(name)], ast.Call(ast.Name(maker) | ast.Attribute(attr=maker))):
-                if maker.endswith(_CLASS_MAKERS):
+                if maker.endswith(_CLASS_MAKERS) or maker in _SENTINEL_MAKERS:
                     node.value = ast.copy_location(ast.IfExp(*_lookup(prefix + name), node.value), node.value)
 
 

@@ -1,0 +1,248 @@
+"""Tests whether a callback depends on the order of a set, which the key of a state leaves out.
+
+Equal sets may iterate and pop in different orders, depending on their history and on the process's hash seed. So a
+callback also runs as a *probe*, in a copy of the state whose sets are replaced by watched ones. If it only counts,
+tests or sorts them, the probe ends there. Otherwise it is repeated with other orders, and the results are compared: a
+loop that sends to every member gives the same result in each order, and ``pop()`` does not. A state needs no probe if
+the source shows that its sets are only counted, tested and changed.
+"""
+
+from __future__ import annotations
+
+import ast
+import contextlib
+import copy
+import enum
+import functools
+import operator
+import types
+from collections import Counter, deque
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, ClassVar, Final
+
+from gostore.explore.model.approximations import Approximation, Cause
+from gostore.explore.model.random_branches import Batches
+from gostore.protocol.node import Action, CancelTimer, Deliver, Reply, Request, Send, SetTimer, Write
+from gostore.usercode import module_bundle
+from gostore.usercode.literals import ATOMS
+from gostore.usercode.module_origin import is_library
+from gostore.usercode.syntax_trees import parse
+
+ROTATIONS_MAX: Final = 3
+"""The number of orders that are tried besides the ascending and the descending one."""
+
+_REMEDY: Final = "and only one order was explored; use sorted(...), min(...) or a list"
+
+SEND_ORDER: Final = Approximation(Cause.SET_ORDER, f"a node sends to one peer in the order of a set, {_REMEDY}")
+"""An approximation that concerns only FIFO channels."""
+
+_UNORDERED_METHODS: Final = ("add", "discard", "remove", "update", "clear", "issubset", "issuperset", "isdisjoint")
+_REFLECTION: Final = frozenset({"getattr", "vars", "__dict__", "attrgetter", "eval", "exec"})
+_OPERATORS: Final = ("and", "or", "sub", "xor", "rand", "ror", "rsub", "rxor")
+_DERIVING: Final = ("copy", "difference", "intersection", "symmetric_difference", "union",
+                    *(f"__{name}__" for name in _OPERATORS))  # fmt: skip
+
+
+@functools.lru_cache(maxsize=100)
+def unordered_attributes(source: str) -> frozenset[str]:
+    """Return the attributes that a protocol's source never uses in a way that could show the order of a set."""
+    assigned, others, unordered = set[str](), set[str](), set[ast.AST]()
+    for node in ast.walk(parse(source)):  # parents come before their children
+        match node:
+            case ast.Compare():
+                unordered.update((node.left, *node.comparators))
+            case ast.If(test=operand) | ast.While(test=operand) | ast.UnaryOp(operand=operand):
+                unordered.add(operand)
+            case ast.Call(ast.Name("len" | "bool" | "sorted" | "min" | "max"), [operand], []):
+                unordered.add(operand)
+            case ast.Call(ast.Attribute(value=operand, attr=method)) if method in _UNORDERED_METHODS:
+                unordered.add(operand)
+            case ast.Attribute(attr=name) if node not in unordered:
+                (others if isinstance(node.ctx, ast.Load) else assigned).add(name)
+            case ast.Name(id=name) if name in _REFLECTION:
+                others.add(name)
+            case ast.MatchClass():
+                others.update(node.kwd_attrs)
+    is_whole = _REFLECTION.isdisjoint(others) and not any(module_bundle.read(source))
+    return frozenset(assigned - others if is_whole else ())
+
+
+class OrderProbe:
+    """One run of a callback in which all watched sets have the order number ``order``.
+
+    Order 0 is ascending by ``rank``, order 1 descending, and the others are rotations. ``observed`` names the first
+    attribute whose order the callback has used, and ``size`` is that of the largest such set.
+    """
+
+    current: ClassVar[OrderProbe]
+
+    def __init__(self, order: int, rank: Callable[[Any], str]) -> None:
+        self._order, self._rank = order, rank
+        self._replaced: dict[int, tuple[Any, Any]] = {}
+        self.observed, self.size = "", 0
+
+    def arranged(self, members: Any) -> list[Any]:
+        """Return the members of a watched set in this probe's order."""
+        found = sorted(unwatched(members), key=self._rank)
+        if len(found) > 1:
+            self.observed, self.size = self.observed or members.where, max(self.size, len(found))
+        turn = max(self._order - 1, 0) % (len(found) or 1)
+        return found[::-1] if self._order == 1 else found[turn:] + found[:turn]
+
+    @contextlib.contextmanager
+    def applied(self, cls: type) -> Iterator[None]:
+        """Let the sets that the code of the node's class ``cls`` constructs be watched too, within this block."""
+        OrderProbe.current = self
+        methods = (value for base in cls.__mro__ for value in vars(base).values() if type(value) is types.FunctionType)
+        scopes: list[Any] = [getattr(method, "__builtins__", {}) for method in methods]
+        own = [(scope, {name: scope[name] for name in _BUILTINS}) for scope in scopes if "__step__" in scope]
+        for scope, _ in own:
+            scope.update(_BUILTINS)
+        try:
+            yield
+        finally:
+            for scope, before in own:
+                scope.update(before)
+
+    def watch(self, value: Any, where: str = "") -> Any:
+        """Return ``value`` with watched sets in place of its sets. Mutable containers and objects are modified."""
+        kind = type(value)
+        if kind in ATOMS:
+            return value
+        if id(value) not in self._replaced:
+            self._replaced[id(value)] = value, value
+            self._replaced[id(value)] = value, self._watched(value, kind, where)
+        return self._replaced[id(value)][1]
+
+    def _watched(self, value: Any, kind: type, where: str) -> Any:
+        if kind is set or kind is frozenset:
+            return _watched_set(value, where)
+        if isinstance(value, tuple):
+            parts = [self.watch(part, where) for part in value]
+            return value if all(map(operator.is_, parts, value)) else tuple.__new__(kind, parts)
+        if isinstance(value, dict | list | deque):
+            for key, part in list(value.items() if isinstance(value, dict) else enumerate(value)):
+                if (watched := self.watch(part, where)) is not part:
+                    value[key] = watched
+        elif kind is Request:
+            value.args = self.watch(value.args, where)
+        if kind is not types.SimpleNamespace and (is_library(kind.__module__) or isinstance(value, type | enum.Enum)):
+            return value
+        state: Any = object.__getstate__(value)
+        in_dict, in_slots = state if type(state) is tuple else (state, {})
+        attributes = {**(in_dict or {}), **in_slots}
+        for name, part in attributes.items():
+            if (watched := self.watch(part, where or f"{kind.__name__}.{name}")) is not part:
+                is_frozen = getattr(getattr(kind, "__dataclass_params__", None), "frozen", False)
+                value = copy.copy(value) if is_frozen else value  # It may be a constant that all states share.
+                object.__setattr__(value, name, watched)
+        return value
+
+
+class _Builtin(type):
+    """Lets a watched class stand for its built-in base in ``isinstance``."""
+
+    def __instancecheck__(cls, instance: object) -> bool:
+        return isinstance(instance, cls.__bases__[-1])
+
+
+class _Watched:
+    where = ""
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(OrderProbe.current.arranged(self))
+
+
+class WatchedSet(_Watched, set[Any], metaclass=_Builtin):
+    """A set that iterates and pops in the order of the current probe."""
+
+    def pop(self) -> Any:
+        if not self:
+            return super().pop()
+        self.remove(member := OrderProbe.current.arranged(self)[0])
+        return member
+
+
+class WatchedFrozenSet(_Watched, frozenset[Any], metaclass=_Builtin):
+    """A frozen set that iterates in the order of the current probe."""
+
+
+WATCHED: Final[dict[type, type]] = {WatchedSet: set, WatchedFrozenSet: frozenset}
+"""The built-in class for which each watched class stands."""
+
+
+def unwatched(members: Any) -> Any:
+    """Return the members of a watched set in a plain list, without using its order. Other values are unchanged."""
+    base: Any = WATCHED.get(type(members))
+    return members if base is None else list(base.__iter__(members))
+
+
+def _watched_set(members: Any, where: str) -> Any:
+    watched = (WatchedSet if isinstance(members, set) else WatchedFrozenSet)(members)
+    watched.where = where
+    return watched
+
+
+def _deriving(method: Callable[..., Any]) -> Callable[..., Any]:
+    def derive(self: _Watched, *others: Any) -> Any:
+        result = method(self, *others)
+        return result if result is NotImplemented else _watched_set(result, self.where)
+
+    return derive
+
+
+for _class, _base in WATCHED.items():
+    for _name in _DERIVING:
+        setattr(_class, _name, _deriving(getattr(_base, _name)))
+
+
+def _ignoring_order(function: Callable[..., Any]) -> Callable[..., Any]:
+    def call(*args: Any, **options: Any) -> Any:
+        has_ties = len(args) != 1 or options.get("key") is not None
+        return function(*args, **options) if has_ties else function(unwatched(args[0]), **options)
+
+    return call
+
+
+_BUILTINS: Final = {
+    "set": WatchedSet,
+    "frozenset": WatchedFrozenSet,
+    **{function.__name__: _ignoring_order(function) for function in (sorted, min, max)},
+}
+
+
+def effects_of(batches: Sequence[Sequence[Action]]) -> list[Any]:
+    """Return a callback's effects without the order of its sends, replies and timers."""
+    return [
+        (
+            {action.name: action for action in batch if isinstance(action, SetTimer | CancelTimer)},
+            Counter(action for action in batch if type(action) in (Send, Reply)),
+            [action for action in batch if type(action) in (Deliver, Write)],
+        )
+        for batch in batches
+    ]
+
+
+def _channels_of(batches: Sequence[Sequence[Action]]) -> list[Send]:
+    return sorted((action for batch in batches for action in batch if type(action) is Send), key=lambda send: send.to)
+
+
+def order_dependence(
+    callback: str, run: Callable[[OrderProbe], Batches], state_key: Callable[[], Any], rank: Callable[[Any], str]
+) -> Approximation | None:
+    """Probe a callback, and return an approximation if its result depends on the order of a set.
+
+    ``run`` runs the callback under a probe. ``state_key`` returns the key of the state that it has left.
+    """
+    batches = run(first := OrderProbe(0, rank))
+    if not first.size:
+        return None
+    name, size, found = f"the set {first.observed}" if first.observed else "a set", first.size, None
+    expected = state_key(), effects_of(batches)
+    for order in range(1, 2 if size == 2 else min(size + 1, ROTATIONS_MAX + 2)):
+        other = run(OrderProbe(order, rank))
+        if (state_key(), effects_of(other)) != expected:
+            return Approximation(Cause.SET_ORDER, f"on_{callback} depends on the order of {name}, {_REMEDY}")
+        if _channels_of(other) != _channels_of(batches):
+            found = SEND_ORDER
+    return found

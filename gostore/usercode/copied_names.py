@@ -1,0 +1,179 @@
+"""Finds a class or constant that a user's invariant compares with, although each node has its own copy of it.
+
+``isinstance(node, Server)`` is false for every simulated node, so an invariant that contains it would hold vacuously.
+The analysis reads the bytecode of the invariant and of the user's functions that it calls. Uses that give the right
+result with a copy are accepted: ``Server.QUORUM``, ``Role.LEADER.name``, or ``==`` with a dataclass or named tuple.
+"""
+
+from __future__ import annotations
+
+import dis
+import enum
+import functools
+import types
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any, Final
+from weakref import WeakKeyDictionary
+
+from gostore.core.errors import ConfigError
+from gostore.usercode.free_names import codes_in
+from gostore.usercode.literals import ATOMS, NOTHING
+from gostore.usercode.module_origin import is_library
+from gostore.usercode.runtime.module_isolation import modules_of
+from gostore.usercode.runtime.original_classes import compares_with
+from gostore.usercode.shared_classes import with_nested
+
+VALUES_MAX: Final = 10_000
+"""The number of values that are examined for one invariant."""
+
+_ACCEPTED_MAX: Final = 16
+_TYPE_TESTS: Final = frozenset({"isinstance", "issubclass", "type", "__class__"})
+_ATTRIBUTES: Final = ("LOAD_ATTR", "LOAD_METHOD")
+_LOADS: Final = ("LOAD_GLOBAL", "LOAD_NAME", "LOAD_DEREF")
+
+
+_accepted: Final[WeakKeyDictionary[type, list[object]]] = WeakKeyDictionary()
+"""The functions that were last accepted for each loaded class of a node."""
+
+
+def refuse_copied_names(function: Callable[..., object], nodes: Mapping[str, Any]) -> None:
+    """Raise :class:`ConfigError` if ``function`` would wrongly tell an object from the ``nodes``' copies of it."""
+    for node in nodes.values():
+        if function not in (accepted := _accepted.get(cls := type(node), [])):
+            if name := _copied_name(function, cls):
+                raise ConfigError(
+                    f"the function {getattr(function, '__name__', type(function).__name__)} compares with {name}, but "
+                    "each node has its own copy of that class or object, so it would never match. Compare an "
+                    "attribute instead, such as type(node).__name__ or role.name"
+                )
+            _accepted[cls] = [function, *accepted[: _ACCEPTED_MAX - 1]]
+
+
+def _copied_name(function: Callable[..., object], cls: type) -> str:
+    if is_library(cls.__module__):  # The function gets a reply, not the node's object.
+        return ""
+    uses = _Uses(function)
+    named = [(name, value, original) for value, name in uses.values if (original := _origin_of(value)) is not None]
+    on_node = list(_definitions_on_node(cls)) if named else []
+    for name, value, original in named:
+        copies = [other for path, other in on_node if _is_copy(path, other, name, original)]
+        is_shared = any(other is original for _, other in on_node)
+        if copies and not is_shared and uses.tells_apart(value, copies[0]):
+            return name
+    return ""
+
+
+def _origin_of(value: object) -> object:
+    """Return the user's class or sentinel on which comparisons with ``value`` depend, or None."""
+    cls = value if isinstance(value, type) else type(value)
+    return value if type(value) is object else None if is_library(cls.__module__) else cls
+
+
+def _is_copy(path: str, other: object, name: str, original: object) -> bool:
+    """Return whether a node's definition at ``path`` stands for ``original``, which the invariant calls ``name``."""
+    if isinstance(original, type):
+        return isinstance(other, type) and other.__name__ == original.__name__
+    return type(other) is object and path.rpartition(".")[2] == name.rpartition(".")[2]
+
+
+def _definitions_on_node(cls: type) -> Iterator[tuple[str, Any]]:
+    """Yield the user's classes and sentinels as the node with the class ``cls`` has them."""
+    methods = [value for base in cls.__mro__ for value in vars(base).values() if isinstance(value, types.FunctionType)]
+    scopes = [method.__globals__ for method in methods if not is_library(method.__globals__.get("__name__"))]
+    scopes += map(vars, modules.loaded.values()) if (modules := modules_of(cls)) else ()
+    members = [(base.__name__, base) for base in cls.__mro__]
+    for scope in {id(scope): scope for scope in scopes}.values():
+        members += scope.items()
+    return with_nested(pair for pair in members if not is_library(getattr(pair[1], "__module__", None)))
+
+
+class _Uses:
+    """The values that a function and its helpers name, and the kinds of comparison that they contain."""
+
+    def __init__(self, function: Callable[..., object]) -> None:
+        self.values: list[tuple[Any, str]] = []
+        self._tests_types = self._tests_identity = False
+        seen: dict[int, Any] = {}
+        waiting: list[tuple[Any, str]] = [(function, "")]
+        while waiting and len(seen) < VALUES_MAX:
+            value, name = waiting.pop()
+            if type(value) not in ATOMS and id(value) not in seen:
+                seen[id(value)] = value
+                self.values.append((value, name))
+                waiting += self._parts_of(value, name)
+
+    def tells_apart(self, value: Any, copy: Any) -> bool:
+        """Return whether the comparisons with ``value`` may fail for the instances of ``copy``, a copy of its class."""
+        cls = value if isinstance(value, type) else type(value)
+        equality: Any = cls.__eq__
+        names_instances = issubclass(cls, enum.Enum) or value is not cls
+        if type(value) is object or (value is cls and self._tests_types) or (names_instances and self._tests_identity):
+            return True
+        if isinstance(equality, types.FunctionType):  # A handwritten method may test the other operand's class.
+            is_generated = equality.__code__.co_filename == "<string>"
+            return not (is_generated and compares_with(copy, cls))
+        return equality is object.__eq__ and names_instances and not compares_with(copy, cls)
+
+    def _parts_of(self, value: Any, name: str) -> Iterable[tuple[Any, str]]:
+        if isinstance(value, types.FunctionType):
+            return self._named_by(value)
+        if isinstance(value, types.MethodType):
+            return [(value.__func__, name), *_attributes_of(value.__self__)]
+        if isinstance(value, functools.partial):
+            return [(part, _name_of(part, name)) for part in (value.func, *value.args, *value.keywords.values())]
+        if isinstance(value, tuple | list | set | frozenset | dict):
+            parts = [*value, *value.values()] if isinstance(value, dict) else value
+            return [(part, _name_of(part, name)) for part in parts]
+        return [(type(value).__call__, name), *_attributes_of(value)] if _is_function(value) else []
+
+    def _named_by(self, function: types.FunctionType) -> Iterator[tuple[Any, str]]:
+        cells = zip(function.__code__.co_freevars, function.__closure__ or (), strict=True)
+        closure = {name: cell.cell_contents for name, cell in cells if cell != types.CellType()}
+        if is_library(function.__globals__.get("__name__")):  # It may wrap or combine the user's functions.
+            yield from ((value, name) for name, value in closure.items() if _is_function(value))
+            return
+        for value in (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()):
+            yield value, _name_of(value, "a default argument")
+        for code in codes_in(function.__code__):
+            yield from self._loaded_by(code, function.__globals__, closure)
+
+    def _loaded_by(
+        self, code: types.CodeType, scope: Mapping[str, Any], closure: Mapping[str, Any]
+    ) -> Iterator[tuple[Any, str]]:
+        """Yield the value of each dotted name, such as ``Role.LEADER``, that ``code`` loads."""
+        self._tests_types |= not _TYPE_TESTS.isdisjoint(code.co_names)
+        value, name, before = NOTHING, "", ""
+        for instruction in dis.get_instructions(code):
+            operation, argument = instruction.opname, instruction.argval
+            self._tests_types |= operation == "MATCH_CLASS"
+            self._tests_identity |= operation == "IS_OP" and before != "LOAD_CONST"
+            before = operation
+            if operation in _ATTRIBUTES and _is_namespace(value):
+                value, name = getattr(value, argument, NOTHING), f"{name}.{argument}"
+            elif operation != "EXTENDED_ARG":
+                is_used = operation not in _ATTRIBUTES or isinstance(value, dict | tuple | list)
+                if value is not NOTHING and is_used:
+                    yield value, name
+                variables = closure if operation == "LOAD_DEREF" else scope
+                value, name = (variables.get(argument, NOTHING), argument) if operation in _LOADS else (NOTHING, "")
+
+
+def _is_function(value: object) -> bool:
+    return callable(value) and not isinstance(value, type)
+
+
+def _attributes_of(owner: object) -> list[tuple[Any, str]]:
+    """Return the attributes of a callable object. Of a library's wrapper, only the functions can be the user's."""
+    is_wrapper = is_library(type(owner).__module__)
+    attributes = getattr(owner, "__dict__", {}).items()
+    return [(part, _name_of(part, name)) for name, part in attributes if not is_wrapper or _is_function(part)]
+
+
+def _is_namespace(value: object) -> bool:
+    return isinstance(value, type | types.ModuleType | enum.Enum)
+
+
+def _name_of(value: object, otherwise: str) -> str:
+    if isinstance(value, enum.Enum):
+        return f"{type(value).__name__}.{value.name}"
+    return value.__name__ if isinstance(value, type) else otherwise

@@ -1,0 +1,69 @@
+"""A search is inconclusive if, and only if, a callback depends on the order of a stored set."""
+
+import pytest
+
+import gostore as gs
+
+SOURCE = """
+class Collector:
+    def on_start(self):
+        self.votes, self.by_term, self.result = set(), {{1: (set(),)}}, None
+        if self.me.name != "n1":
+            self.me.send("n1", "vote")
+
+    def on_message(self, sender, message):
+        if message == "vote":
+            self.votes.add(sender)
+            self.by_term[1][0].add(sender)
+
+    {prefix}def on_request(self, request):
+        {wait}
+        if len(self.votes) == 2:
+            self.result = {expression}
+        return True
+"""
+
+
+def search(tmp_path, monkeypatch, expression, is_async=False, **options):
+    name = f"collector_{tmp_path.name}"
+    prefix, wait = ("async ", "await self.me.sleep(1)") if is_async else ("", "")
+    (tmp_path / f"{name}.py").write_text(SOURCE.format(expression=expression, prefix=prefix, wait=wait))
+    monkeypatch.syspath_prepend(tmp_path)
+    return gs.explore(__import__(name).Collector, 3, ask={"n1": ["go"]}, always=lambda nodes: True, **options)
+
+
+@pytest.mark.parametrize(
+    ("expression", "is_async"),
+    [
+        ("self.votes.pop()", False),
+        ("self.votes.pop()", True),
+        ("next(iter(self.by_term[1][0]))", False),
+        ("[*(self.votes - {'n1'})]", False),
+        ("set(self.votes).pop()", False),
+        ("max(self.votes, key=len)", False),
+        ("self.me.deliver(','.join(frozenset(self.votes)))", False),
+    ],
+)
+def test_a_result_that_depends_on_the_order_is_inconclusive(tmp_path, monkeypatch, expression, is_async):
+    result = search(tmp_path, monkeypatch, expression, is_async)
+    assert result.outcome == "inconclusive"
+    assert "depends on the order of" in str(result)
+
+
+@pytest.mark.parametrize(
+    ("expression", "is_async"),
+    [
+        ("'n2' in self.votes and self.votes >= {'n3'} and isinstance(self.votes, set)", False),
+        ("sorted(self.votes), min(self.votes), {vote.upper() for vote in self.votes}", False),
+        ("[self.me.send(peer, self.votes) for peer in self.votes]", False),
+        ("[self.me.send(peer, 'commit') for peer in self.votes]", True),
+    ],
+)
+def test_uses_that_do_not_depend_on_the_order_hold(tmp_path, monkeypatch, expression, is_async):
+    assert search(tmp_path, monkeypatch, expression, is_async).outcome == "holds"
+
+
+@pytest.mark.parametrize(("channels", "outcome"), [("lossy", "holds"), ("fifo", "inconclusive")])
+def test_the_order_of_sends_to_one_peer_matters_only_in_fifo_channels(tmp_path, monkeypatch, channels, outcome):
+    expression = "[self.me.send('n2', vote) for vote in self.votes]"
+    assert search(tmp_path, monkeypatch, expression, channels=channels).outcome == outcome
