@@ -11,6 +11,7 @@ has finished and no event has arrived. A loop over queries therefore costs no ro
 from __future__ import annotations
 
 import asyncio
+import logging
 import weakref
 from collections.abc import Callable, Container
 from typing import Final
@@ -21,6 +22,9 @@ from gostore.core.errors import GoStoreError
 
 WAIT_S: Final = 5.0
 """How long a query waits for the nodes, in seconds. It does not wait again for a node that has not answered yet."""
+
+
+_log = logging.getLogger("gostore")
 
 
 class EventBarrier:
@@ -41,8 +45,12 @@ class EventBarrier:
         if not self._thread.may_block or self._flushed_at == (self._thread.finished_calls, position):
             return
         calls = self._thread.finished_calls
-        self._thread.run_sync(self.flush())
-        self._flushed_at = calls + 1, position
+        flushing = asyncio.run_coroutine_threadsafe(self.flush(), self._thread.loop)
+        try:
+            flushing.result(2 * WAIT_S)
+        except TimeoutError:  # A subscriber may be waiting for a lock that the caller holds.
+            _log.warning("a subscriber blocks the delivery of events; the latest events may be missing")
+        self._flushed_at = calls, position
 
     async def flush(self, names: Container[str] | None = None) -> None:
         """Wait for the buffered events of these nodes, by default of all that are running."""

@@ -204,7 +204,7 @@ class Journal(SyncTwins):
     # queries
 
     def catch_up(self) -> None:
-        """Wait for the events that real nodes have published but not sent yet. Every query does this first."""
+        """Wait for the events that real nodes have published but not sent yet. Queries do this themselves."""
         if self.barrier is not None:
             self.barrier(self._kept.arrived)
 
@@ -237,9 +237,8 @@ class Journal(SyncTwins):
         return iter(self._kept.read())
 
     def recent(self, count: int = 20, *, kinds: Iterable[str] | None = None, node: str | None = None) -> list[Event]:
-        """Return the last ``count`` events in order of arrival, oldest first."""
+        """Return the last ``count`` events that have arrived, oldest first. Unlike other queries, it never waits."""
         wanted = _check_kinds(kinds)
-        self.catch_up()
         return self._kept.latest(count, lambda e: (wanted is None or e.kind in wanted) and node in (None, e.node))
 
     def of_kind(self, *kinds: str, node: str | None = None, where: Where | None = None) -> list[Event]:

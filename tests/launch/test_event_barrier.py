@@ -3,6 +3,8 @@
 import logging
 import os
 import signal
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -35,7 +37,6 @@ def cluster():
 QUERIES = {
     "deliveries": lambda cluster: [delivery.value for delivery in cluster.deliveries if delivery.node == "n2"],
     "of_kind": lambda cluster: [event.data["value"] for event in cluster.events.of_kind("deliver", node="n2")],
-    "recent": lambda cluster: [e.data["value"] for e in cluster.events.recent(ROUNDS, kinds=["deliver"], node="n2")],
     "select": lambda cluster: [event.data["value"] for event in cluster.events.select("deliver", nodes=["n2"])],
 }
 
@@ -72,6 +73,24 @@ def test_repeated_queries_need_no_further_round_trip(cluster, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(event_barrier, "_flush", None)
         assert [len(cluster.events) for _ in range(100)] == counts[-1:] * 100
+
+
+def test_a_query_under_the_lock_of_a_subscriber_does_not_deadlock(cluster, monkeypatch, caplog):
+    monkeypatch.setattr(event_barrier, "WAIT_S", 0.01)
+    lock, is_blocked = threading.Lock(), threading.Event()
+
+    def subscriber(event):
+        is_blocked.set()
+        with lock:
+            pass
+
+    cluster.events.subscribe(subscriber, ["deliver"])
+    with ThreadPoolExecutor(1) as pool, lock:
+        reply = pool.submit(cluster.ask_sync, "n1", "relay", 1, timeout_s=120)
+        assert is_blocked.wait(120)
+        assert cluster.events.of_kind("deliver")
+    assert reply.result() == 1
+    assert "a subscriber blocks the delivery of events" in caplog.text
 
 
 def test_a_silent_node_delays_one_query_and_is_named(cluster, monkeypatch, caplog):

@@ -10,7 +10,7 @@ from dataclasses import asdict
 from typing import Any, Final
 
 from gostore.comm import Call, Endpoint, remote
-from gostore.core.errors import BadRequest
+from gostore.core.errors import BadRequest, Timeout
 from gostore.core.link_fault import LinkFault
 from gostore.env import Env
 from gostore.services.admin.event_feed import Feed, StartupEvents
@@ -62,10 +62,13 @@ class ControlService:
     @remote
     async def flush_events(self, call: Call) -> None:
         """Send the caller's buffered events at once, and reply when it has acknowledged them."""
-        async with asyncio.timeout_at(call.deadline_s):
-            for (subscriber, _), (feed, _) in list(self._feeds.items()):
-                if subscriber == call.source:
-                    await feed.flush()
+        try:
+            async with asyncio.timeout_at(call.deadline_s):
+                for (subscriber, _), (feed, _) in list(self._feeds.items()):
+                    if subscriber == call.source:
+                        await feed.flush()
+        except TimeoutError:
+            raise Timeout("the events have not been acknowledged in time") from None
 
     async def delivered(self, timeout_s: float) -> None:
         """Wait until every event subscriber has acknowledged all of this node's events so far, but at most
