@@ -157,9 +157,9 @@ class ViewRecording:
 
     def lose_node(self, fault: Callable[[], object]) -> None:
         """Write files before a fault, and after it until the cluster has recovered."""
-        self.write_files(2, after="all well")
+        self.write_files(2, after="all healthy")
         fault()
-        self.write_files(1.5, after="has all its copies")
+        self.write_files(1.5, after="fully replicated")
 
     def write_files(self, seconds: float, *, after: str) -> None:
         """Write files until the view's summary contains the words ``after``, and then for ``seconds`` more."""
@@ -221,7 +221,7 @@ def film_live_view(target: Path) -> None:
     with gs.launch(5, db={"shards": 4}) as cluster, closing(ViewRecording(cluster)) as recording:
         recording.lose_node(lambda: cluster.faults.kill_sync("n2"))
         cluster.faults.restart_sync("n2")
-        recording.write_files(2, after="all well")
+        recording.write_files(2, after="all healthy")
     images = []
     with recording.open_page(1000, 740, 1) as page:
         for time_s, updates in recording.frames(FRAME_S * SPEED):

@@ -31,6 +31,7 @@ from gostore.protocol.attribute_values import pack_attributes
 from gostore.protocol.channels import FifoChannelEndpoint
 from gostore.protocol.driver import SERVICE, Driver
 from gostore.protocol.saved_value import begin_incarnation
+from gostore.protocol.state_outline import fields_in, outline_of
 from gostore.protocol.values import embed_packed, unpack
 from gostore.recordings.input_log import FOLDER, FileInputLog
 from gostore.recordings.recorder import RecordingProtocol
@@ -250,7 +251,9 @@ class ProtocolNode(StoppableNode):
     def status(self) -> dict[str, Any]:
         if self.driver is None:
             return {"name": self.env.name, "life": self.life, "begun": False}
-        return {**self.driver.status(), "begun": True}
+        driver = self.driver
+        fields = fields_in(driver.core.app, {self.env.name, *self._peers.addresses})
+        return {**driver.status(), "begun": True, "outline": outline_of(driver, fields).to_wire()}
 
     # the network interface for the driver
 

@@ -17,9 +17,12 @@ from gostore.viz.palette import TYPE_COLORS
 HOME: Final = Path(__file__).parent / "static" / "view"
 SCRIPTS: Final = (
     "base", "words", "stage", "nodes", "columns", "ring", "links", "pulses", "panels", "consensus", "election",
-    "rewind", "scenes", "beside", "clock", "walkthrough", "arrows", "view", "tools", "places", "mount",
+    "rewind", "scenes", "beside", "clock", "walkthrough", "arrows", "protocol_stage", "protocol_panels", "view",
+    "tools", "dock", "places", "mount",
 )  # fmt: skip
-STYLES: Final = ("frame", "stage", "panels", "consensus", "words", "rewind", "walkthrough", "lecture", "scenes")
+STYLES: Final = (
+    "frame", "stage", "panels", "consensus", "words", "rewind", "walkthrough", "lecture", "scenes", "protocol",
+)  # fmt: skip
 _PALETTE: Final = f"const TYPE_COLORS = {json.dumps(TYPE_COLORS)};\n"
 
 

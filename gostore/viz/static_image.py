@@ -30,8 +30,12 @@ def image(svg: str, about: str) -> str:
 
 
 def live(place: str, body: str) -> str:
-    """Wrap static HTML in a placeholder element, which the live widget with the id ``place`` may replace."""
-    return f'<gostore-view data-view="{escape(place)}" style="display:block">{body}</gostore-view>'
+    """Wrap static HTML in a placeholder element, which the live widget with the id ``place`` may replace.
+
+    An untrusted notebook loses the element, and keeps only the class of the ``div`` inside it.
+    """
+    marked = f'<div class="gostore-place-{escape(place)}">{body}</div>'
+    return f'<gostore-view data-view="{escape(place)}" style="display:block">{marked}</gostore-view>'
 
 
 def live_image(place: str, svg: str, about: str) -> str:

@@ -64,7 +64,7 @@ class Controls:
 
     def pause(self) -> None:
         self.click(".gs-clock-toggle[data-playing=true]")
-        self.expect(".gs-status", "time stands still")
+        self.expect(".gs-status", "paused")
 
     def step(self, speed: int) -> None:
         Select(self.find(".gs-clock-speed")[0]).select_by_value(str(speed))
@@ -76,7 +76,7 @@ class Controls:
 
     def use_clock(self) -> None:
         """Step at two speeds, kill n2, and play until the others have declared it offline."""
-        self.expect(".gs-status", "time stands still")
+        self.expect(".gs-status", "paused")
         self.expect(".gs-story", "Press Play")
         self.step(1)
         self.step(5)
@@ -140,9 +140,9 @@ class Controls:
         self.click("[data-act=restart]")
         self.expect(".gs-events-list", "n2 has started again")
         self.click("[data-act=cut]")
-        self.expect(".gs-story", "The network is cut")
+        self.expect(".gs-story", "Network partition")
         self.click("[data-act=heal]")
-        self.expect(".gs-events-list", "the network is whole again")
+        self.expect(".gs-events-list", "the network has healed")
 
     def use_all(self) -> None:
         self.show()

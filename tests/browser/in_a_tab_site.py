@@ -115,7 +115,7 @@ def test_the_first_notebook_runs_in_simulation(tools: ModuleType, chromium: Any,
     page.run(page.code("cluster.view()"))
     view = Controls(tools, chromium, "course", jupyter_theme(tools, chromium))
     view.show()
-    view.expect(".gs-story", "all well")
+    view.expect(".gs-story", "all healthy")
     view.pause()
     view.use_all()
     last = page.code("cluster.stop()")

@@ -69,7 +69,7 @@ def test_restarting_the_kernel_leaves_no_process(tools: ModuleType, lab: Any, pa
     assert len(processes) >= 6
     lab.api(f"kernels/{kernel}/restart", "POST")
     tools.wait_for("every process to end", lambda: tools.all_gone(processes))
-    tools.wait_for("the view to miss its kernel", lambda: tools.text(page, ".gs-status").startswith("no news"))
+    tools.wait_for("the view to miss its kernel", lambda: tools.text(page, ".gs-status").startswith("no update"))
 
 
 @pytest.mark.slow

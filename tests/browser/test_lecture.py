@@ -172,16 +172,16 @@ def test_the_headline_does_not_answer_the_question_of_a_scene(opened: Callable[.
     ends = [pair for name in ("n1", "n2", "n3", "n4") for pair in ((name, "n5"), ("n5", name))]
     page = opened(scene(feed, feed.snapshot(5, time_s=100.0)))
     show(101.0, "ask")
-    assert show(102.0, "act", chosen=1) == "The network is cut."
+    assert show(102.0, "act", chosen=1) == "Network partition."
     source.at_s = 108.0
     ticker.add(source.event("n1", "fault", fault="isolate", arguments={"node": "n5"}))
-    assert show(109.0, "pause", chosen=1, t=102.0) == "The network is cut."
+    assert show(109.0, "pause", chosen=1, t=102.0) == "Network partition."
     page.execute_script(CLICK, ".gs-scene > .gs-button")
     assert query(page, ".gs-speed")[0].text == "1/2 speed", "the room does not wait for a minute"
-    assert show(110.0, "end", chosen=1, right=1) == "The network is cut.", "the film runs"
+    assert show(110.0, "end", chosen=1, right=1) == "Network partition.", "the film runs"
     assert not query(page, ".gs-news-now")[0].text
     query(page, ".gs-now")[0].click()
-    assert headline().endswith("n5 refuses them, so nothing forks.")
+    assert headline().endswith("n5 rejects them, which prevents split brain.")
 
 
 def test_a_class_sees_its_code_and_one_group_in_large_letters(

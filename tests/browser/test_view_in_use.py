@@ -53,7 +53,7 @@ def test_a_lecture_is_legible_from_the_back_row_and_needs_no_code(
     click(page, ".gs-to-lecture")
     tools.wait_for("the lecture", lambda: query(page, "[data-layout=lecture]"))
     assert page.execute_script(WORDS_SMALLER_THAN, 28) == []
-    assert query(page, ".gs-story b")[0].text.endswith("n5 is down.")  # "The last news: " on a slow machine
+    assert query(page, ".gs-story b")[0].text.endswith("n5 is down.")  # "Disconnected. Last update: " on a slow machine
     click(page, "[data-node=n2]")
     assert query(page, ".gs-why h3")[0].text == "How is n2?"
     for what in ("kill", "restart", "cut", "heal"):
@@ -119,7 +119,7 @@ def test_the_last_minutes_can_be_dragged_back_and_say_what_happened(
     bar = query(page, ".gs-range")[0]
     bar.send_keys(tools.Keys.PAGE_UP)
     assert state() == "ok", "five seconds ago it lived"
-    assert query(page, ".gs-status")[0].text == "the past"
+    assert query(page, ".gs-status")[0].text == "replay"
     bar.send_keys(tools.Keys.ARROW_RIGHT * 9)
     assert query(page, ".gs-caption")[0].text == '0.7 s after "kill n4": n4 suspected by 4 nodes'
     query(page, ".gs-play")[0].click()

@@ -32,7 +32,7 @@ room.faults.kill_sync(leader)
 room.wait_state_sync(leader, "offline")
 wait_headline(f"{leader} is down.")
 room.faults.restart_sync(leader)
-wait_headline("Five nodes, all well.")
+wait_headline("Five nodes, all healthy.")
 """
 MISSING = "make slow installs the proxy of JupyterHub where npm is installed"
 ECHO = "class Echo:\n    def on_request(self, request):\n        return request.kind\n"
@@ -73,7 +73,7 @@ def test_a_lesson(hub: Hub) -> None:
     assert teacher.run(REPEAT) == "True"
 
     teacher.run("room.faults.partition_sync(['bo']); room.wait_state_sync('bo', 'offline')")
-    teacher.run("wait_headline('The network is cut: four nodes decide, one cannot.')")
+    teacher.run("wait_headline('Network partition: four nodes have the membership quorum, one does not.')")
     teacher.run("room.faults.heal_sync(); room.wait_state_sync('bo', 'online')")
     assert bo.run("print(me.fs.read_sync('/hello').decode())") == "from ana"
 

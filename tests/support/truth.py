@@ -66,10 +66,10 @@ def contradictions(seen: dict[str, Any]) -> list[str]:
     cut = [name for name, state in states.items() if state == "cut off"]
     troubled = {name: state for name, state in states.items() if state not in ("online", "stopped", "cut off")}
     expect(told == troubled, f"the story is {head!r} {more!r}, but the nodes are {troubled}")
-    expect(("The network is cut" in head) == bool(cut), f"the story is {head!r}, but {cut} are cut off")
+    expect(("Network partition" in head) == bool(cut), f"the story is {head!r}, but {cut} are cut off")
     if cut and (match := re.search(r"(\w+) nodes? decides?, (\w+) cannot", head)):
         expect(_number(match[2]) == len(cut), f"the story is {head!r}, but {cut} are cut off")
-    if "all well" in head:
+    if "all healthy" in head:
         expect(set(states.values()) <= {"online", "stopped"}, f"all is well, but the nodes are {states}")
 
     missing = int(seen["missing"].replace(",", "") or 0)
@@ -77,7 +77,7 @@ def contradictions(seen: dict[str, Any]) -> list[str]:
         if match := re.search(r"([\d,]+|one|\b1) cop(?:y|ies)(?: is| are)? missing", words):
             count = 1 if match[1] == "one" else int(match[1].replace(",", ""))
             expect(count == missing, f"{words!r}, but the gauge shows {missing}")
-    if "every file has all its copies" in more:
+    if "fully replicated" in more:
         expect(not missing, f"{more!r}, but {missing} copies are missing")
     if match := re.search(r"(\S+) is the (?:new )?master", more):
         expect(masters == [match[1]], f"{more!r}, but the masters in the picture are {masters}")

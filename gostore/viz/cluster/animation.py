@@ -1,9 +1,9 @@
 """A self-contained SVG animation of a cluster's recent states, which needs neither a kernel nor JavaScript.
 
 A saved notebook, an exported page and the web site show a static image of the cluster. The final state alone usually
-says "all well" and hides what happened earlier. The image therefore holds the last few distinct states and shows each
-for two seconds, in a loop driven by SVG animation (SVG 1.1, section 19). A renderer without animation support shows the
-final state.
+says "all healthy" and hides what happened earlier. The image therefore holds the last few distinct states and shows
+each for two seconds, in a loop driven by SVG animation (SVG 1.1, section 19). A renderer without animation support
+shows the final state.
 """
 
 from __future__ import annotations
@@ -49,11 +49,12 @@ class AnimationFrames:
 
 
 def frame_signature(picture: Picture) -> list[Any]:
-    """Return the headline, node states and master (membership leader) from a cluster's drawing data.
+    """Return the headline, node states, roles and master (membership leader) from a cluster's drawing data.
 
     Consecutive animation frames with equal results are merged.
     """
-    return [picture["story"]["head"], *([node["id"], node["state"], node["master"]] for node in picture["nodes"])]
+    nodes = ([node["id"], node["state"], node["master"], node.get("role")] for node in picture["nodes"])
+    return [picture["story"]["head"], *nodes]
 
 
 def animate_frames(drawn: Sequence[str]) -> str:

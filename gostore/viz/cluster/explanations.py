@@ -57,7 +57,7 @@ def _node(name: str, moment: DisplayState) -> Words:
         case "paused":
             since = past.last("fault", fault="pause", arguments={"node": name})
             when = f" since {past.at(since)}" if since else ""
-            return f"Why is {name} paused?", f"Its process is suspended{when}: it runs no code, and answers nobody."
+            return f"Why is {name} paused?", f"Its process is suspended{when}: it runs no code, and sends no replies."
         case "cut off":
             return _cut_off(name, moment)
         case "starting":
@@ -84,7 +84,7 @@ def _node(name: str, moment: DisplayState) -> Words:
             )
     if moment.sides:
         cut, votes = _cut(name, moment)
-        return f"Why can {name} decide?", f"{cut} On its side: {votes}, a majority."
+        return f"Why does {name} have the quorum?", f"{cut} On its side: {votes}, a majority."
     if moment.master == name:
         return _master(moment)
     ready = past.started(name)
@@ -100,7 +100,7 @@ def _cut(name: str, moment: DisplayState) -> tuple[str, str]:
     voters = voters_of(moment.snapshot)
     others = [other for other_side in moment.sides if other_side is not side for other in other_side.nodes]
     return (
-        f"The network was cut{when}: no message passes between {names_of(side.nodes)} on one side, "
+        f"The network was partitioned{when}: no message passes between {names_of(side.nodes)} on one side, "
         f"and {names_of(others)}.",
         f"{sum(voter in side.nodes for voter in voters)} of the {len(voters)} nodes that vote",
     )
@@ -109,7 +109,7 @@ def _cut(name: str, moment: DisplayState) -> tuple[str, str]:
 def _cut_off(name: str, moment: DisplayState) -> Words:
     cut, votes = _cut(name, moment)
     return f"Why is {name} cut off?", (
-        f"{cut} On its side: {votes}, which is not a majority; {name} runs, but cannot decide. To the others, a node "
+        f"{cut} On its side: {votes}, which is not a majority; {name} runs, but has no quorum. To the others, a node "
         "that is out of reach looks like a dead one."
     )
 
@@ -127,7 +127,10 @@ def _dead(name: str, moment: DisplayState) -> Words:
     if moment.states[name] == "stopped":
         bye = next((e for e in member_events if e.data["state"].lower() == "disconnecting"), None)
         when = f" at {past.at(bye)}" if bye else ""
-        return f"Why is {name} stopped?", f"It was stopped properly{when}: it said goodbye, so no node suspected it."
+        return (
+            f"Why is {name} stopped?",
+            f"It shut down gracefully{when}: it announced its departure, so no node suspected it.",
+        )
     suspect = next((e for e in events if e.kind == "suspect" and e.data["member"] == name
                     and (end is None or e.stamp >= end.stamp)), None)  # fmt: skip
     if suspect is not None:
@@ -158,7 +161,7 @@ def _end(name: str, life: str | None, events: Sequence[Event], past: RecentEvent
         return "Its process has ended.", None
     cut = past.cut(name)
     if cut is not None and name in affected_nodes(cut.data.get("arguments") or {}):
-        return f"The network was cut at {past.at(cut)}, and nobody knows whether it still runs.", cut
+        return f"The network was partitioned at {past.at(cut)}, and nobody knows whether it still runs.", cut
     return "It does not answer any more.", None
 
 
@@ -180,13 +183,13 @@ def _group(group: Mapping[str, Any], moment: DisplayState) -> Words:
         if group["state"] == "no quorum":
             away = [f"{voter} ({moment.states.get(voter, 'removed')})" for voter in voters
                     if moment.states.get(voter) not in ("online", "suspected")]  # fmt: skip
-            return f"Why can {name} not decide?", (
+            return f"Why does {name} have no quorum?", (
                 f"Of its voters {', '.join(voters)} these are missing: {', '.join(away)}. "
                 f"The others are not a majority, and must wait.{alone}"
             )
         if moment.sides and not any(majority(side.nodes, voters) for side in moment.sides):
             return f"Why does {name} have no leader?", (
-                f"The network is cut, and no side has a majority of its voters, {', '.join(voters)}: "
+                f"The network is partitioned, and no side has a majority of its voters, {', '.join(voters)}: "
                 "no candidate can win."
             )
         return (

@@ -21,7 +21,7 @@ def _partition(arguments: Mapping[str, Any]) -> str:
     sides = [" ".join(map(str, group)) for group in arguments["groups"]]
     if arguments.get("one_way"):
         return f"no message gets from {sides[0]} to {' '.join(sides[1:])}"
-    return f"the network is cut: {' | '.join(sides)}"
+    return f"network partition: {' | '.join(sides)}"
 
 
 def _isolate(arguments: Mapping[str, Any]) -> str:
@@ -33,7 +33,7 @@ def _isolate(arguments: Mapping[str, Any]) -> str:
 def _heal(arguments: Mapping[str, Any]) -> str:
     if "node" in arguments:
         return f"{arguments['node']} receives from {arguments.get('peer') or 'all others'} again"
-    return f"the {arguments['fault']} is over" if arguments.get("fault") else "the network is whole again"
+    return f"the {arguments['fault']} is over" if arguments.get("fault") else "the network has healed"
 
 
 def _messages(arguments: Mapping[str, Any]) -> str:
@@ -94,7 +94,7 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "restart": lambda a: f"{a['node']} starts again",
     "pause": lambda a: f"{a['node']} is paused",
     "resume": lambda a: f"{a['node']} is resumed",
-    "power_cut": lambda a: f"{a['node']} loses its power",
+    "power_cut": lambda a: f"{a['node']} loses power",
     "skew": _skew,
     "slow_disk": _slow_disk,
     "busy": _busy,

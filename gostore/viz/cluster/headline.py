@@ -28,14 +28,14 @@ def story_of(moment: DisplayState) -> dict[str, str]:
 
 def news_of(moment: DisplayState) -> str:
     """Return the live view's one-sentence cluster summary without the consequences, for the audience to predict."""
-    return f"The network is cut. {_troubles(moment)}".strip() if moment.sides else _story(moment)[0]
+    return f"Network partition. {_troubles(moment)}".strip() if moment.sides else _story(moment)[0]
 
 
 def _story(moment: DisplayState) -> tuple[str, str]:
     if not moment.snapshot.get("begun", True):
         return "The cluster has not been started.", "Write cluster = await gs.launch(5), and open the view again."
     if not moment.snapshot.get("running", True):
-        return "The cluster has stopped.", "This is the last picture of it."
+        return "The cluster has stopped.", "This is its last state."
     if moment.snapshot.get("kind") == "protocol":
         return _protocol(moment)
     if moment.sides:
@@ -45,12 +45,12 @@ def _story(moment: DisplayState) -> tuple[str, str]:
         return _troubles(moment), " ".join(_after_a_death(moment, down))
     if troubles := _troubles(moment):
         if _returning(moment):
-            return "The network is whole again.", f"{troubles} {_what_next(moment)}"
+            return "The partition has healed.", f"{troubles} {_what_next(moment)}"
         return troubles, _what_next(moment)
     if moment.missing:
-        return "Copies are being made.", f"{_copies(moment.missing).capitalize()} missing."
+        return "Re-replication is in progress.", f"{_copies(moment.missing).capitalize()} missing."
     online, stopped = moment.named("online"), moment.named("stopped")
-    head = f"{number_of(len(online)).capitalize()} node{_s(online)}, all well."
+    head = f"{number_of(len(online)).capitalize()} node{_s(online)}, all healthy."
     away = f" {names_of(stopped)} {_is(stopped)} stopped." if stopped else ""
     if leaderless := [group for group in moment.groups if group["state"] in LEADERLESS]:
         head = f"{number_of(len(online)).capitalize()} node{_s(online)} {_is(online)} online"
@@ -58,7 +58,7 @@ def _story(moment: DisplayState) -> tuple[str, str]:
         stuck = any(group["state"] == "no quorum" for group in leaderless)
         return f"{head}, but {lacks}.", f"Writes there wait {'for a majority' if stuck else 'for an election'}.{away}"
     if moment.master is None:
-        return head.replace(", all well", f" {_is(online)} online"), f"A master is being elected.{away}"
+        return head.replace(", all healthy", f" {_is(online)} online"), f"A master is being elected.{away}"
     return head, f"{moment.master} is the master: it keeps the list of members.{away}"
 
 
@@ -106,23 +106,22 @@ def _after_a_death(moment: DisplayState, down: Sequence[str]) -> list[str]:
     lost = [group["name"] for group in moment.groups if group["state"] == "no quorum"]
     if lost:
         return [
-            f"{_count(len(lost), 'group')} cannot decide, as a majority of the voters is gone.",
+            f"{_count(len(lost), 'group')} cannot commit, because a majority of the voters is down.",
             f"Writes to {names_of(lost, SHARDS_NAMED_MAX)} wait until a majority is back.",
         ]
     if back := [name for name in down if moment.past.restarted(name)]:
         return [f"{names_of(back)} {_is(back)} being started again."]
     if not all(moment.node(name)["state"] in GONE for name in down):
-        return ["The others have not agreed on it yet: they wait for an answer for a moment."]
+        return ["The failure has not been confirmed yet."]
     election = _election(moment)
-    its = _its(down)
     if replica_shortfall(moment.snapshot):
         more = [f"{_copies(moment.missing).capitalize()} missing."] if moment.missing else []
-        return [*election, f"The others do {its} work, but are too few to hold new copies.", *more]
+        return [*election, "Failover is complete, but too few nodes are left to restore all replicas.", *more]
     if moment.missing:
-        return [*election, f"The others make new copies of what {_it(down)} held: {_copies(moment.missing)} missing."]
+        return [*election, f"Re-replication is in progress: {_copies(moment.missing)} missing."]
     if (moment.snapshot.get("repair") or {}).get("active"):
-        return [*election, f"The others do {its} work, and check whether copies are missing."]
-    return [*election, f"The others do {its} work, and every file has all its copies."]
+        return [*election, "Failover is complete; the nodes are checking for missing replicas."]
+    return [*election, "Failover is complete; all files are fully replicated."]
 
 
 def _election(moment: DisplayState) -> list[str]:
@@ -153,25 +152,26 @@ def _partition(moment: DisplayState) -> tuple[str, str]:
     also = f" {_troubles(moment)}".rstrip()
     if not first.decides:
         return (
-            f"The network is cut into {number_of(len(sides))} sides, and none has a majority.{also}",
+            f"Network partition: none of the {number_of(len(sides))} sides has the membership quorum.{also}",
             "No node can change the list of members until the network heals.",
         )
     head = (
-        f"The network is cut: {number_of(len(first.nodes))} node{_s(first.nodes)} {_do(first.nodes, 'decide')}, "
-        f"{number_of(len(rest))} cannot.{also}"
+        f"Network partition: {number_of(len(first.nodes))} node{_s(first.nodes)} "
+        f"{'has' if len(first.nodes) == 1 else 'have'} the membership quorum, "
+        f"{number_of(len(rest))} {'does' if len(rest) == 1 else 'do'} not.{also}"
     )
     election = "".join(f"{sentence} " for sentence in _election(moment))
     if (policy := snapshot.get("replication")) not in (None, "raft"):
-        return head, f"{election}They decide who is a member. What each side reads and writes is up to {policy}."
+        return head, f"{election}The policy {policy} determines what each side can read and write."
     others = sum(side.shards for side in sides[1:])
     if others:
         return (
             head,
-            f"{election}The {number_of(len(first.nodes))} keep the list of members and can write to {first.shards} of "
+            f"{election}The {number_of(len(first.nodes))} can write to {first.shards} of "
             f"{snapshot.get('shards') or 0} shards; the {number_of(len(rest))} can still write to {others}.",
         )
-    refusal = f"{names_of(rest)} {_do(rest, 'refuse')} them, so nothing forks."
-    return head, f"{election}Writes go on at {names_of(first.nodes)}. {refusal}"
+    refusal = f"{names_of(rest)} {_do(rest, 'reject')} them, which prevents split brain."
+    return head, f"{election}{names_of(first.nodes)} {_do(first.nodes, 'accept')} writes. {refusal}"
 
 
 def _protocol(moment: DisplayState) -> tuple[str, str]:
@@ -179,9 +179,7 @@ def _protocol(moment: DisplayState) -> tuple[str, str]:
     protocol = snapshot.get("protocol") or "your protocol"
     head = _troubles(moment, ("down", "paused"))
     if moment.sides:
-        head = (
-            f"The network is cut between {' and '.join(names_of(side.nodes) for side in moment.sides)}. {head}".strip()
-        )
+        head = f"Network partition: {' | '.join(names_of(side.nodes) for side in moment.sides)}. {head}".strip()
     head = head or f"{number_of(len(moment.states)).capitalize()} nodes run {protocol}."
     if "messages" not in snapshot:  # a recorded run has no message counts
         return head, ""
@@ -189,7 +187,7 @@ def _protocol(moment: DisplayState) -> tuple[str, str]:
 
 
 def _copies(count: int) -> str:
-    return "one copy is" if count == 1 else f"{count:,} copies are"
+    return "one replica is" if count == 1 else f"{count:,} replicas are"
 
 
 def names_of(names: Sequence[str], most: int = NAMED_MAX) -> str:

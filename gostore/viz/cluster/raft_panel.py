@@ -84,7 +84,7 @@ def _named(names: Sequence[str]) -> str:
 def _headline(groups: Sequence[Group]) -> str:
     words = [f"{len(groups)} groups" if len(groups) != 1 else "1 group"]
     if quiet := sum(group["quiet"] for group in groups):
-        words.append(f"{quiet} quiet")
+        words.append(f"{quiet} idle")
     snapshots = sum(_transfer(replica) is not None for group in groups for replica in group["replicas"].values())
     if snapshots:
         words.append(f"{snapshots} snapshot{'s' if snapshots > 1 else ''} on the way")
@@ -135,10 +135,10 @@ def _row(group: Group, order: Mapping[str, int]) -> dict[str, Any]:
 
 
 def _about(group: Group) -> str:
-    who = f"{group['leader']} leads" if group["leader"] else _WORDS.get(group["state"], "")
+    who = f"leader {group['leader']}" if group["leader"] else _WORDS.get(group["state"], "")
     words = [f"{group['name']}: {who}, term {group['term']}", f"committed {group['committed']:,} of {group['last']:,}"]
     if group["quiet"]:
-        words.append("quiet")
+        words.append("idle")
     if group.get("decides_alone"):
         words.append(f"only {group['decides_alone']} can vote")
     return " · ".join(words)

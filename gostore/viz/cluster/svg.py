@@ -12,9 +12,10 @@ from itertools import combinations
 from typing import Any, Final
 from xml.sax.saxutils import escape, quoteattr
 
+from gostore.protocol.values import short
 from gostore.viz.cluster.animation import Moment, animate_frames
 from gostore.viz.cluster.view_model import Picture
-from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER
+from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER, TYPE_COLORS
 from gostore.viz.svg_colors import printable
 
 RING_PX: Final = 440
@@ -27,6 +28,9 @@ FONT: Final = "font-family:system-ui,'DejaVu Sans',sans-serif"
 ON_RING_MIN: Final = 31
 """With at least this many nodes, the nodes are drawn on the ring itself instead of inside it."""
 EVENTS_SHOWN: Final = 7
+LABELLED_MAX: Final = 8
+"""With more nodes than this, the attributes of a protocol's nodes are not drawn."""
+LOG_CELLS_SHOWN: Final = 5
 
 TROUBLES: Final = ("suspect", "cut", "paused", "busy", "alone")
 TROUBLE: Final = "#b34e00"
@@ -58,7 +62,7 @@ def svg_of(
     height = RING_PX + 2 * MARGIN_PX + 30
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" height="{height}" '
-        f'role="img" aria-label={quoteattr(picture_alt_text(picture))} style="{FONT}">',
+        f'role="img" aria-label={quoteattr(picture_alt_text(picture, stable=stable))} style="{FONT}">',
         _textures(picture),
         f'<rect width="{width}" height="{height}" fill="{paper}"/>',
         animate_frames(
@@ -81,6 +85,8 @@ def _moment(picture: Picture, ring: Mapping[str, Any], *, stable: bool) -> str:
     parts += _links(picture, positions)
     parts += _walls(picture, MIDDLE, radius, positions)
     parts += _nodes(picture, positions, stable=stable)
+    if not stable and len(positions) <= LABELLED_MAX:
+        parts += [label for node in picture["nodes"] for label in _state_labels(node, *positions[node["id"]])]
     if full:
         parts.append(text_at(MARGIN_PX, RING_PX + 2 * MARGIN_PX + 22, caption, color=MUTED, size=11))
         parts += _side(picture, RING_PX + 2 * MARGIN_PX + 8)
@@ -254,7 +260,8 @@ def _nodes(picture: Picture, places: Mapping[str, tuple[float, float, float]], *
     on_ring = picture["mode"] == "cluster" and len(places) >= ON_RING_MIN
     for node in picture["nodes"]:
         x, y, radius = places[node["id"]]
-        look, color = node["look"], node["color"]
+        look, color = node["look"], GONE if stable and "role" in node else node["color"]
+        state = node.get("role") if not stable and look == "ok" else ""
         wide = _stroke_px(look, radius, woven=bool(node.get("texture")))
         dash = {"suspect": "5 4", "paused": "5 4", "arriving": "1 3", "departing": "1 3"}.get(look)
         out.append(
@@ -274,9 +281,53 @@ def _nodes(picture: Picture, places: Mapping[str, tuple[float, float, float]], *
                 f'<circle cx="{x:.1f}" cy="{y:.1f}" r="{radius + 5:g}" fill="none" stroke="{color}" '
                 f'stroke-dasharray="1.5 3"/>'
             )
-        out += _label(node, x, y, radius, on_ring=on_ring)
+        out += _label({**node, "state": state or node["state"]}, x, y, radius, on_ring=on_ring)
         out.append("</g>")
     return out
+
+
+def _state_labels(node: Mapping[str, Any], x: float, y: float, radius: float) -> list[str]:
+    """Return the attributes of a protocol's node, above a node in the upper half and below one in the lower half."""
+    lines = [f"{name} {value}" for name, value in node.get("labels", ())[:3]]
+    if len(node.get("role", "")) * 6 > 2 * radius:  # it does not fit into the disc
+        lines = [node["role"], *lines[:2]]
+    top = y + radius + 16 if node["y"] > 0.05 else y - radius - 8 - 13 * (len(lines) - 1) - 12 * (len(node["id"]) > 6)
+    color = MUTED if node["look"] == "gone" else INK
+    return [
+        text_at(x, top + 13 * row, short(line, 26), size=11, color=color, anchor="middle", halo=True)
+        for row, line in enumerate(lines)
+    ]
+
+
+def _protocol_panels(picture: Picture, x: float, y: float) -> tuple[list[str], float]:
+    """Return a protocol's message types, invariants and first log, and the y coordinate below them."""
+    out = []
+    for number, (label, _) in enumerate(picture["types"][:8]):
+        left, top = x + 140 * (number % 2), y + 16 * (number // 2)
+        out.append(f'<circle cx="{left + 4:g}" cy="{top - 4:g}" r="4" fill="{TYPE_COLORS["light"][number]}"/>')
+        out.append(text_at(left + 14, top, short(label, 18), size=11))
+    y += 16 * math.ceil(len(picture["types"][:8]) / 2)
+    for name, outcome, _ in picture["invariants"][:3]:
+        y += 16
+        out.append(text_at(x, y, short(f"{name}: {outcome}", 44), color=INK if outcome == "holds" else TROUBLE))
+    for table in picture["logs"][:1]:
+        y += 22
+        out.append(text_at(x, y, table["name"], size=13, weight=600))
+        for node, cells in table["rows"][:LABELLED_MAX]:
+            y += 17
+            out.append(text_at(x, y, short(node, 7), size=11))
+            for column, cell in enumerate(cells[-LOG_CELLS_SHOWN:]):
+                if cell is not None:
+                    out.append(_log_cell(x + 50 + 46 * column, y, *cell))
+    return out, y
+
+
+def _log_cell(x: float, y: float, term: str, text: str, color: int, is_filled: bool) -> str:
+    tint = TYPE_COLORS["light"][color]
+    fill = tint if is_filled else PAPER
+    box = f'<rect x="{x:g}" y="{y - 11:g}" width="44" height="15" fill="{fill}" stroke="{tint}"/>'
+    words = short(f"{term} {text}".strip(), 6)
+    return box + text_at(x + 22, y, words, size=11, color=PAPER if is_filled else INK, anchor="middle")
 
 
 def _stroke_px(look: str, radius: float, *, woven: bool) -> float:
@@ -316,7 +367,11 @@ def _side(picture: Picture, x: float) -> list[str]:
         out.append(text_at(x + 14, y, words, size=12))
         y += 20
     y += 8
-    for gauge in picture["gauges"]:
+    if "types" in picture:
+        panels, y = _protocol_panels(picture, x, y)
+        out += panels
+        y += 10
+    for gauge in () if "types" in picture else picture["gauges"]:
         out.append(text_at(x, y + 14, gauge["label"], size=12, color=MUTED))
         out.append(text_at(x + SIDE_PX - 40, y + 14, gauge["text"], size=12, weight=600, anchor="end"))
         out.append(_spark(gauge["points"], x + 110, y, 90, 18, DROP if gauge["id"] == "missing" else MUTED))
@@ -364,7 +419,8 @@ def text_at(
     return f'{below if halo else ""}<text {attributes} fill="{color}">{escape(text)}</text>'
 
 
-def picture_alt_text(picture: Picture) -> str:
+def picture_alt_text(picture: Picture, *, stable: bool = False) -> str:
     """Return the alt text for the image of a cluster or graph: its title, and up to 50 nodes with their states."""
-    nodes = ", ".join(f"{n['label']} {n['state']}".strip() for n in picture["nodes"][:50])
+    states = ((node["label"], (not stable and node.get("role")) or node["state"]) for node in picture["nodes"][:50])
+    nodes = ", ".join(f"{label} {state}".strip() for label, state in states)
     return f"{picture['title']}: {nodes}"

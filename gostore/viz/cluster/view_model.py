@@ -29,6 +29,7 @@ from gostore.viz.cluster.raft_panel import (
 )
 from gostore.viz.cluster.recent_events import RecentEvents, format_clock
 from gostore.viz.cluster.state import LOOKS, DisplayState, moment_of
+from gostore.viz.cluster.tree_layout import row_positions, rows_by_hop
 from gostore.viz.palette import OKABE_ITO, colors
 
 if TYPE_CHECKING:
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
 
     from gostore.viz.cluster.networkx_graph import ClusterGraph
 
-LAYOUTS: Final = ("auto", "ring", "spring")
+LAYOUTS: Final = ("auto", "ring", "spring", "tree")
 NODE_EDGES_MAX: Final = 4000
 """Maximum number of edges drawn for a user's graph. A drawing with more would be unreadable."""
 ASIDE: Final = 0.18
@@ -107,7 +108,8 @@ def graph_picture(graph: nx.Graph, *, layout: str = "auto", title: str = "") -> 
     ``label`` and ``dashed``.
 
     The layout ``ring`` puts the nodes on a circle in their order, and ``spring`` is networkx's force layout with a
-    fixed seed. ``auto`` uses the nodes' ``pos`` if all have one, otherwise ``ring`` for up to eight nodes, otherwise
+    fixed seed. ``tree`` has a row for each hop from the nodes without an incoming edge, or else from the first node.
+    ``auto`` uses the nodes' ``pos`` if all have one, otherwise ``ring`` for up to eight nodes, otherwise
     ``spring``. Raises ``ValueError`` for any other layout.
     """
     names = list(graph)
@@ -233,7 +235,7 @@ def _node_facts(data: Mapping[str, Any], moment: DisplayState) -> list[list[str]
     if moment.doubts[name] and moment.states[name] == "suspected":
         facts.append(["suspected by", ", ".join(moment.doubts[name])])
     facts += [
-        ["side", f"{', '.join(side.nodes)}: {'decides' if side.decides else 'cannot decide'}"]
+        ["side", f"{', '.join(side.nodes)}: {'has the quorum' if side.decides else 'no quorum'}"]
         for side in moment.sides
         if name in side.nodes
     ]
@@ -257,7 +259,7 @@ def _node_facts(data: Mapping[str, Any], moment: DisplayState) -> list[list[str]
     for key, value in (data.get("counters") or {}).items():
         facts.append([key.replace("_", " "), f"{value:,}" if isinstance(value, int) else str(value)])
     if data.get("stale"):
-        facts.append(["figures", "the last known: it does not answer"])
+        facts.append(["statistics", "last known; the node does not reply"])
     return facts
 
 
@@ -265,7 +267,7 @@ def _summary(moment: DisplayState) -> list[list[str]]:
     about, nodes = moment.snapshot, moment.snapshot["nodes"]
     facts = [["cluster", str(about["name"])]] if about.get("name") else []
     if about.get("world"):
-        facts.append(["world", str(about["world"])])
+        facts.append(["backend", str(about["world"])])
     if about.get("kind") == "protocol":
         # Show the number of messages of each type first, as that interests students most.
         rows = about.get("messages", ())  # a recorded run has none
@@ -311,7 +313,7 @@ def node_ids(names: Sequence[Hashable]) -> dict[Hashable, str]:
 
 
 def _positions(graph: nx.Graph, names: Sequence[Hashable], layout: str) -> tuple[list[tuple[float, float]], bool]:
-    """Return the (x, y) at which to draw each node of a graph, and whether a force layout computed these positions."""
+    """Return the (x, y) at which to draw each node of a graph, and whether the layout may be stretched to fit."""
     if layout not in LAYOUTS:
         raise ValueError(f"layout must be one of {', '.join(LAYOUTS)}, got {layout!r}")
     positions = [position for name in names if (position := _given_position(graph.nodes[name])) is not None]
@@ -319,6 +321,8 @@ def _positions(graph: nx.Graph, names: Sequence[Hashable], layout: str) -> tuple
         # Flip the y axis, which points down on screen. A cluster's graph already uses screen coordinates.
         up = 1.0 if "sides" in graph.graph else -1.0
         return _fit([(x, up * y) for x, y in positions]), False
+    if layout == "tree":
+        return _tree_positions(graph, names), True
     if layout == "ring" or (layout == "auto" and len(names) <= 8) or len(names) < 2:
         return circle(len(names)), False
     import networkx as nx
@@ -326,6 +330,16 @@ def _positions(graph: nx.Graph, names: Sequence[Hashable], layout: str) -> tuple
     spring = nx.spring_layout(graph, seed=1, k=1.6 / math.sqrt(len(names)))
     xs, ys = ([float(spring[name][axis]) for name in names] for axis in (0, 1))
     return list(zip(_spread(xs), _spread(ys), strict=True)), True
+
+
+def _tree_positions(graph: nx.Graph, names: Sequence[Hashable]) -> list[tuple[float, float]]:
+    targets = {target for _, target, *_ in graph.edges} if graph.is_directed() else set(names)
+    roots = [name for name in names if name not in targets and graph[name]] or list(names[:1])
+    rows = rows_by_hop({name: list(graph[name]) for name in names}, roots)
+    placed = {name for row in rows for name in row}
+    others = [name for name in names if name not in placed]
+    positions = row_positions([*rows, others] if others else rows)
+    return [positions[name] for name in names]
 
 
 def _given_position(data: Mapping[str, Any]) -> tuple[float, float] | None:

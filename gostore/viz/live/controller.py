@@ -8,7 +8,8 @@ attributes hold the whole state, so a page that is opened late or reloaded can s
 visible, nothing is sent. A bounded backlog of updates is kept and sent later, so that the user can rewind through it.
 
 A simulated cluster has a clock (:mod:`gostore.viz.live.simulation_clock`), which the first thread advances. The third
-attribute, ``walkthrough``, holds a write or a rumour that is being followed (:mod:`gostore.viz.live.following`).
+attribute, ``walkthrough``, holds a write or a rumour that is being followed (:mod:`gostore.viz.live.following`). For
+a user's protocol, :mod:`gostore.viz.live.protocol_watch` adds the nodes' states to the picture.
 """
 
 from __future__ import annotations
@@ -20,8 +21,9 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.core.errors import NotSupported
+from gostore.core.errors import BadRequest, NotSupported
 from gostore.core.events import Event
+from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.viz.cluster.animation import frame_signature
 from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, format_clock
@@ -33,7 +35,9 @@ from gostore.viz.live.following import SAMPLE_PATH, Following
 from gostore.viz.live.key_markers import file_mark, key_mark, shown_mark
 from gostore.viz.live.lecture_demos import FAILS, DemoRunner
 from gostore.viz.live.periodic import pump_of_view
-from gostore.viz.live.simulation_clock import SimulationClock
+from gostore.viz.live.protocol_watch import ProtocolWatch, Show
+from gostore.viz.live.simulation_clock import AUTO, SimulationClock
+from gostore.viz.live.steering import Steering
 
 if TYPE_CHECKING:
     from gostore.viz.live.cluster_interface import ViewSource
@@ -49,6 +53,10 @@ previous one.
 QUIET_SNAPSHOT_S: Final = 6.0
 """Seconds between two snapshots while the cluster is idle."""
 SNAPSHOT_REST_S: Final = 0.2
+AUTO_NODES_MAX: Final = 12
+"""Up to this many nodes, a simulated protocol starts at the speed "auto". A larger one would hardly advance."""
+FLIGHT_VISIBLE_S: Final = 0.2
+"""A message that takes less real time than this is animated after its arrival, and not drawn in flight."""
 MARK_TEXT_MAX: Final = 1024
 """Maximum length, in characters, of a key or path that the front end may ask to locate."""
 VIEWS_MAX: Final = 64
@@ -70,7 +78,7 @@ CELL_GAP_S: Final = 0.2
 """Seconds after the start or end of a cell for which a simulation's clock waits. It then rests during "Run all"."""
 
 
-class LiveViewController(Following):
+class LiveViewController(Following, Steering):
     """Keeps the state of a live view up to date and handles messages from its front end.
 
     Subclasses supply the attributes ``picture`` (the view model), ``ring`` (the drawing data of the token ring) and
@@ -85,10 +93,10 @@ class LiveViewController(Following):
     send_state: Callable[..., None]
     """Sends the current ``picture`` and ``ring`` to all pages that display the view."""
 
-    def _prepare(self, source: ViewSource, update_s: float) -> None:
+    def _prepare(self, source: ViewSource, update_s: float, show: Show = None) -> None:
         """Initialize the live view's controller and take the first cluster snapshot.
 
-        Errors from the snapshot propagate.
+        Errors from the snapshot propagate. Raises :class:`BadRequest` if ``show`` does not fit the cluster.
         """
         self._source = source
         # Two locks, so that the client thread never waits for rendering. Never acquire the second while holding the
@@ -115,16 +123,30 @@ class LiveViewController(Following):
         self._past, self._past_event_count = RecentEvents(), -1
         self._quiet_s = 0.0
         self._update_s = update_s
+        if isinstance(source, ProtocolCluster):
+            self._protocol = ProtocolWatch(source, show)
+            self._sampler.ticker.digits = 3
+        elif show is not None:
+            raise BadRequest("show selects attributes of your own class, so it needs a cluster with protocol=...")
         self._snapshot = self._take_snapshot()
+        if self._protocol is not None:
+            self._protocol.check_show()
         self._sampler.ticker.started_ms = self._snapshot.get("started_ms")
         self._gauges.add(self._snapshot)
         self._cells = CellTracker(self._on_cell)
         self._director = DemoRunner(source, self._draw)
         sleep = getattr(source, "sleep_sync", None) if self._snapshot.get("world") == "simulation" else None
-        self._clock = None if sleep is None else SimulationClock(sleep, self._is_cell_active)
+        control = None if self._protocol is None else self._protocol.control
+        slow_motion = None if control is None else control.advance_in_slow_motion
+        self._clock = None if sleep is None else SimulationClock(sleep, self._is_cell_active, slow_motion)
+        if self._clock is not None and control is not None and len(self._snapshot["nodes"]) <= AUTO_NODES_MAX:
+            self._clock.set_speed(AUTO)
 
     def _start(self) -> None:
         """Subscribe to the cluster's events and start the threads that send updates to the live view's front end."""
+        if self._protocol is not None:
+            self._protocol.start()
+            self._snapshot = self._take_snapshot()
         # new events wait for this lock; the ticker merges an event that is both replayed and delivered
         with self._counting:
             self._unsubscribe: Callable[[], None] = self._source.journal.subscribe(self._on_event)
@@ -183,11 +205,11 @@ class LiveViewController(Following):
         self._locator = None
         self._set_mark(None)
 
-    def play(self, speed: float | None = None) -> None:
+    def play(self, speed: float | str | None = None) -> None:
         """Let a simulated cluster's time pass while the view is on screen and no cell runs.
 
-        ``speed``: virtual seconds per real second, up to 100. Raises :class:`BadRequest` for an invalid speed, and
-        :class:`NotSupported` for a real cluster.
+        ``speed``: virtual seconds per real second, up to 100. For a protocol, ``"auto"`` slows down while messages are
+        in flight. Raises :class:`BadRequest` for an invalid speed, and :class:`NotSupported` for a real cluster.
         """
         self._simulation_clock().play(speed)
         self._draw()
@@ -202,8 +224,26 @@ class LiveViewController(Following):
 
         Raises :class:`BadRequest` for an invalid time, and :class:`NotSupported` for a real cluster.
         """
-        self._simulation_clock().step(seconds)
-        self._show_now()
+        clock = self._simulation_clock()
+        try:
+            clock.step(seconds)
+        finally:
+            self._show_now()  # also the state that has violated an invariant
+
+    def next_event(self) -> None:
+        """Pause a simulated protocol, and advance it to the next arrival of a message, timeout or completed save.
+
+        Raises :class:`BadRequest` if none is pending, and :class:`NotSupported` for any other cluster.
+        """
+        try:
+            self._step_to_event()
+        finally:
+            self._show_now()
+
+    def _step_to_event(self) -> None:
+        control = self._control()
+        self._simulation_clock().pause()
+        control.step()
 
     def _simulation_clock(self) -> SimulationClock:
         if self._clock is None:
@@ -230,6 +270,10 @@ class LiveViewController(Following):
     # -- in the client thread
 
     def _on_event(self, event: Event) -> None:
+        if self._protocol is not None:
+            self._protocol.add(event)
+            if self._protocol.was_shown_in_flight(event):
+                return
         with self._counting:
             self._sampler.add(event)
             if event.kind in KINDS:
@@ -242,9 +286,21 @@ class LiveViewController(Following):
         advanced = self._clock is not None and self._clock.advance(visible=self.seen)
         if self._clock is not None and self.picture["clock"] not in (None, self._clock.shown()):
             self._snapshots.nudge()
-        self._send_tick(at_once=advanced)
+        motion = None
+        if self._protocol is not None and advanced:
+            if self._protocol.read():
+                self._update_snapshot()
+            motion = self._motion(self._protocol)
+        elif self._protocol is not None and self._protocol.is_behind and not self._is_cell_active():
+            self._snapshots.nudge()
+        self._send_tick(at_once=advanced, motion=motion)
 
-    def _send_tick(self, *, at_once: bool = False) -> None:
+    def _motion(self, protocol: ProtocolWatch) -> dict[str, Any]:
+        clock = self._clock
+        is_timed = clock is not None and clock.playing and not clock.is_auto
+        return protocol.motion(FLIGHT_VISIBLE_S * clock.speed if clock is not None and is_timed else 0.0)
+
+    def _send_tick(self, *, at_once: bool = False, motion: dict[str, Any] | None = None) -> None:
         with self._counting:
             self._quiet_s += self._update_s
             if self._sampler.quiet and self._quiet_s < QUIET_UPDATE_S and not at_once:
@@ -265,6 +321,8 @@ class LiveViewController(Following):
             if any(event.kind == "member" for event in states):
                 self._extend_rumour()
         message = {"type": "tick", "pulses": pulses, "lines": lines, "time_s": time_s}
+        if motion is not None:
+            message |= {"motion": motion, "time_s": motion["time_s"]}
         if self.seen:
             # Send even if nothing happened, so that the front end can distinguish an idle cluster from a dead kernel.
             self.send(message)
@@ -275,7 +333,7 @@ class LiveViewController(Following):
 
     def _take_snapshot(self) -> dict[str, Any]:
         """Return a cluster snapshot with each node's process state (stopped, killed, ...) from the testbed."""
-        snapshot = self._source.snapshot_sync()
+        snapshot = self._source.snapshot_sync() if self._protocol is None else self._protocol.snapshot()
         process_state = getattr(self._source, "process_state", None)
         if process_state is None:
             return snapshot
@@ -291,6 +349,13 @@ class LiveViewController(Following):
 
     def _refresh(self) -> None:
         self._snapshots.interval_s = QUIET_SNAPSHOT_S  # until something happens
+        if not self._update_snapshot().get("running", True):
+            self._end()
+            self._ticks.stop()
+            self._snapshots.stop()
+
+    def _update_snapshot(self) -> dict[str, Any]:
+        """Take a snapshot, draw it, and return it."""
         try:
             snapshot, note = self._take_snapshot(), ""
         except Exception as error:  # show any error in the view, and retry at the next refresh
@@ -309,10 +374,7 @@ class LiveViewController(Following):
             if (summary := frame_signature(self.picture)) != self._kept:
                 self._kept = summary
                 self._keep()
-        if not snapshot.get("running", True):
-            self._end()
-            self._ticks.stop()
-            self._snapshots.stop()
+        return snapshot
 
     def _end(self) -> None:
         if not self._ended:
@@ -324,6 +386,8 @@ class LiveViewController(Following):
             self._keep()
         self._cells.close()
         self._unsubscribe()
+        if self._protocol is not None:
+            self._protocol.close()
 
     def _drawn(self) -> tuple[Picture, dict[str, Any]]:
         graph = ClusterGraph({**self._snapshot, "below": self._gauges.below})
@@ -332,9 +396,17 @@ class LiveViewController(Following):
                 events, self._past_event_count = list(self._recent_events), self._event_count
             self._past = RecentEvents(events, started_ms=self._snapshot.get("started_ms") or 0)
         picture = cluster_picture(graph, self._past)
-        with self._counting:
-            picture = with_traffic(picture, self._gauges, self._sampler.ticker)
         picture["mark"], picture["note"] = shown_mark(self._mark, picture), self._note
+        changes = []
+        if self._protocol is not None:
+            self._protocol.decorate(picture, self._snapshot)
+            picture["motion"], changes = self._motion(self._protocol), self._protocol.take_changes()
+        with self._counting:
+            for change in changes:
+                self._sampler.ticker.add_change(*change)
+            picture = with_traffic(picture, self._gauges, self._sampler.ticker)
+        if changes and self._clock is None:
+            self._snapshots.nudge()  # real processes are polled, and one change is usually followed by others
         if not hasattr(self._source, "faults"):
             picture["can"] = []
         picture["join"] = (
@@ -349,7 +421,8 @@ class LiveViewController(Following):
         picture["clock"] = clock = self._clock.shown() if running and self._clock is not None else None
         if clock is not None:
             picture["status"] = "live" if clock["playing"] else "paused"
-            picture["uptime"] = format_clock(picture["time_s"] + 1e-9, digits=3 if clock["speed"] < SLOW else 2)
+            is_slow = clock["speed"] != AUTO and clock["speed"] < SLOW
+            picture["uptime"] = format_clock(picture["time_s"] + 1e-9, digits=3 if is_slow else 2)
         return picture, ring_of(graph)
 
     def _draw(self) -> None:
@@ -411,6 +484,33 @@ class LiveViewController(Following):
                 self._perform("rumour", "", lambda: self.follow_rumour(node, epoch=epoch))
             case {"type": "follow", "what": "nothing"}:
                 self._close_walkthrough()
+            case _:
+                self._steer(content)
+
+    def _steer(self, content: Any) -> None:
+        """Handle the use of a control that only the view of a protocol has."""
+        match content:
+            case {"type": "clock", "do": "event"}:
+                self._perform("step", "", self._step_to_event)
+            case {"type": "drop", "id": str(message)}:
+                self._perform("drop", "", lambda: self._control().drop(message))
+            case {"type": "expire", "node": str(node), "timer": str(timer)}:
+                self._perform("expire", node, lambda: self._control().expire(node, timer))
+            case {"type": "request", "node": str(node), "text": str(text)}:
+                self._perform("request", node, lambda: self._send_request(node, text))
+            case {"type": "debug", "time_s": int() | float() | None as time_s}:
+                self._perform("debug", "", lambda: self._open_debugger(time_s))
+
+    def _open_debugger(self, time_s: float | None) -> None:
+        if self._clock is not None:
+            self._clock.pause()
+        violations = [text for _, outcome, text in self.picture.get("invariants", ()) if outcome == "violated"]
+        self._show_debugger(self._debugger_at(time_s, violations[0] if violations else ""))
+
+    def _show_debugger(self, debugger: Any) -> None:
+        """Send the debugger to the front end, as a page that needs no kernel."""
+        self.send({"type": "debugger", "html": debugger.html()})
+        debugger.close()
 
     def _set_clock(self, what: str, speed: Any) -> None:
         if what == "speed":
@@ -436,7 +536,7 @@ class LiveViewController(Following):
             try:
                 action()
                 self.send({"type": "done", "what": what, "node": node, "error": ""})
-            except (*FAILS, AssertionError) as error:
+            except Exception as error:  # such as an exception of the user's invariant; no caller could handle it
                 self.send({"type": "done", "what": what, "node": node, "error": str(error)})
             self._snapshots.nudge()
 

@@ -19,6 +19,7 @@ from gostore.viz.cluster.partitions import replica_shortfall
 from gostore.viz.cluster.recent_events import DEADLY, affected_nodes
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.live.event_ticker import Ticker
+from gostore.viz.spacetime.labels import PROTOCOL
 
 LINKS_MAX: Final = 2000
 """Maximum number of (sender, receiver, kind) counters between two updates. A full mesh of 40 nodes has 1,560 links."""
@@ -103,8 +104,12 @@ class Sampler:
 def kind_of(service: str, function: str, entries: int = 0) -> str:
     """Classify a message for its animation: ``gossip`` (a heartbeat), ``copy`` (replicated data) or ``call``.
 
+    A message of a user's protocol is ``type:`` and its label, by which the view chooses its colour.
+
     A frame of Raft messages is a copy only if it has log ``entries``. Otherwise it has heartbeats, votes or replies.
     """
+    if service == PROTOCOL:
+        return f"type:{function}"
     if service == "raft":
         return "copy" if entries else "gossip"
     if service == "cls":

@@ -44,6 +44,7 @@ SILENT: Final = (
     "chunk_copied",
     "chunk_collected",
     "view",
+    "saved",
 )
 SHOWN: Final = tuple(kind for kind in KINDS if kind not in SILENT)
 
@@ -63,6 +64,17 @@ class Line:
     count: int = 0
 
 
+@dataclass(frozen=True)
+class StateLine:
+    """A line that describes the change of an attribute of a user's protocol. ``mark`` is its label on the time bar."""
+
+    id: int
+    stamp_ms: int
+    node: str
+    text: str
+    mark: str
+
+
 class Ticker:
     """Turns events into the lines of the live view's event list, merging similar ones.
 
@@ -71,8 +83,10 @@ class Ticker:
 
     def __init__(self, lines_max: int = LINES_MAX) -> None:
         self.started_ms: int | None = None
-        self._lines: deque[Line] = deque(maxlen=lines_max)
-        self._changed: dict[int, Line] = {}
+        self.digits = 2
+        """The number of decimals of the seconds in a line's time."""
+        self._lines: deque[Line | StateLine] = deque(maxlen=lines_max)
+        self._changed: dict[int, Line | StateLine] = {}
         self._next = 1
 
     def add(self, event: Event) -> None:
@@ -85,14 +99,11 @@ class Ticker:
             self.started_ms = at_ms
         key, merge_s = _key(event)
         for line in reversed(self._lines):
-            if abs(at_ms - line.stamp_ms) <= merge_s * 1000 and line.key == key:
+            if isinstance(line, Line) and abs(at_ms - line.stamp_ms) <= merge_s * 1000 and line.key == key:
                 break
         else:
             line = Line(self._next, key, at_ms, event)
-            self._next += 1
-            if len(self._lines) == self._lines.maxlen:
-                self._changed.pop(self._lines[0].id, None)
-            self._lines.append(line)
+            self._append(line)
         line.count += 1
         # For a frequent kind, show the newest event. For a membership change, keep the first, whose node detected it.
         if merge_s == MERGE_S:
@@ -100,6 +111,17 @@ class Ticker:
         for names, name in ((line.nodes, event.node), (line.subjects, str(event.data.get("member", event.node)))):
             if name not in names and len(names) < NODES_MAX:
                 names.append(name)
+        self._changed[line.id] = line
+
+    def add_change(self, node: str, time_s: float, text: str, mark: str) -> None:
+        """Add a line for a change of a node's state, which is not an event of the journal."""
+        self._append(StateLine(self._next, (self.started_ms or 0) + int(time_s * 1000), node, text, mark))
+
+    def _append(self, line: Line | StateLine) -> None:
+        self._next += 1
+        if len(self._lines) == self._lines.maxlen:
+            self._changed.pop(self._lines[0].id, None)
+        self._lines.append(line)
         self._changed[line.id] = line
 
     @property
@@ -120,14 +142,18 @@ class Ticker:
         """
         return [self._shown(line) for line in sorted(self._lines, key=lambda line: (line.stamp_ms, line.id))]
 
-    def _shown(self, line: Line) -> dict[str, Any]:
+    def _shown(self, line: Line | StateLine) -> dict[str, Any]:
         since_ms = line.stamp_ms - (self.started_ms or line.stamp_ms)
-        category = line.event.category
-        return {
+        when = {
             "id": line.id,
             "ms": line.stamp_ms,
             "t": round(since_ms / 1000, 3),
-            "time": format_clock(since_ms / 1000, digits=2),
+            "time": format_clock(since_ms / 1000 + 1e-9, digits=self.digits),
+        }
+        if isinstance(line, StateLine):
+            return when | {"mark": line.mark, "tag": "state", "topic": "state", "text": line.text, "nodes": [line.node]}
+        category = line.event.category
+        return when | {
             "mark": mark_of(line.event),
             "tag": category,
             "topic": "Raft" if line.event.kind.startswith("raft_") else _TOPICS.get(category, category),
@@ -280,7 +306,7 @@ _WORDS: Final[dict[str, _Words]] = {
     "fault": lambda d, *_: fault_words(d),
     "policy_installed": lambda d, _, __, nodes: f"the class {d['name']} now decides the {d['slot']} on {_by(nodes)}",
     "policy_failed": lambda d, _, __, nodes: f"the {d['slot']} class {d['name']} failed on {_by(nodes)}: {d['error']}",
-    "request": lambda d, n, *_: f"a client asks {n}: {d['name']}({', '.join(map(str, d['args']))})",
+    "request": lambda d, n, *_: f"{n} receives request {d['name']}({', '.join(map(str, d['args']))})",
     "note": lambda d, n, *_: f"{n} prints: {d['text']}",
     "altered": lambda d, n, *_: f"a fault changes a message from {n} to {d['to']} into {d['text']}",
     "task_failed": lambda d, n, *_: f"the task {d['task']} has failed on {n}: {d['error']}",

@@ -25,6 +25,7 @@ class Following:
     """A mixin that sets the attribute ``walkthrough`` (:mod:`gostore.viz.live.walkthrough`); ``{}`` shows none."""
 
     walkthrough: Any
+    picture: Any
     _source: ViewSource
     _rumour: Rumour | None = None
 
@@ -64,7 +65,8 @@ class Following:
 
     def _show_rumour(self, rumour: Rumour, number: int) -> None:
         self._rumour = rumour
-        self.walkthrough = rumour_walkthrough(rumour, number, self._source.journal.recent(EVENTS_MAX, kinds=["member"]))
+        changes = self._source.journal.recent(EVENTS_MAX, kinds=["member"])
+        self.walkthrough = rumour_walkthrough(rumour, number, changes, [node["id"] for node in self.picture["nodes"]])
 
     def _store_method(self, name: str) -> Any:
         if not hasattr(self._source, name):

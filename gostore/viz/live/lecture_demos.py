@@ -38,6 +38,8 @@ READ_TIMEOUT_S: Final = 30.0
 STUCK_TIMEOUT_S: Final = 8.0
 """A file that cannot be read within this many seconds is taken to be unavailable for lack of a quorum."""
 ELECTION_TIMEOUT_S: Final = 60.0
+PAUSE_S: Final = 0.5
+"""A read that takes longer than this has waited for a failover. An undisturbed one takes milliseconds."""
 
 
 class DemoClosed(Exception):
@@ -143,18 +145,24 @@ class DemoContext:
 
     def readable(self, timeout_s: float) -> int:
         """Return how many of the files that the lecture demo wrote can be read within ``timeout_s`` seconds."""
+        return len(self.read_times(timeout_s))
 
-        async def can_read(path: str) -> bool:
+    def read_times(self, timeout_s: float) -> list[float]:
+        """Read all of the demo's files at once, and return the seconds that each successful read took."""
+
+        async def timed_read(path: str) -> float | None:
+            loop = asyncio.get_running_loop()
+            started_s = loop.time()
             with contextlib.suppress(*FAILS):
                 async with asyncio.timeout(timeout_s):
                     await self.cluster.fs.read(path)
-                    return True
-            return False
+                    return loop.time() - started_s
+            return None
 
-        async def all_at_once() -> int:
-            return sum(await asyncio.gather(*map(can_read, self.files)))
+        async def all_at_once() -> list[float]:
+            return [took_s for took_s in await asyncio.gather(*map(timed_read, self.files)) if took_s is not None]
 
-        return int(self.cluster.run(all_at_once()))
+        return list(self.cluster.run(all_at_once()))
 
     def spread(self) -> float:
         """Return the token ring's imbalance: the largest share that a node has as primary, divided by the smallest."""
@@ -188,7 +196,11 @@ def _ask_death(stage: DemoContext) -> Question:
     victim = stage.others()[-1]
     return Question(
         f"{victim} is killed in the middle of its work. What becomes of the files that it holds?",
-        ("They are lost.", f"They wait until {victim} is back.", "They can be read all the time."),
+        (
+            "They are lost.",
+            f"They wait until {victim} is back.",
+            "They can be read, but some reads may wait for a failover.",
+        ),
     )
 
 
@@ -199,10 +211,17 @@ def _play_death(stage: DemoContext) -> Ending:
         victim,
     ):
         stage.cluster.faults.kill_sync(victim)
-    count = stage.readable(READ_TIMEOUT_S)
-    if count == FILES:
-        return 2, f"All {FILES} files could be read while {victim} was dead: each has copies on other nodes."
-    return 1, f"{count} of {FILES} files could be read while {victim} was dead."
+        times_s = stage.read_times(READ_TIMEOUT_S)  # at once, so that the reads meet the failover
+    return 2 if len(times_s) == FILES else 1, describe_reads(victim, times_s)
+
+
+def describe_reads(victim: str, times_s: Sequence[float]) -> str:
+    """Say how many reads succeeded just after a node was killed, and how many of them waited for the failover."""
+    if len(times_s) < FILES:
+        return f"{len(times_s)} of {FILES} files could be read while {victim} was dead."
+    waited = sum(took_s > PAUSE_S for took_s in times_s)
+    pause = f"{waited} waited up to {max(times_s):.1f} s for the failover" if waited else "none had to wait this time"
+    return f"All {FILES} files could be read from other replicas while {victim} was dead; {pause}."
 
 
 def _ask_cut(stage: DemoContext) -> Question:
@@ -216,7 +235,7 @@ def _ask_cut(stage: DemoContext) -> Question:
 def _play_cut(stage: DemoContext) -> Ending:
     alone, path = stage.others()[-1], f"{HOME}/alone"
     with stage.stop_at(
-        f"{{node}} gets no answer from {alone}. A cut network looks like a dead node.",
+        f"{{node}} gets no answer from {alone}. A partition looks like a dead node.",
         alone,
     ):
         stage.cluster.faults.isolate_sync(alone)
@@ -310,10 +329,10 @@ def _play_tokens(stage: DemoContext) -> Ending:
 
 SCENES: Final = (
     LectureDemo("A node dies", _ask_death, _play_death),
-    LectureDemo("The network is cut", _ask_cut, _play_cut),
+    LectureDemo("A network partition", _ask_cut, _play_cut),
     LectureDemo("The leader dies", _ask_leader, _play_leader),
     LectureDemo("Two at once", _ask_two, _play_two, nodes_min=5, in_class=False),
-    LectureDemo("One token a node, then a hundred", _ask_tokens, _play_tokens, in_class=False),
+    LectureDemo("One token per node, then a hundred", _ask_tokens, _play_tokens, in_class=False),
 )
 
 

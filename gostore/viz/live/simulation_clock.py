@@ -18,6 +18,8 @@ from gostore.core.errors import BadRequest
 SPEEDS: Final = (0.01, 0.1, 0.5, 1.0, 2.0, 5.0, 10.0)
 """The speeds that the view offers, in virtual seconds per real second."""
 SPEED_MAX: Final = 100.0
+AUTO: Final = "auto"
+"""The speed that is 1 while no message is in flight, and otherwise so slow that the messages can be followed."""
 
 STEP_S: Final = 0.1
 """Virtual seconds of one step at speed 1. A step scales with the speed."""
@@ -29,19 +31,27 @@ SLICE_S_MAX: Final = 0.25
 class SimulationClock:
     """Advances a simulation by calling ``sleep`` with virtual seconds. ``is_held()`` tells whether a cell is running.
 
-    Hold :attr:`lock` for anything else that advances the simulation.
+    ``slow_motion``, if given, advances it for some real seconds at the speed ``AUTO``. Hold :attr:`lock` for anything
+    else that advances the simulation.
     """
 
-    def __init__(self, sleep: Callable[[float], None], is_held: Callable[[], bool]) -> None:
+    def __init__(
+        self,
+        sleep: Callable[[float], None],
+        is_held: Callable[[], bool],
+        slow_motion: Callable[[float], None] | None = None,
+    ) -> None:
         self.lock = threading.RLock()
         self.playing = False
         self.speed = 1.0
+        self.is_auto = False
         self._sleep = sleep
+        self._slow_motion = slow_motion
         self._is_held = is_held
         self._advanced_s = 0.0
         self._error = ""
 
-    def play(self, speed: float | None = None) -> None:
+    def play(self, speed: float | str | None = None) -> None:
         """Let virtual time pass from the next update on. Raises :class:`BadRequest` for an invalid speed."""
         if speed is not None:
             self.set_speed(speed)
@@ -54,9 +64,12 @@ class SimulationClock:
             pass
 
     def set_speed(self, speed: Any) -> None:
+        if isinstance(speed, str) and speed == AUTO and self._slow_motion is not None:
+            self.speed, self.is_auto = 1.0, True
+            return
         if isinstance(speed, bool) or not isinstance(speed, int | float) or not 0 < speed <= SPEED_MAX:
             raise BadRequest(f"speed = {speed!r:.40}: expected a number above 0 and up to {SPEED_MAX:g}")
-        self.speed = float(speed)
+        self.speed, self.is_auto = float(speed), False
 
     def step(self, seconds: Any = None) -> None:
         """Pause, and advance by ``seconds`` or by one step. Errors of the simulation propagate."""
@@ -80,7 +93,10 @@ class SimulationClock:
             if not (self.playing and visible) or self._is_held():
                 return False
             try:
-                self._sleep(elapsed_s * self.speed)
+                if self.is_auto and self._slow_motion is not None:
+                    self._slow_motion(elapsed_s)
+                else:
+                    self._sleep(elapsed_s * self.speed)
             except Exception as error:  # no caller could handle it, so the view shows it
                 self.playing, self._error = False, str(error)
             return True
@@ -90,8 +106,9 @@ class SimulationClock:
         return {
             "playing": self.playing,
             "held": self._is_held(),
-            "speed": self.speed,
-            "speeds": sorted({*SPEEDS, self.speed}),
+            "speed": AUTO if self.is_auto else self.speed,
+            "speeds": [AUTO] * (self._slow_motion is not None) + sorted({*SPEEDS, self.speed}),
+            "steps_by_event": self._slow_motion is not None,
             "step_s": round(STEP_S * self.speed, 9),
             "error": self._error,
         }

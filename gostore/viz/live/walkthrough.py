@@ -2,7 +2,8 @@
 
 A walkthrough is a dictionary of JSON values. Each of its ``steps`` has a ``label``, a ``time``, a ``caption``,
 ``arrows`` (``[source, target, kind]``), ``roles`` (node -> word), and ``failed``. The front end restarts its player
-when ``id`` changes; otherwise it keeps its position, as when a rumour reaches another node.
+when ``id`` changes; otherwise it keeps its position, as when a rumour reaches another node. A rumour also has ``rows``
+(their headings), and ``places`` (node -> position), which lay its tree out by hop.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from typing import Any, Final
 from gostore.core.events import Event
 from gostore.trace.followed_write import FollowedWrite, format_duration
 from gostore.trace.rumour import Rumour, is_decision
+from gostore.viz.cluster.tree_layout import row_positions, rows_by_hop
 
 CHOICES_MAX: Final = 20
 """The number of recent membership changes from which the user can choose."""
@@ -64,8 +66,11 @@ def write_walkthrough(write: FollowedWrite, number: int) -> Walkthrough:
     }
 
 
-def rumour_walkthrough(rumour: Rumour, number: int, events: Iterable[Event]) -> Walkthrough:
-    """Return the walkthrough of a rumour, with its ``curve`` and the ``choices`` of other changes among ``events``."""
+def rumour_walkthrough(rumour: Rumour, number: int, events: Iterable[Event], nodes: Iterable[str] = ()) -> Walkthrough:
+    """Return the walkthrough of a rumour, with its ``curve`` and the ``choices`` of other changes among ``events``.
+
+    ``nodes`` are all nodes of the cluster, including those that the rumour has not reached.
+    """
     steps = [
         {
             "label": f"{arrival.source} → {arrival.node}" if arrival.source else f"{arrival.node} knows",
@@ -86,6 +91,7 @@ def rumour_walkthrough(rumour: Rumour, number: int, events: Iterable[Event]) -> 
         "title": f"Who knows that {rumour.news}?",
         "steps": steps,
         "note": rumour.summary,
+        **_tree_of(rumour, nodes),
         "curve": [list(point) for point in rumour.curve],
         "members": len(rumour.arrivals) + len(rumour.uninformed),
         "chosen": [rumour.member, rumour.epoch],
@@ -93,3 +99,20 @@ def rumour_walkthrough(rumour: Rumour, number: int, events: Iterable[Event]) -> 
             [member, epoch, f"epoch {epoch}: {member} {state}"] for epoch, member, state in sorted(shown)[::-1]
         ],
     }
+
+
+def _tree_of(rumour: Rumour, nodes: Iterable[str]) -> dict[str, Any]:
+    informed = [arrival.node for arrival in rumour.arrivals]
+    children: dict[str, list[str]] = {}
+    roots = []
+    for arrival in rumour.arrivals:
+        if arrival.source is not None and arrival.source in informed:
+            children.setdefault(arrival.source, []).append(arrival.node)
+        else:
+            roots.append(arrival.node)
+    rows = rows_by_hop(children, roots)
+    headings = [f"hop {hop}" if hop else "origin" for hop in range(len(rows))]
+    placed = {node for row in rows for node in row}
+    if others := [node for node in nodes if node not in placed]:
+        rows, headings = [*rows, others], [*headings, "not reached"]
+    return {"rows": headings, "places": {node: list(place) for node, place in row_positions(rows).items()}}

@@ -11,8 +11,9 @@ The image is rewritten when a node's state changes and when the cluster stops, s
 from __future__ import annotations
 
 import copy
+import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 import traitlets
 
@@ -24,16 +25,19 @@ from gostore.viz.cluster.svg import picture_alt_text, svg_of
 from gostore.viz.cluster.view_model import graph_picture, node_ids, ring_of
 from gostore.viz.live.controller import UPDATE_S, LiveViewController
 from gostore.viz.saving import save
-from gostore.viz.static_image import live_image
+from gostore.viz.static_image import can_be_replaced, image, live, live_image
 from gostore.viz.widget_base import FallbackWidget
 
 if TYPE_CHECKING:
     import networkx as nx
 
     from gostore.viz.live.cluster_interface import ViewSource
+    from gostore.viz.live.protocol_watch import Show
 
 
 __all__ = ["ClusterView", "GraphView", "PictureView"]
+
+NOT_LIVE: Final = "<p><i>Not live: this is a saved picture. Run the cell for the live view.</i></p>"
 
 
 class PictureView(FallbackWidget):
@@ -80,21 +84,50 @@ class ClusterView(PictureView, LiveViewController):
     ``source`` is a cluster, or any object that implements :class:`gostore.viz.live.cluster_interface.ViewSource`. The
     view stops updating when the cluster stops or :meth:`close` is called. Errors from the first call of
     ``source.snapshot_sync()`` propagate.
+
+    ``show`` chooses what is drawn of a protocol's nodes: a list of attribute names, or a function that takes a node's
+    object and returns a dictionary of values, or its role. It raises :class:`BadRequest` if it does not fit the nodes.
+    With ``dock``, the view appears beside the notebook; see :meth:`dock`.
     """
 
     walkthrough = traitlets.Dict().tag(sync=True)
+    docking = traitlets.Dict().tag(sync=True)
+    """Whether the view asks for the dock (``wanted``), and since when it exists or asks (``since_s``)."""
+    _debugger: Any = None
 
-    def __init__(self, source: ViewSource, *, update_s: float = UPDATE_S) -> None:
-        self._prepare(source, update_s)
+    def __init__(
+        self, source: ViewSource, *, show: Show = None, dock: bool = False, update_s: float = UPDATE_S
+    ) -> None:
+        self._prepare(source, update_s, show)
         picture, ring = self._drawn()
         self._moments = AnimationFrames()
         self._moments.add(picture, ring)
-        super().__init__(picture=picture, ring=ring)
+        super().__init__(picture=picture, ring=ring, docking={"wanted": bool(dock), "since_s": time.time()})
         self.on_msg(lambda _, content, __: self.receive(content))
         self._start()
 
     def __repr__(self) -> str:
         return f"<ClusterView of {plural(len(self._snapshot['nodes']), 'node')}>"
+
+    def dock(self) -> None:
+        """Move the displayed view into the dock beside the notebook, where it stays in sight while the cells scroll.
+
+        There is one dock, which each newer view takes over. VS Code, Colab and narrow windows have none.
+        """
+        self.docking = {"wanted": True, "since_s": time.time()}
+        super().send_state("docking")  # also if the view is out of sight
+
+    def still(self) -> str:
+        return live(self.place, image(self._moving(), picture_alt_text(self.picture)) + NOT_LIVE)
+
+    def _show_debugger(self, debugger: Any) -> None:
+        if not can_be_replaced():
+            super()._show_debugger(debugger)
+            return
+        if self._debugger is not None:
+            self._debugger.close()
+        self._debugger = debugger
+        self.send({"type": "debugger", "place": debugger.place})
 
     def graph(self) -> nx.DiGraph:
         """Return the cluster state that the live view currently shows, as a networkx graph."""
@@ -122,7 +155,7 @@ class ClusterView(PictureView, LiveViewController):
 class GraphView(PictureView):
     """A view of any networkx graph, drawn like a cluster. Assign :attr:`graph` to draw another or a changed graph.
 
-    ``layout``: ``auto``, ``ring`` or ``spring``. For the attributes that are drawn, see
+    ``layout``: ``auto``, ``ring``, ``spring`` or ``tree``. For the attributes that are drawn, see
     :func:`gostore.viz.cluster.view_model.graph_picture`. Raises ``ValueError`` for an unknown layout.
     """
 

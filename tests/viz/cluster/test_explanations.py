@@ -68,7 +68,7 @@ def test_a_side_is_counted_in_voters_and_its_cut_is_the_one_that_lasts(feed: Mod
     links = [{"from": a, "to": b, "blocked": True} for a, b in pairs]
     snapshot = feed.snapshot(7, links=links, groups=feed.groups(7))
     text = why("node:n7", snapshot, events)["text"]
-    assert "The network was cut at 02:34.0" in text
+    assert "The network was partitioned at 02:34.0" in text
     assert "On its side: 0 of the 5 nodes that vote, which is not a majority" in text
     assert "On its side: 5 of the 5 nodes that vote, a majority" in why("node:n3", snapshot, events)["text"]
 
@@ -113,11 +113,11 @@ def test_a_shard_that_is_handed_back_was_not_lost_by_a_failure(feed: ModuleType)
         ("crashed", "node_ready", {"epoch": 1}, "down", "Its process has ended."),
         ("", "node_ready", {"epoch": 1}, "down", "It does not answer any more."),
         ("", "fault", {"fault": "isolate", "arguments": {"node": "n2"}}, "down", "nobody knows whether it still runs"),
-        ("", "member", {"member": "n2", "state": "disconnecting", "epoch": 8}, "stopped", "properly at 02:14.0"),
-        ("stopped", "node_ready", {"epoch": 1}, "stopped", "It was stopped properly"),
+        ("", "member", {"member": "n2", "state": "disconnecting", "epoch": 8}, "stopped", "gracefully at 02:14.0"),
+        ("stopped", "node_ready", {"epoch": 1}, "stopped", "It shut down gracefully"),
     ],
 )
-def test_only_who_said_goodbye_was_stopped_properly(
+def test_only_a_graceful_shutdown_counts_as_stopped(
     feed: ModuleType, life: str, kind: str, data: dict[str, Any], title: str, text: str
 ) -> None:
     snapshot, source = feed.snapshot(5, gone=("n2",)), feed.Feed()

@@ -44,7 +44,7 @@ def test_the_side_with_a_majority_decides_and_the_other_is_cut_off_not_dead(feed
     assert {node["id"]: node["state"] for node in picture["nodes"]} == {
         "n1": "cut off", "n2": "cut off", "n3": "online", "n4": "online", "n5": "online",
     }  # fmt: skip
-    assert picture["story"]["head"] == "The network is cut: three nodes decide, two cannot."
+    assert picture["story"]["head"] == "Network partition: three nodes have the membership quorum, two do not."
 
 
 def test_nobody_decides_without_a_majority(feed: ModuleType) -> None:
@@ -90,5 +90,7 @@ def test_a_node_that_was_stopped_is_not_down(feed: ModuleType, life: str, word: 
 
 def test_a_lesson_decides_itself_who_writes_in_a_partition(feed: ModuleType) -> None:
     snapshot = cut(feed, ["n1", "n2"], ["n3", "n4", "n5"], replication="quorum")
-    assert story_of(moment_of(snapshot))["more"].endswith("What each side reads and writes is up to quorum.")
+    assert story_of(moment_of(snapshot))["more"].endswith(
+        "The policy quorum determines what each side can read and write."
+    )
     assert story_of(moment_of({**snapshot, "replication": "raft"}))["more"] != story_of(moment_of(snapshot))["more"]

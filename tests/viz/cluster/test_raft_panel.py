@@ -30,7 +30,7 @@ def cells(row: dict[str, Any]) -> dict[str, tuple[str, str, str]]:
 
 def test_when_all_is_well_every_bar_is_full(feed: ModuleType) -> None:
     found = panel(feed.groups())
-    assert found["words"] == "17 groups · 17 quiet"
+    assert found["words"] == "17 groups · 17 idle"
     assert (found["trouble"], found["note"]) == ("", "")
     assert [row["id"] for row in found["rows"]] == ["masters", *(f"shard {i}" for i in range(16))]
     assert {cell["fill"] for row in found["rows"] for cell in row["cells"]} == {1.0}
@@ -43,7 +43,7 @@ def test_when_all_is_well_every_bar_is_full(feed: ModuleType) -> None:
 def test_every_trouble_has_its_look(feed: ModuleType) -> None:
     found = panel(feed.troubled())
     rows = {row["id"]: row for row in found["rows"]}
-    assert found["words"] == "17 groups · 3 quiet · 1 snapshot on the way"
+    assert found["words"] == "17 groups · 3 idle · 1 snapshot on the way"
     assert found["trouble"] == "no quorum: shard 4 · election: shard 0 · no leader: shards 9, 14"
     assert [rows[f"shard {i}"]["word"] for i in (0, 4, 9)] == ["election", "no quorum", "no leader"]
     assert cells(rows["shard 0"])["n1"] == ("stands", "voter", "stands")
@@ -86,7 +86,7 @@ def test_a_bar_is_shorter_the_more_is_missing_and_its_words_fit(a: int, b: int) 
 def test_many_groups_are_counted_and_the_first_are_shown(feed: ModuleType) -> None:
     found = panel(feed.groups(5, 1000))
     assert len(found["rows"]) == GROUPS_MAX
-    assert found["words"] == f"1001 groups · 1001 quiet · the first {GROUPS_MAX} are shown"
+    assert found["words"] == f"1001 groups · 1001 idle · the first {GROUPS_MAX} are shown"
 
 
 @pytest.mark.parametrize(

@@ -32,7 +32,7 @@ def seen_of(picture: dict[str, Any], selected: str | None) -> dict[str, Any]:
         "chips": [words for _, words in picture["chips"]],
         "missing": next((words.split()[0] for _, words in picture["chips"] if words.endswith(" missing")), "0"),
         "panel": selected or "Cluster",
-        "target": f"{selected}: {node['state']}" if node else "Choose a node",
+        "target": f"{selected}: {node['state']}" if node else "Select a node",
         "selected": selected,
         "why": picture["answers"][f"node:{selected}" if selected else "master"],
         "leads": {row["id"]: row["word"] for row in picture["consensus"]["rows"]},
@@ -81,7 +81,7 @@ def test_after_a_cut_the_network_is_whole_and_a_later_death_is_no_part_of_it(fee
             cluster_picture(ClusterGraph(snapshot), RecentEvents(events[:count], started_ms=feed.STARTED_MS))["story"]
         )
 
-    assert story(2)["head"] == "The network is whole again."
+    assert story(2)["head"] == "The partition has healed."
     assert story(2)["more"].startswith("n3 is suspected. It has not answered")
     assert story(3)["head"] == "n3 is suspected."
 

@@ -131,7 +131,7 @@ def test_the_headline_is_not_all_well_while_a_group_has_no_leader() -> None:
         assert any("without a leader" in words for _, words in view.picture["chips"])
         assert view.picture["story"]["head"].endswith("no leader.")
         view.step(1)
-        assert view.picture["story"]["head"] == "Five nodes, all well."
+        assert view.picture["story"]["head"] == "Five nodes, all healthy."
         view.close()
 
 

@@ -195,5 +195,8 @@ def test_copies_are_missing_while_too_few_nodes_are_left_to_hold_them(feed: Modu
         assert gauges.below == 100
     moment = moment_of({**snapshot, "below": gauges.below})
     told = story_of(moment)
-    assert told["more"] == "The others do its work, but are too few to hold new copies. 100 copies are missing."
+    assert (
+        told["more"]
+        == "Failover is complete, but too few nodes are left to restore all replicas. 100 replicas are missing."
+    )
     assert "Too few nodes are left" in why("gauge:missing", moment)[1]

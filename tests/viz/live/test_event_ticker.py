@@ -47,7 +47,7 @@ def test_a_users_node_is_told_of_in_sentences(feed: ModuleType) -> None:
         )
     ]
     assert told == [
-        "a client asks n1: add('milk', 2)",
+        "n1 receives request add('milk', 2)",
         "n1 refuses add: full",
         "n1 may enter",
         "n1 answers leave",
@@ -138,7 +138,7 @@ def test_times_count_from_the_clusters_start(feed: ModuleType) -> None:
 @pytest.mark.parametrize(
     ("fault", "arguments", "words"),
     [
-        ("partition", {"groups": [["n1"], ["n2", "n3"]]}, "the network is cut: n1 | n2 n3"),
+        ("partition", {"groups": [["n1"], ["n2", "n3"]]}, "network partition: n1 | n2 n3"),
         ("partition", {"groups": [["n1"], ["n2", "n3"]], "one_way": True}, "no message gets from n1 to n2 n3"),
         ("isolate", {"node": "n1", "direction": "in"}, "no message reaches n1"),
         ("heal", {"fault": "partition"}, "the partition is over"),

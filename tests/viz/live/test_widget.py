@@ -341,7 +341,7 @@ def test_pulses_of_ones_own() -> None:
     view.send = sent.append
     view.pulse(0, 1, "gossip")
     assert sent == [{"type": "tick", "pulses": [["0", "1", "gossip", 1]]}]
-    with pytest.raises(ValueError, match="call, copy, gossip and drop"):
+    with pytest.raises(ValueError, match="call, copy, gossip, drop"):
         view.pulse(0, 1, "shout")
     with pytest.raises(ValueError, match="not in the graph"):
         view.pulse(0, 99)

@@ -103,7 +103,7 @@ def test_the_latest_are_shown_and_the_others_counted(request: pytest.FixtureRequ
 def test_bands_last_from_the_fault_to_its_end() -> None:
     story, _ = lost_write()
     diagram = space_time(story.events)
-    network = [Band(node, "network", 3, 11, "the network is cut: n1 | n2 n3") for node in ("n1", "n2", "n3")]
+    network = [Band(node, "network", 3, 11, "network partition: n1 | n2 n3") for node in ("n1", "n2", "n3")]
     assert diagram.bands == (*network, Band("n1", "down", 6, 12, "n1 is killed"))
     # What began before the window and ended after it covers it all.
     middle = space_time(story.events, since_s=0.08, until_s=0.09)
@@ -297,7 +297,7 @@ def test_the_command_converts_a_saved_journal(form: str, tmp_path: Path) -> None
     assert figures == {"events": 9, "format": form, "complete": True, "output": str(tmp_path / "out")}
     text = (tmp_path / "out").read_text()
     sign = {
-        "text": "the network is cut: n1 | n2 n3",
+        "text": "network partition: n1 | n2 n3",
         "svg": "<svg",
         "shiviz": "(?<host>",
         "perfetto": '"traceEvents"',

@@ -1,6 +1,7 @@
 // -- the stage during a walkthrough: the messages of the current step as arrows, and the nodes' roles
 
 const ARROW_ASIDE = 0.07; // bend of an arrow, which separates a request from its reply
+const HEADINGS = 56; // width of the headings of a rumour's rows, in pixels
 const LOST_AT = 0.62; // how far a lost message gets
 
 extend(
@@ -10,7 +11,25 @@ extend(
     walk(walkthrough, index) {
       this.walking = walkthrough && { walkthrough, index };
       this.clear();
+      if (this.tree !== walkthrough?.places) this.layout();
       this.drawWalk(true);
+    }
+
+    // Move the nodes into the rows of a rumour's tree, one row for each hop.
+    placeTree() {
+      const k = this.zoom;
+      const rows = this.walking.walkthrough.rows.length;
+      const ys = Object.values(this.tree).map(([, y]) => y);
+      const widest = Math.max(...ys.map((y) => ys.filter((other) => other === y).length));
+      const width = Math.min(this.width - (HEADINGS + 8) * k, 130 * k * widest);
+      const r = Math.max(5, Math.min(24 * k, (0.44 * width) / widest, (0.3 * this.height) / rows));
+      [this.spokes, this.columns, this.tight] = [false, false, r < 20 * k];
+      this.treeY = (y) => this.height / 2 + y * (this.height / 2 - r - 14 * k);
+      for (const [id, node] of this.nodes) {
+        const [x, y] = this.tree[id] ?? [1, -1]; // a node that has joined since
+        Object.assign(node, { x: (this.width + HEADINGS * k) / 2 + x * (width / 2 - r - 4 * k), y: this.treeY(y), r });
+      }
+      this.front.classList.toggle("gs-tight", this.tight);
     }
 
     drawWalk(animated = false) {
@@ -25,7 +44,10 @@ extend(
         if (now) put(node.parts.group, { "data-walk": !involved.has(id) ? "idle" : rumour ? "informed" : "active" });
         else node.parts.group.removeAttribute("data-walk");
       }
+      put(this.element, { "data-tree": Boolean(this.tree) });
       if (!now || !this.width) return;
+      const headings = (this.tree && this.walking.walkthrough.rows) || [];
+      headings.forEach((words, i) => roles.append(svg("text", { class: "gs-hop", x: 8 * this.zoom, y: px(this.treeY(headings.length > 1 ? (2 * i) / (headings.length - 1) - 1 : 0) + 4) }, words)));
       if (!rumour) put(this.layers.client, { visibility: "visible" });
       for (const step of rumour ? steps : [now]) for (const arrow of step.arrows) this.drawArrow(arrow, animated && step === now, step === now);
       for (const [id, role] of Object.entries(now.roles)) this.drawRole(this.nodes.get(id), role);

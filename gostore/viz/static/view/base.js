@@ -5,6 +5,7 @@
 //            second, and immediately when a node's state changes
 //   ring     the token arcs; it is large, and changes only with the epoch
 //   walkthrough  the steps of a write or a rumour that is being followed, or {}
+// A protocol's picture also has `motion`: its timers and messages in flight, which ticks renew while a simulation plays.
 // There is also a stream of custom messages {type: "tick", pulses: [[from, to, kind, count]...], lines: [...]}: ten per
 // second while the cluster is active, one per second while the only traffic is failure detection. A page that is opened
 // late needs only the traits. A lost tick costs a few pulses (animated messages), never state.
@@ -61,6 +62,8 @@ const at = (x, y, radius, turn) => [
   y - radius * Math.cos(2 * Math.PI * turn),
 ];
 const pairKey = (a, b) => (a < b ? `${a}\n${b}` : `${b}\n${a}`);
+const tone = (index) => (index < 0 ? "var(--gs-call)" : `var(--gs-tone-${index})`); // a colour of TYPE_COLORS
+const clip = (text, length) => (text.length > length ? `${text.slice(0, Math.max(length - 1, 1))}…` : text);
 const px = (number) => number.toFixed(1);
 
 function arcPath(x, y, inner, outer, start, width) {

@@ -1,6 +1,7 @@
 // -- the docked layout: the view sits next to the notebook, in a panel whose width the user can drag
 
 const BESIDE = [320, 400]; // minimum and initial width of the panel, in pixels
+const BESIDE_PROTOCOL = 480; // initial width for a protocol, whose nodes have labels, if the window is wide enough
 const BESIDE_STEP = 40;
 const CODE = 600; // minimum width of the notebook in pixels, of which its cells get about 450
 
@@ -14,22 +15,27 @@ function press(tab) {
   document.dispatchEvent(new PointerEvent("pointerup", at));
 }
 
+const DOCK_WINDOW_MIN = 900; // a narrower window has no room for a dock, unless the user asks for it
+
+// The page's only dock. Each widget loads its own copy of this module, so the state is global. `view` is the docked
+// view, `width` its width, `dragged` the width that the user has chosen, and `folded` the sidebar tab that was collapsed for it.
+const DOCK = (globalThis.gostoreDock ??= { view: null, width: BESIDE[1], dragged: null, folded: null });
+
 class Edge {
   constructor() {
-    this.width = BESIDE[1];
     this.element = html("div", { class: "gs-grip", role: "separator", tabindex: 0, "aria-orientation": "vertical", "aria-label": "Width of the view beside the notebook", "aria-valuemin": BESIDE[0] });
     this.element.addEventListener("pointerdown", (event) => {
       event.preventDefault();
       this.element.setPointerCapture(event.pointerId);
     });
     this.element.addEventListener("pointermove", (event) => {
-      if (this.element.hasPointerCapture(event.pointerId)) this.show(window.innerWidth - event.clientX);
+      if (this.element.hasPointerCapture(event.pointerId)) this.resize(window.innerWidth - event.clientX);
     });
     this.element.addEventListener("keydown", (event) => {
       const step = { ArrowLeft: BESIDE_STEP, ArrowRight: -BESIDE_STEP }[event.key];
       if (!step) return;
       event.preventDefault();
-      this.show(this.width + step);
+      this.resize(DOCK.width + step);
     });
   }
 
@@ -37,28 +43,36 @@ class Edge {
   fold() {
     const open = document.querySelector(`${SIDEBAR}.lm-mod-current`);
     const taken = document.getElementById("jp-left-stack")?.getBoundingClientRect().width ?? 0;
-    if (!open || !taken || window.innerWidth - this.width - taken >= CODE) return;
-    this.folded = open.dataset.id;
+    if (!open || !taken || window.innerWidth - DOCK.width - taken >= CODE) return;
+    DOCK.folded = open.dataset.id;
     press(open);
   }
 
   unfold() {
-    const tab = this.folded && document.querySelector(`${SIDEBAR}[data-id="${CSS.escape(this.folded)}"]`);
+    const tab = DOCK.folded && document.querySelector(`${SIDEBAR}[data-id="${CSS.escape(DOCK.folded)}"]`);
     if (tab && !document.querySelector(`${SIDEBAR}.lm-mod-current`)) press(tab);
-    this.folded = null;
+    DOCK.folded = null;
   }
 
-  show(width = this.width) {
+  resize(width) {
+    this.show(width);
+    DOCK.dragged = DOCK.width;
+  }
+
+  open(isProtocol) {
+    this.show(DOCK.dragged ?? (isProtocol ? Math.min(BESIDE_PROTOCOL, 0.43 * window.innerWidth) : BESIDE[1]));
+  }
+
+  show(width) {
+    DOCK.width = Math.round(Math.max(BESIDE[0], Math.min(width, 0.7 * window.innerWidth)));
     if (!document.documentElement.classList.contains("gs-beside")) this.fold();
-    this.width = Math.round(Math.max(BESIDE[0], Math.min(width, 0.7 * window.innerWidth)));
-    put(this.element, { "aria-valuenow": this.width, "aria-valuemax": Math.round(0.7 * window.innerWidth) });
-    document.documentElement.style.setProperty("--gs-beside", `${this.width}px`);
+    put(this.element, { "aria-valuenow": DOCK.width, "aria-valuemax": Math.round(0.7 * window.innerWidth) });
+    document.documentElement.style.setProperty("--gs-beside", `${DOCK.width}px`);
     document.documentElement.classList.add("gs-beside");
     window.dispatchEvent(new Event("resize")); // makes JupyterLab lay out its panels again
   }
 
   hide() {
-    if (!document.documentElement.classList.contains("gs-beside")) return;
     document.documentElement.classList.remove("gs-beside");
     this.unfold();
     window.dispatchEvent(new Event("resize"));

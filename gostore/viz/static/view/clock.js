@@ -1,33 +1,54 @@
 // -- the clock of a simulated cluster: play, pause, step and speed. The kernel advances the time and owns the state.
+//
+// These controls take the place of those of the time bar. While the bar shows the past, they control its playback.
 
 class ClockControls {
-  constructor(send) {
-    const command = (what, more = {}) => send({ type: "clock", do: what, ...more });
+  constructor(send, bar) {
+    const command = (what, more = {}) => {
+      this.isUsed ||= this.clock.steps_by_event; // a protocol's headline needs the room of the hint to press Play
+      send({ type: "clock", do: what, ...more });
+    };
+    this.bar = bar;
     this.toggle = html("button", { class: "gs-button gs-primary gs-clock-toggle" });
-    this.toggle.addEventListener("click", () => command(this.clock.playing ? "pause" : "play"));
+    this.toggle.addEventListener("click", () => {
+      if (bar.t === null) command(this.clock.playing ? "pause" : "play");
+      else bar.playButton.click();
+    });
     this.step = html("button", { class: "gs-button gs-clock-step" }, "Step");
-    this.step.addEventListener("click", () => command("step"));
-    this.speed = html("select", { class: "gs-button gs-clock-speed", "aria-label": "Speed of the simulation", title: "Simulated seconds per second" });
-    this.speed.addEventListener("change", () => command("speed", { speed: Number(this.speed.value) }));
+    this.step.addEventListener("click", () => {
+      if (bar.t === null) command(this.clock.steps_by_event ? "event" : "step");
+      else bar.skip(this.clock.step_s);
+    });
+    this.speed = html("select", { class: "gs-button gs-clock-speed", "aria-label": "Playback speed" });
+    this.speed.addEventListener("change", () => command("speed", { speed: Number(this.speed.value) || this.speed.value }));
     this.element = html("div", { class: "gs-sim-clock", role: "group", "aria-label": "Simulated time", hidden: "" }, this.toggle, this.step, this.speed);
+    bar.onDraw = () => this.drawToggle();
   }
 
   apply(clock) {
     this.element.hidden = !clock;
     if (!clock || JSON.stringify(clock) === JSON.stringify(this.clock)) return;
     this.clock = clock;
-    say(this.toggle, clock.playing ? "Pause" : "Play");
-    put(this.toggle, { title: `${clock.playing ? "Stop the simulated time" : "Let the simulated time pass"} (key t)`, "data-playing": clock.playing });
-    put(this.step, { title: `Advance by ${clock.step_s} s (key n)` });
+    this.bar.speed = Number(clock.speed) || SPEEDS[1];
+    this.drawToggle();
+    put(this.step, { title: `Advance ${clock.steps_by_event ? "to the next event" : `by ${clock.step_s} s`} (key n)` });
+    put(this.speed, { title: `Simulated seconds per second${clock.steps_by_event ? "; auto slows down while messages are in flight" : ""}` });
     if (this.speed.length !== clock.speeds.length) this.speed.replaceChildren(...clock.speeds.map(() => html("option")));
-    clock.speeds.forEach((speed, i) => Object.assign(this.speed[i], { value: speed, textContent: `${speed}×` }));
+    clock.speeds.forEach((speed, i) => Object.assign(this.speed[i], { value: speed, textContent: Number(speed) ? `${speed}×` : speed }));
     this.speed.value = clock.speed;
+  }
+
+  drawToggle() {
+    if (!this.clock) return;
+    const playing = this.bar.t === null ? this.clock.playing : Boolean(this.bar.timer);
+    say(this.toggle, playing ? "Pause" : "Play");
+    put(this.toggle, { title: `${playing ? "Pause" : "Play"} the ${this.bar.t === null ? "simulation" : "replay"} (key t)`, "data-playing": playing });
   }
 
   // Return the status in the view's header as [look, words].
   static status(clock) {
     if (clock.error) return ["paused", `paused: ${clock.error}`];
-    if (clock.held) return ["live", "a cell sets the time"];
-    return clock.playing ? ["live", "time runs"] : ["paused", "time stands still"];
+    if (clock.held) return ["live", "a cell is running"];
+    return clock.playing ? ["live", "running"] : ["paused", "paused"];
   }
 }

@@ -1,7 +1,7 @@
 // -- a large view of one Raft group: its leader, term, votes, election timers and committed entries
 
 const ENTRIES_SHOWN = 6;
-const ROLES = { leader: "leads", follower: "follows", probe: "follows", stands: "asks for votes", deposed: "led before", gone: "does not answer", snapshot: "gets a snapshot" };
+const ROLES = { leader: "leader", follower: "follower", probe: "follower", stands: "candidate", deposed: "former leader", gone: "no reply", snapshot: "gets a snapshot" };
 
 class Election {
   constructor(colorOf, onPick) {
@@ -29,7 +29,7 @@ class Election {
     }
     const row = rows.find((one) => one.id === this.choice.value);
     if (!row || !this.element.offsetParent) return;
-    say(this.fact, `term ${row.term} · ${row.leader ? `${row.leader} leads` : row.word}`);
+    say(this.fact, `term ${row.term} · ${row.leader ? `leader ${row.leader}` : row.word}`);
     const last = Math.max(row.last, ENTRIES_SHOWN);
     const shown = Array.from({ length: ENTRIES_SHOWN }, (_, i) => last - ENTRIES_SHOWN + 1 + i);
     const known = new Set(row.cells.map((cell) => cell.id));
@@ -43,7 +43,13 @@ class Election {
       if (this.list.children[place] !== one.element) this.list.insertBefore(one.element, this.list.children[place] ?? null);
       this.drawRow(one, cell, row, shown);
     });
-    say(this.note, row.cells.some((cell) => cell.timer) ? "When its election timer expires, a follower asks for votes; each heartbeat resets it." : "No timer runs: nothing is written, and the leader is known to be alive.");
+    say(this.note, Election.caption(row));
+  }
+
+  static caption(row) {
+    if (row.cells.some((cell) => cell.timer)) return "When its election timer expires, a follower asks for votes; each heartbeat resets it.";
+    if (row.leader) return "The group is idle, so no election timer runs: the failure detector watches the leader instead.";
+    return row.look === "no quorum" ? "No leader can be elected until a majority of the voters is reachable." : "The group has no leader. Writes wait until a follower has won an election.";
   }
 
   addRow(id) {
@@ -63,7 +69,7 @@ class Election {
     const silent = ["down", "stopped", "paused", "cut off"].includes(state);
     put(one.element, { "data-look": silent ? "gone" : cell.look, title: cell.title });
     one.element.style.setProperty("--c", this.colorOf(cell.id));
-    say(one.role, silent ? state : ROLES[cell.look] ?? "follows");
+    say(one.role, silent ? state : ROLES[cell.look] ?? "follower");
     say(one.vote, cell.vote ? `voted for ${cell.vote === cell.id ? "itself" : cell.vote}` : "");
     const timer = silent ? null : cell.timer;
     const text = JSON.stringify(timer);
@@ -77,7 +83,7 @@ class Election {
     const log = shown.map((index) => `${index}${cell.last === null || index > cell.last ? "-" : index > row.committed ? "?" : "!"}`).join();
     if (log === one.logText) return;
     one.logText = log;
-    one.log.replaceChildren(...shown.map((index) => {
+    one.log.replaceChildren(...shown.toReversed().map((index) => {
       const look = cell.last === null || index > cell.last ? "missing" : index > row.committed ? "open" : "committed";
       return html("i", { "data-entry": look, title: `entry ${index}: ${look}` }, look === "missing" ? "" : String(index));
     }));

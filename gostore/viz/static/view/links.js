@@ -38,7 +38,7 @@ extend(
         const [near, top] = [0.6 * from.r, from.y - 0.8 * from.r];
         return [from.x - near, top, from.x, from.y - from.r * (4.5 + 2.5 * aside), from.x + near, top];
       }
-      const bend = this.mode !== "cluster" || this.isOutside(a) || this.isOutside(b) ? 0 : this.spokes ? 0.75 : 0.14;
+      const bend = this.mode !== "cluster" || this.isOutside(a) || this.isOutside(b) || this.tree ? 0 : this.spokes ? 0.75 : 0.14;
       const mx = (from.x + to.x) / 2;
       const my = (from.y + to.y) / 2;
       const kx = mx + (this.cx - mx) * bend + (to.y - from.y) * aside;

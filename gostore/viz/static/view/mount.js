@@ -15,18 +15,22 @@ function initialize({ model }) {
       views.push(view);
       view.start();
     }
+    view.considerDock();
   };
-  const place = model.get("place");
-  PLACES.set(place, mount);
-  for (const element of document.querySelectorAll("gostore-view"))
-    if (element.dataset.view === place) mount(element);
-  // When the kernel is gone, the view keeps its last picture and reports the lost connection.
-  return () => PLACES.delete(place);
+  const release = claimPlace(model.get("place"), mount);
+  // When the kernel is gone, the view returns to its cell, keeps its last picture and reports the lost connection.
+  return () => {
+    release();
+    for (const view of views) view.setLayout("page");
+  };
 }
 
 function render({ model, el }) {
   besideOthers(el);
-  return new View(model, el).start();
+  const view = new View(model, el);
+  const stop = view.start();
+  if (window === window.top) view.considerDock(); // VS Code and Colab draw each output in a frame
+  return stop;
 }
 
 export default { initialize, render };

@@ -84,7 +84,7 @@ function mentions(text, id) {
 }
 
 // Maps the labels in the detail panel to the glossary terms that explain them.
-const FACT_WORDS = { master: "master", placement: "placement", balance: "balance", chunks: "chunks", repair: "repair", world: "world", epoch: "epoch", leads: "leader", owns: "ring", holds: "shards", "suspected by": "suspect", side: "majority", state: "online", incarnation: "incarnation", process: "process", address: "address", REST: "rest", calls: "calls", gossip: "gossip", commits: "commits", figures: "status", "leads shards": "leader" };
+const FACT_WORDS = { master: "master", placement: "placement", balance: "balance", chunks: "chunks", repair: "repair", backend: "world", epoch: "epoch", leads: "leader", owns: "ring", holds: "shards", "suspected by": "suspect", side: "majority", state: "online", incarnation: "incarnation", process: "process", address: "address", REST: "rest", calls: "calls", gossip: "gossip", commits: "commits", statistics: "status", "leads shards": "leader" };
 
 class Detail {
   constructor(onClose) {

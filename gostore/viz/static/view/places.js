@@ -16,6 +16,32 @@ if (!customElements.get("gostore-view"))
     },
   );
 
+// JupyterLab strips <gostore-view> from an untrusted notebook, and keeps the class of the element inside it. Such an
+// element is wrapped again. An empty animation reports when one appears, which costs nothing until then.
+const STRIPPED = "div[class^=gostore-place-]:not(gostore-view > *)";
+
+function restorePlace(element) {
+  const place = element.className.slice("gostore-place-".length);
+  if (!element.matches(STRIPPED) || !PLACES.has(place)) return;
+  const wrapper = Object.assign(document.createElement("gostore-view"), { style: "display: block" });
+  wrapper.dataset.view = place;
+  element.replaceWith(wrapper);
+}
+
+if (!document.getElementById("gostore-stripped")) {
+  const rule = `@keyframes gostore-stripped {} ${STRIPPED} { animation: gostore-stripped 1ms; }`;
+  document.head.append(Object.assign(document.createElement("style"), { id: "gostore-stripped", textContent: rule }));
+  document.addEventListener("animationstart", (event) => event.animationName === "gostore-stripped" && restorePlace(event.target));
+}
+
+// Call `mount(element)` for each placeholder of the view `place`, now and whenever one appears.
+function claimPlace(place, mount) {
+  PLACES.set(place, mount);
+  for (const element of document.querySelectorAll("gostore-view")) if (element.dataset.view === place) mount(element);
+  for (const element of document.querySelectorAll(STRIPPED)) restorePlace(element);
+  return () => PLACES.get(place) === mount && PLACES.delete(place);
+}
+
 // In a row of widgets (HBox), an element without an explicit width would collapse. The rule is in a CSS class because
 // the layout of ipywidgets clears inline styles.
 const IN_A_ROW = "gostore-in-a-row";

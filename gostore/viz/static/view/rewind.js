@@ -75,7 +75,7 @@ class TimeBar {
     this.t = null; // null: live
     this.speed = this.pace = recorded ? 1 : 0.1; // pace exceeds speed if playback must finish within a time limit
     this.playButton = html("button", { class: "gs-button gs-play", "aria-label": "Play" }, "▶");
-    this.speedButton = html("button", { class: "gs-button gs-speed", title: "Speed of the film" });
+    this.speedButton = html("button", { class: "gs-button gs-speed", title: "Playback speed" });
     this.liveButton = html("button", { class: "gs-button gs-now" }, recorded ? "Start" : "Live");
     this.range = html("input", { type: "range", min: 0, max: 1000, value: 1000, class: "gs-range", "aria-label": "Time" });
     this.dots = html("div", { class: "gs-dots" });
@@ -134,13 +134,20 @@ class TimeBar {
     this.draw();
   }
 
+  // Pause playback and move forward, to the live state at the end.
+  skip(seconds) {
+    this.halt();
+    if (this.t + seconds < this.film.end) this.seek(this.t + seconds);
+    else this.live();
+  }
+
   // Start playback. `within_s` limits its duration, but it never runs faster than real time.
   play(within_s = 0) {
     if (this.t === null || this.t >= this.film.end) this.seek(this.recorded ? this.film.start : this.lastFault() - 0.5);
     const last = Math.max(this.t, ...[...this.film.marks.values()].map((mark) => mark.t));
     this.until = this.recorded ? Infinity : last + (AFTER_MS / 1000) * this.speed;
     const needed = within_s ? (this.until - this.t) / within_s : 0;
-    this.pace = PACES.find((pace) => pace >= Math.max(this.speed, needed)) ?? 1;
+    this.pace = needed > this.speed ? (PACES.find((pace) => pace >= needed) ?? 1) : this.speed;
     this.timer = setInterval(() => this.step(), STEP_MS);
     this.draw();
   }
@@ -167,7 +174,7 @@ class TimeBar {
     // Each message plays at its own time, which is slightly earlier than that of the frame that reports it.
     const near = this.film.frames.slice(before, this.film.at(this.t + 1.2) + 1);
     const pulses = near.flatMap((frame) => frame.pulses ?? []).filter((pulse) => pulse[4] > from && pulse[4] <= this.t);
-    const changed = frames.some((frame) => frame.picture || frame.ring);
+    const changed = frames.some((frame) => frame.picture || frame.ring || frame.motion);
     if (changed || pulses.length || this.recorded)
       this.show(changed ? this.film.last(this.index, "picture") : null, changed ? this.film.last(this.index, "ring") : null, pulses, this.pace < 1);
     if (this.t < Math.min(this.film.end, this.until)) return this.draw();
@@ -199,10 +206,11 @@ class TimeBar {
     say(this.clock, this.t === null ? "now" : clockOf(t));
     say(this.caption, this.t === null ? "" : this.told());
     say(this.playButton, this.timer ? "❚❚" : "▶");
-    put(this.playButton, { "aria-label": this.timer ? "Pause the film" : "Play what happened last, slowly" });
+    put(this.playButton, { "aria-label": this.timer ? "Pause playback" : "Replay the latest fault in slow motion" });
     say(this.speedButton, this.pace === 1 ? "1×" : `1/${Math.round(1 / this.pace)} speed`);
     this.liveButton.disabled = !this.recorded && this.t === null;
     put(this.element, { "data-live": this.t === null });
+    this.onDraw?.();
     const spots = this.spots(start, length);
     const text = JSON.stringify(spots);
     if (text === this.dotText) return;

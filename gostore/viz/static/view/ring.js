@@ -42,10 +42,11 @@ extend(
     drawWalls() {
       const layer = this.layers.walls;
       const inner = this.behind;
-      const text = JSON.stringify([this.walls, inner, this.cx, this.cy, this.outer]);
+      const text = JSON.stringify([this.walls, inner, this.aspect, this.cx, this.cy, this.outer]);
       if (text === this.wallText) return;
       this.wallText = text;
       const outer = this.outer + 8 * this.zoom;
+      put(layer, { transform: `translate(${px(this.cx * (1 - this.aspect))} 0) scale(${this.aspect} 1)` });
       layer.replaceChildren(
         ...this.walls.map(([start, width]) => {
           const [a, b] = [start, start + width];
@@ -64,14 +65,19 @@ extend(
     }
 
     // Draw, inside the ring, the ranges that the hovered or selected node holds as a replica.
+    // A large ring would be striped noise, so it always highlights one node: by default the first that owns a range.
     drawHeld() {
-      const id = this.focused();
+      const isLarge = this.nodes.size > MESH_MAX && this.ring.arcs.length > 0;
+      const first = () => this.ring.owners[this.ring.arcs.reduce((least, arc) => Math.min(least, arc[2]), Infinity)];
+      const id = this.focused() ?? (isLarge ? first() : null);
       const index = this.ring.owners.indexOf(id);
       const pieces = index < 0 ? [] : this.ring.arcs.filter((arc) => arc.indexOf(index, 3) > 0);
       this.drawBand(this.layers.held, this.outer - this.band - 8, this.outer - this.band - 4, merge(pieces, () => id), false);
       const owns = index >= 0 && this.ring.arcs.some((arc) => arc[2] === index);
       for (const path of this.layers.ring.children)
-        path.classList.toggle("gs-dim", owns && path.dataset.owner !== id);
+        path.classList.toggle("gs-dim", (owns || isLarge) && path.dataset.owner !== id);
+      const share = this.ring.arcs.reduce((sum, arc) => sum + (arc[2] === index ? arc[1] : 0), 0);
+      say(this.ringNote, isLarge && !this.bare ? `Ranges of ${id}: ${(100 * share).toFixed(1)} %\nPoint at another node` : "");
     }
 
     hover(id) {
@@ -83,7 +89,7 @@ extend(
       if (id === null) this.tip.hidden = true;
       else {
         const node = this.nodes.get(id);
-        const words = [node.data.label, node.data.state].filter(Boolean).join(" · ");
+        const words = [node.data.label, node.data.state, node.data.role, ...this.timerNames(id)].filter(Boolean).join(" · ");
         this.showTip(node.x, node.y - node.r - 10, words);
       }
     }

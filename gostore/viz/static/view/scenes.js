@@ -16,7 +16,7 @@ class Scenes {
     this.question = html("b", {});
     this.choices = html("ol", { class: "gs-choices" });
     this.text = html("p", { "aria-live": "polite" });
-    this.next = html("button", { class: "gs-button" }, "Go on →");
+    this.next = html("button", { class: "gs-button" }, "Continue →");
     this.next.addEventListener("click", () => this.goOn());
     this.quit = html("button", { class: "gs-button gs-close", "aria-label": "End the scene", title: "End the scene" }, "×");
     this.quit.addEventListener("click", () => this.send("close"));
@@ -65,7 +65,7 @@ class Scenes {
       this.marks = marks;
       this.choices.replaceChildren(...scene.choices.map((choice, i) => {
         const mark = !early && scene.right === i ? "right" : scene.chosen === i ? "chosen" : "";
-        const words = { right: scene.chosen === i ? " ✓ as you said" : " ✓", chosen: step === "end" ? " ✗" : " ← the room" }[mark] ?? "";
+        const words = { right: scene.chosen === i ? " ✓ as predicted" : " ✓", chosen: step === "end" ? " ✗" : " ← audience's answer" }[mark] ?? "";
         const found = html("button", { class: "gs-button", "data-mark": mark }, `${i + 1}  ${choice}${words}`);
         found.disabled = step !== "ask";
         found.addEventListener("click", () => this.send("choose", { choice: i }));

@@ -8,10 +8,7 @@ function make(tag, attributes = {}, ...children) {
 }
 
 function initialize({ model }) {
-  const place = model.get("place");
-  PLACES.set(place, (element) => show(model, element));
-  for (const element of document.querySelectorAll("gostore-view")) if (element.dataset.view === place) show(model, element);
-  return () => PLACES.delete(place);
+  return claimPlace(model.get("place"), (element) => show(model, element));
 }
 
 export default { initialize, render: ({ model, el }) => show(model, besideOthers(el)) };

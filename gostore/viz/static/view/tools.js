@@ -37,13 +37,13 @@ extend(
       this.target = html("span", { class: "gs-target", role: "status" });
       const words = { kill: "Kill the process at once, as a crash would", restart: "Restart it with its data", cut: "Block all messages to and from it", heal: "Heal all network faults" };
       this.buttons = Object.entries(words).map(([what, about]) => {
-        const found = html("button", { class: "gs-button", "data-act": what, title: `${about} (key ${KEY_OF[`[data-act=${what}]`]})` }, what);
-        found.addEventListener("click", () => this.request(`${what}${what === "heal" ? "" : ` ${this.selected}`}…`, { type: "act", what, node: this.selected }));
+        const found = html("button", { class: "gs-button", "data-act": what, title: `${about} (key ${KEY_OF[`[data-act=${what}]`]})` }, what === "cut" ? "Isolate" : what[0].toUpperCase() + what.slice(1));
+        found.addEventListener("click", () => this.request(`${what === "cut" ? "isolate" : what}${what === "heal" ? "" : ` ${this.selected}`}…`, { type: "act", what, node: this.selected }));
         return found;
       });
-      const ask = html("button", { class: "gs-button gs-ask-why", title: "Explain its state (key w)" }, "why?");
+      const ask = html("button", { class: "gs-button gs-ask-why", title: "Explain its state (key w)" }, "Why?");
       ask.addEventListener("click", () => this.askWhy());
-      this.actions = html("section", { class: "gs-actions", "aria-label": "Do something to a node" }, this.target, ask, ...this.buttons);
+      this.actions = html("section", { class: "gs-actions", "aria-label": "Faults of the selected node" }, this.target, ask, ...this.buttons);
     }
 
     // Send the message of a control, and show `waiting` until the kernel reports that it is done.
@@ -71,6 +71,7 @@ extend(
       else this.drawActions();
       // The row has too little room for these errors, which say what to do instead.
       if (error && (what === "write" || what === "rumour")) this.why.report(`Cannot follow this ${what}`, error);
+      if (error && ["request", "step", "drop", "expire", "debug"].includes(what)) this.why.report("Error", error);
     }
 
     drawActions() {
@@ -82,7 +83,7 @@ extend(
       }
       for (const button of this.followers) button.disabled = !this.picture.follows || this.bar.t !== null;
       const node = this.stage.nodes.get(this.selected)?.data;
-      if (performance.now() >= this.toldUntil) this.aim(node ? `${node.label}: ${node.state}` : "Choose a node");
+      if (performance.now() >= this.toldUntil) this.aim(node ? `${node.label}: ${node.state}` : "Select a node");
     }
   },
 );

@@ -19,7 +19,7 @@ class View {
     this.film = new Film();
     this.recorded = model.get("film");
     this.root = html("div", { class: "gs-view", "data-lm-suppress-shortcuts": "true", "data-mode": this.picture.mode || "graph", "data-layout": "page" });
-    this.stage = new Stage(this.root, (id) => this.select(id));
+    this.stage = new Stage(this.root, (id) => this.select(id), (id) => this.protocol.selectMessage(id));
     this.gauges = new Gauges();
     this.ticker = new Ticker((line) => this.select(line.nodes.find((id) => this.stage.nodes.has(id)) ?? null));
     this.detail = new Detail(() => this.select(null));
@@ -34,7 +34,9 @@ class View {
     this.election = new Election((id) => this.stage.nodes.get(id)?.data.color ?? "var(--gs-gone)", (id) => this.select(id));
     this.scenes = new Scenes((message) => this.model.send(message), this.bar);
     this.join = html("section", { class: "gs-join", hidden: "" }, html("span", {}, "Join from your own notebook:"), html("code", {}));
-    this.clock = new ClockControls((message) => this.model.send(message));
+    this.clock = new ClockControls((message) => this.model.send(message), this.bar);
+    this.bar.element.prepend(this.clock.element);
+    this.protocol = new ProtocolPanels(this);
     this.walk = new WalkthroughPlayer((walkthrough, index) => this.showWalk(walkthrough, index), (message) => this.model.send(message));
     this.buildHead();
     this.buildAsk();
@@ -49,13 +51,14 @@ class View {
       this.why.element,
       this.walk.element,
       this.join,
+      ...this.protocol.sections,
       this.detail.element,
       html("section", { class: "gs-gauges" }, html("h3", {}, "Last minute"), this.gauges.element),
       html("section", { class: "gs-events" }, learn(html("h3", {}, "Events"), "events"), this.ticker.element),
     );
     const main = html("div", { class: "gs-main" }, this.stage.element, this.election.element);
-    const tools = html("div", { class: "gs-tools" }, this.ask, this.actions);
-    this.frame = html("div", { class: "gs-frame" }, this.head, this.story, main, side, this.legend.element, tools, this.bar.element, this.consensus.element, this.legend.list, this.spoken, this.edge.element);
+    const tools = html("div", { class: "gs-tools" }, this.ask, this.protocol.tools, this.actions);
+    this.frame = html("div", { class: "gs-frame" }, this.head, this.story, main, side, this.legend.element, tools, this.bar.element, this.consensus.element, this.legend.list, this.spoken, this.edge.element, this.protocol.dialog);
     this.root.append(this.frame);
     this.root.addEventListener("keydown", (event) => this.key(event));
     this.root.addEventListener("click", (event) => this.explain(event.target.closest("[data-term]")));
@@ -94,13 +97,13 @@ class View {
       found.addEventListener("click", act);
       return found;
     };
-    this.pause = button("pause", "Pause", "Pause the picture", () => this.setPaused(!this.paused));
-    this.beside = button("to-beside", "Beside", "Keep the ring on the screen, beside the notebook", () => this.setLayout(this.layout === "beside" ? "page" : "beside"));
-    this.lecture = button("to-lecture", "Lecture", "Fill the screen, legible from the back row", () => this.setLayout(this.layout === "lecture" ? "page" : "lecture"));
+    this.pause = button("pause", "Freeze", "Freeze the view; the cluster keeps running", () => this.setPaused(!this.paused));
+    this.beside = button("to-beside", "Dock", "Keep the view on the screen, beside the notebook", () => this.toggleLayout("beside"));
+    this.lecture = button("to-lecture", "Lecture", "Fill the screen, legible from the back row", () => this.toggleLayout("lecture"));
     this.toScenes = button("to-scenes", "Scenes", "Scenes that need no code (key s)", () => this.inLecture(() => this.scenes.toggle()));
     this.toElection = button("to-election", "Consensus", "The ring, or one consensus group in large letters (key e)", () => this.inLecture(() => this.setElection(!this.root.dataset.election)));
     const name = html("div", { class: "gs-title" }, html("div", { class: "gs-title-line" }, this.title, this.status), this.facts);
-    this.head = html("header", { class: "gs-head" }, name, this.chips, this.clock.element, this.pause, this.beside, this.lecture);
+    this.head = html("header", { class: "gs-head" }, name, this.chips, this.pause, this.beside, this.lecture);
     this.bar.words.append(html("div", { class: "gs-modes" }, this.toElection, this.toScenes));
     this.storyHead = html("b", {});
     this.storyMore = html("span", {});
@@ -119,7 +122,7 @@ class View {
   key(event) {
     // Keep the notebook from treating keys typed here as commands.
     event.stopPropagation();
-    if (this.scenes.key(event) || this.walk.key(event)) return;
+    if (this.protocol.dialog.open || this.scenes.key(event) || this.walk.key(event)) return;
     const plain = !event.ctrlKey && !event.metaKey && !event.altKey && !event.target.matches("input[type=text]");
     if (plain && KEYS[event.key]) {
       event.preventDefault();
@@ -127,7 +130,7 @@ class View {
       if (!button.closest(".gs-sim-clock[hidden]")) button.click();
     } else if (event.key === "Escape" && !this.why.element.hidden) this.why.hide(() => this.stage.focusNode());
     else if (event.key === "Escape" && this.walk.data) this.walk.close.click();
-    else if (event.key === "Escape" && this.layout !== "page") this.setLayout("page");
+    else if (event.key === "Escape" && this.layout !== "page") this.toggleLayout(this.layout);
     else if ((event.key === "Enter" || event.key === " ") && event.target.matches(".gs-word:not(button)")) {
       event.preventDefault();
       this.explain(event.target);
@@ -143,7 +146,7 @@ class View {
     put(this.root, { "data-layout": layout });
     put(this.beside, { "aria-pressed": layout === "beside" });
     put(this.lecture, { "aria-pressed": layout === "lecture" });
-    say(this.beside, layout === "beside" ? "Back" : "Beside");
+    say(this.beside, layout === "beside" ? "Undock" : "Dock");
     say(this.lecture, layout === "lecture" ? "Back" : "Lecture");
     if (layout === "page") {
       this.home.replaceChildren(this.root);
@@ -151,18 +154,25 @@ class View {
       this.home.replaceChildren(this.away());
       document.body.append(this.root);
     }
-    if (layout === "beside") this.edge.show();
-    else this.edge.hide();
+    if (layout === "beside") this.enterDock();
+    else this.leaveDock();
     if (layout === "lecture") this.root.requestFullscreen?.().catch(() => {}); // if this fails, the view still fills the window
     else if (document.fullscreenElement === this.root) document.exitFullscreen();
     this.resize();
     this.bar.dotText = ""; // force a redraw, as the font size has changed
     this.bar.draw();
+  }
+
+  // Enter a layout at the user's request, or leave it. The lecture layout returns to the one that it came from.
+  toggleLayout(layout) {
+    const back = layout === "lecture" && this.wasDocked ? "beside" : "page";
+    if (layout === "lecture" && this.layout !== layout) this.wasDocked = this.layout === "beside";
+    this.setLayout(this.layout === layout ? back : layout);
     (layout === "lecture" ? this.lecture : this.beside).focus({ preventScroll: true });
   }
 
   inLecture(act) {
-    this.setLayout("lecture");
+    if (this.layout !== "lecture") this.toggleLayout("lecture");
     act();
   }
 
@@ -198,12 +208,14 @@ class View {
     const onVisible = () => this.look();
     const onFullscreen = () => {
       // Escape leaves full-screen mode without sending a key event to the view.
-      if (!document.fullscreenElement && this.layout === "lecture" && this.wasFull) this.setLayout("page");
+      if (!document.fullscreenElement && this.layout === "lecture" && this.wasFull) this.toggleLayout("lecture");
       this.wasFull = document.fullscreenElement === this.root;
     };
     this.model.on("change:picture", onPicture);
     this.model.on("change:ring", onRing);
     this.model.on("change:walkthrough", onWalk);
+    const onDocking = () => this.considerDock();
+    this.model.on("change:docking", onDocking);
     this.model.on("msg:custom", onMessage);
     this.observer = new ResizeObserver(() => this.resize());
     this.observer.observe(this.stage.element);
@@ -235,12 +247,13 @@ class View {
       this.model.off("change:picture", onPicture);
       this.model.off("change:ring", onRing);
       this.model.off("change:walkthrough", onWalk);
+      this.model.off("change:docking", onDocking);
       this.walk.halt();
       this.model.off("msg:custom", onMessage);
       this.observer.disconnect();
       this.theme.disconnect();
       this.bar.halt();
-      this.edge.hide();
+      this.leaveDock();
       clearInterval(this.timer);
       clearTimeout(this.askTimer);
       this.stage.close();
@@ -264,7 +277,9 @@ class View {
     // A closed browser cannot report that it is gone, so a visible view sends periodic heartbeats.
     this.beats = ((this.beats ?? 0) + 1) % SIGHT_BEATS;
     if (!this.beats && !this.recorded) this.model.send({ type: "sight", view: this.id, seen: true });
+    this.leaveClosedNotebook();
     this.stage.fade();
+    if (!this.picture.clock && this.bar.t === null) this.stage.runTimers();
     this.film.trim();
     this.showStatus();
     if (!this.bar.timer && !this.recorded) this.bar.draw();
@@ -273,13 +288,14 @@ class View {
   onMessage(message) {
     this.heard = performance.now();
     if (message.type === "done") this.onDone(message);
+    else if (message.type === "debugger") this.protocol.openDebugger(message);
     else if (message.type === "missed") for (const frame of message.frames) this.record(frame);
     else if (message.type === "tick") this.onTick(message);
   }
 
   record(message) {
-    const { picture, ring, pulses, lines } = message;
-    this.film.add({ t: message.time_s ?? this.film.end, ...(picture ? { picture, ring } : { pulses: pulses ?? [], lines: lines ?? [] }) });
+    const { picture, ring, pulses, lines, motion } = message;
+    this.film.add({ t: message.time_s ?? this.film.end, ...(picture ? { picture, ring, motion: picture.motion } : { pulses: pulses ?? [], lines: lines ?? [], motion }) });
     if (lines?.length && this.bar.t === null) this.ticker.add(lines);
   }
 
@@ -287,6 +303,8 @@ class View {
     this.record(message);
     if (!this.seen || this.bar.t !== null) return;
     if (message.pulses) this.stage.tick(message.pulses);
+    if (message.motion) this.showMotion(message.motion);
+    else if (!this.picture.clock) this.stage.runTimers();
     if (message.lines?.length && this.selected !== null) this.showDetail();
   }
 
@@ -301,7 +319,7 @@ class View {
     if (!picture.nodes) return;
     if (!this.recorded) {
       for (const line of picture.ticker) this.film.note(line);
-      this.film.add({ t: picture.time_s ?? 0, picture, ring: this.model.get("ring") });
+      this.film.add({ t: picture.time_s ?? 0, picture, ring: this.model.get("ring"), motion: picture.motion });
       this.scenes.apply(picture);
       this.clock.apply(picture.clock);
       this.pause.hidden = Boolean(picture.clock); // a simulation pauses its time instead of its picture
@@ -331,6 +349,13 @@ class View {
     }
     if (picture) this.apply(picture);
     if (pulses.length) this.stage.tick(pulses, slow ? 3 : 1);
+    if (this.picture.motion) this.showMotion(this.film.last(this.bar.index, "motion") ?? this.picture.motion);
+  }
+
+  // Draw a protocol's timers and its messages in flight.
+  showMotion(motion) {
+    this.stage.setMotion(motion);
+    this.protocol.setMotion(motion);
   }
 
   apply(picture) {
@@ -345,11 +370,10 @@ class View {
     put(this.title, { title: picture.name });
     this.showFacts([...picture.facts, picture.uptime ? `${picture.clock ? "time" : "up"} ${picture.uptime}` : ""].filter(Boolean));
     this.showChips(picture.chips);
-    const story = this.storyOf(picture);
-    say(this.storyHead, story.head);
-    const waits = picture.status === "paused" && !picture.clock.held;
-    say(this.storyMore, waits ? `${story.more} Press Play to let time pass.` : story.more);
+    this.legend.showTypes(picture.types);
+    this.protocol.apply(picture);
     this.stage.apply(picture);
+    if (picture.motion) this.showMotion(picture.motion);
     this.gauges.apply(picture.gauges);
     this.consensus.apply(picture.consensus);
     if (this.root.dataset.election) this.drawElection();
@@ -365,9 +389,11 @@ class View {
     this.showStatus();
   }
 
-  // Return the headline. While a demo's question is open, omit the consequences, which would give away the answer.
+  // Return the headline. While a question is open, in a demo or in the notebook beside the dock, omit the
+  // consequences, which would give away the answer.
   storyOf(picture) {
-    return this.scenes.open ? { head: picture.news, more: "" } : (picture.story ?? { head: "", more: "" });
+    const isAsked = this.scenes.open || (this.layout === "beside" && this.panel?.querySelector(".gs-predict button:enabled"));
+    return isAsked ? { head: picture.news, more: "" } : (picture.story ?? { head: "", more: "" });
   }
 
   showFacts(facts) {
@@ -393,16 +419,18 @@ class View {
     const silent = performance.now() - this.heard;
     let [status, words] = [this.picture.status, this.picture.status];
     if (this.recorded) [status, words] = ["recorded", "recorded"];
-    else if (this.paused) [status, words] = ["paused", "paused"];
-    else if (this.bar.t !== null) [status, words] = ["paused", "the past"];
-    else if (status !== "stopped" && silent > NEWS_MS) [status, words] = ["lost", `no news for ${Math.floor(silent / 1000)} s`];
+    else if (this.paused) [status, words] = ["paused", "frozen"];
+    else if (this.bar.t !== null) [status, words] = ["paused", "replay"];
+    else if (status !== "stopped" && silent > NEWS_MS) [status, words] = ["lost", `no update for ${Math.floor(silent / 1000)} s`];
     else if (this.picture.note) [status, words] = ["lost", this.picture.note];
     else if (this.picture.clock) [status, words] = ClockControls.status(this.picture.clock);
     put(this.status, { "data-status": status, title: words });
     put(this.root, { "data-status": status });
     say(this.status, words);
-    const head = this.storyOf(this.picture).head;
-    say(this.storyHead, head && status === "lost" && !this.picture.note ? `The last news: ${head}` : head);
+    const { head, more } = this.storyOf(this.picture);
+    say(this.storyHead, head && status === "lost" && !this.picture.note ? `Disconnected. Last update: ${head}` : head);
+    const waits = this.picture.status === "paused" && !this.picture.clock.held && this.bar.t === null && !this.clock.isUsed;
+    say(this.storyMore, waits ? `${more} Press Play to let time pass.` : more);
     this.pause.disabled = status === "stopped" || Boolean(this.recorded);
   }
 
@@ -428,7 +456,8 @@ class View {
     for (const node of this.stage.nodes.values()) this.stage.drawNode(node);
     this.drawActions();
     this.showDetail();
-    if (this.layout === "lecture" && id !== null) this.askWhy();
+    this.protocol.selectNode();
+    if (this.layout === "lecture" && id !== null && !this.picture.motion) this.askWhy();
   }
 
   // Return to the live state after a pause or a rewind.
@@ -443,7 +472,7 @@ class View {
   setPaused(paused) {
     this.paused = paused;
     put(this.pause, { "aria-pressed": paused });
-    say(this.pause, paused ? "Resume" : "Pause");
+    say(this.pause, paused ? "Resume" : "Freeze");
     this.stage.clear();
     this.look();
     if (!paused && this.bar.t === null) this.catchUp();

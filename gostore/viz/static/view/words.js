@@ -11,7 +11,7 @@ const WORDS = {
   node: ["node", glossary("node")],
   online: ["online", "The members agree that this node is alive and working."],
   suspect: ["suspected", glossary("suspected")],
-  cut: ["cut off", "It runs, but the network is cut and its side has no majority. It can decide nothing."],
+  cut: ["cut off", "It runs, but its side of a network partition has no quorum, so it cannot commit anything."],
   gone: ["down", "It does not run or does not answer any more: it was killed, has crashed, or the members have declared it offline."],
   stopped: ["stopped", "It has shut down gracefully, after handing over its data."],
   starting: ["starting", "Its process runs, and it reads its disk. Then it joins the others."],
@@ -21,22 +21,23 @@ const WORDS = {
   master: ["master", glossary("master", "The dotted circle marks it.")],
   epoch: ["epoch", glossary("epoch")],
   shards: ["shards", glossary("shard")],
-  replicas: ["R (copies)", "How many nodes hold each piece of data."],
+  replicas: ["R (replicas)", "How many nodes hold each piece of data."],
   ring: ["the ring", glossary("ring", "A coloured arc belongs to the node of that colour.")],
-  color: ["colours", "A colour, with its texture, always means one node. Vermilion always means a fault. Everything else is distinguished by shape and label."],
+  color: ["colours", "In the store, a colour with its texture means one node. In your own protocol, a node's colour is its role, and a message's colour is its type. Vermilion always means a fault."],
   call: ["request", "A dot: one node or client asks another for something."],
   copy: ["copy", "A square: data being replicated, either log entries or chunks of a file."],
   gossip: ["heartbeat", "A diamond: nodes ask each other whether they are alive, and pass on news of the members (gossip). Raft messages without log entries look the same; the gauge does not count those."],
   dropped: ["dropped", "A cross: the message did not arrive."],
+  timer: ["timer", "An arc around a node: a pending timer, which expires when the arc is gone. Point at the node for the timers' names, innermost first."],
   wall: ["partition", glossary("partition", "The dashed wall marks it.")],
   majority: ["majority", glossary("majority")],
   consensus: ["consensus", "Each row is a group of nodes that agree on one log. The leader proposes entries; an entry is committed when a majority has it."],
   leader: ["leader", glossary("leader")],
   term: ["term", glossary("term", "A term that is marked has just begun.")],
   commit: ["committed", glossary("commit index")],
-  stands: ["asks for votes", "It is a candidate: it has not heard from a leader for a while, and has started an election."],
-  quiet: ["quiet", "All copies are equal and nothing is written, so the group sends no messages."],
-  lag: ["lacks", "The replication lag: this many log entries have not reached this copy yet. The leader sends them."],
+  stands: ["candidate", "It has not heard from a leader for a while, and has started an election."],
+  quiet: ["idle", "All copies are equal and nothing is written, so the group sends no messages."],
+  lag: ["lag", "The replication lag: this many log entries have not reached this copy yet. The leader sends them."],
   changes: ["changes of a group", "A replica moves in two steps: the new one catches up on the log as a learner (+), then replaces the one that leaves."],
   learner: ["learner", glossary("learner")],
   snapshot: ["snapshot", glossary("snapshot")],
@@ -45,7 +46,7 @@ const WORDS = {
   commits: ["commits/s", "Transactions that the database has made permanent."],
   missing: ["copies missing", "Chunks of files that have fewer copies than they should. Repair makes new ones."],
   chunks: ["chunks", glossary("chunk")],
-  world: ["world", "processes: real processes on this computer. hosts: a cluster that runs elsewhere. classroom: students' notebooks have joined. simulation: one process computes everything, faults and time included, from a seed."],
+  world: ["backend", "processes: real processes on this computer. hosts: a cluster that runs elsewhere. classroom: students' notebooks have joined. simulation: one process computes everything, faults and time included, from a seed."],
   placement: ["placement", "The class that decides which node owns what. You can write your own."],
   balance: ["balance", "How evenly the ring is shared. Equal shares mean equal work."],
   repair: ["repair", "When the members declare a node offline, the copies that it held are recreated on other nodes."],
@@ -54,7 +55,7 @@ const WORDS = {
   address: ["address", "Where other nodes reach this one: host and port."],
   rest: ["REST", "Where programs reach the cluster's files over HTTP."],
   events: ["events", "What has happened, the newest first. The tag names the component. members: the list of members. Raft: elections and replicas of a group. repair: copies of chunks. fault: injected faults. policy: a class that was installed in a policy slot. protocol: your own class."],
-  status: ["live", "live: this is the cluster now. time runs, time stands still: a simulation advances only while you play or step it, or while a cell waits for it. the past: the time bar was moved back. no news: the notebook's kernel sends nothing. Either the computer is busy, or the kernel was restarted, which ends its clusters."],
+  status: ["live", "live: this is the cluster now. running, paused: a simulation advances only while you play or step it, or while a cell waits for it. replay: the time bar was moved back. no update: the notebook's kernel sends nothing. Either the computer is busy, or the kernel was restarted, which ends its clusters."],
   busy: ["machine overloaded", "The computer is too busy for the nodes: answers come late, and healthy nodes may be suspected."],
 };
 
@@ -130,16 +131,29 @@ class Legend {
       suspect: svg("circle", { r: 6 }),
       gone: svg("circle", { r: 6 }),
       master: svg("g", {}, svg("circle", { r: 4 }), svg("circle", { r: 7, class: "gs-crown" })),
+      timer: svg("path", { d: "M0-6A6 6 0 1 1-6 0" }),
       wall: svg("path", { d: "M0-9V9" }),
     };
     const short = Object.entries(shapes).map(([term, shape]) => learn(html("span", {}, key(term, shape), WORDS[term][0]), term));
-    this.all = html("button", { class: "gs-button gs-all", "aria-expanded": "false" }, "All words");
-    this.element = html("div", { class: "gs-legend", role: "group", "aria-label": "Legend" }, ...short, this.all);
-    this.list = html("dl", { class: "gs-glossary", hidden: "", tabindex: 0, "aria-label": "All words" }, ...Object.values(WORDS).flatMap(([name, meaning]) => [html("dt", {}, name), html("dd", {}, meaning)]));
+    this.types = html("div", { class: "gs-types" });
+    this.all = html("button", { class: "gs-button gs-all", "aria-expanded": "false" }, "Glossary");
+    this.element = html("div", { class: "gs-legend", role: "group", "aria-label": "Legend" }, this.types, ...short, this.all);
+    this.list = html("dl", { class: "gs-glossary", hidden: "", tabindex: 0, "aria-label": "Glossary" }, ...Object.values(WORDS).flatMap(([name, meaning]) => [html("dt", {}, name), html("dd", {}, meaning)]));
     this.all.addEventListener("click", () => {
       this.list.hidden = !this.list.hidden;
       put(this.all, { "aria-expanded": !this.list.hidden });
       if (!this.list.hidden) this.list.focus();
+    });
+  }
+
+  // List a protocol's message types, given as [type, number sent].
+  showTypes(types) {
+    put(this.element, { "data-typed": Boolean(types) });
+    while (this.types.children.length > (types ?? []).length) this.types.lastChild.remove();
+    (types ?? []).forEach(([type, sent], i) => {
+      const key = this.types.children[i] ?? this.types.appendChild(html("span", { class: "gs-type", style: `--c: ${tone(i)}` }));
+      say(key, type);
+      put(key, { title: `${sent.toLocaleString("en")} sent` });
     });
   }
 }

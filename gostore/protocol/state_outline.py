@@ -1,0 +1,207 @@
+"""A bounded outline of a protocol node's state, from which the live view chooses what to draw.
+
+The outline is a flat list of :class:`Field` values. Nested objects and records are flattened into dotted paths, such as
+``view.primary``. It holds only plain data, so a node's process can send it, and its size does not depend on the state.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections import deque
+from collections.abc import Container, Iterable, Iterator, Mapping
+from itertools import islice
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from gostore.protocol.node import Me, Request
+from gostore.protocol.state_observer import _fields_of
+from gostore.protocol.values import short
+
+if TYPE_CHECKING:
+    from gostore.protocol.driver import Driver
+
+FIELDS_MAX: Final = 60
+DEPTH_MAX: Final = 3
+CELLS_MAX: Final = 24
+"""The number of entries at the end of a list that the outline includes."""
+ITEMS_MAX: Final = 8
+"""The number of items of a collection that its text shows."""
+SORTED_MAX: Final = 200
+"""A set with more items than this is not sorted, so that its text takes constant time."""
+CHARACTERS_MAX: Final = 80
+TIMERS_MAX: Final = 12
+
+_SCALARS: Final = (str, int, float, bytes, enum.Enum, type(None))
+
+
+class Field(NamedTuple):
+    """One attribute of a node.
+
+    ``kind`` is ``none``, ``flag``, ``integer``, ``real``, ``enum``, ``word`` (a short string), ``class`` (of a nested
+    object), ``list``, ``collection`` or ``value``. ``node`` is the node that the value names, if any. ``size`` is the
+    length of a collection. ``cells`` has (position from 1, term or "", text) for the last entries of a list.
+    """
+
+    path: str
+    kind: str
+    text: str
+    node: str = ""
+    size: int = 0
+    cells: tuple[tuple[int, str, str], ...] = ()
+
+
+class Outline(NamedTuple):
+    """A node's attributes, its pending timers as (name, seconds left), and the kinds of its unanswered requests."""
+
+    fields: tuple[Field, ...]
+    timers: tuple[tuple[str, float], ...] = ()
+    requests: tuple[str, ...] = ()
+
+    def to_wire(self) -> list[Any]:
+        """Return the outline as plain lists, for a message."""
+        return [[list(field) for field in self.fields], self.timers, self.requests]
+
+    @classmethod
+    def from_wire(cls, wire: Any) -> Outline:
+        """Restore an outline whose tuples have become lists in a message."""
+        fields, timers, requests = wire
+        restored = (Field(*head, tuple(map(tuple, cells))) for *head, cells in fields)  # type: ignore[call-arg]
+        return cls(tuple(restored), tuple(map(tuple, timers)), tuple(requests))
+
+
+def outline_of(driver: Driver, fields: tuple[Field, ...]) -> Outline:
+    """Return the outline of a running node, given its ``fields``."""
+    first = sorted(driver.timers_left(), key=lambda timer: timer[1])[:TIMERS_MAX]
+    requests = tuple(kind for _, kind in islice(driver.open_requests().values(), ITEMS_MAX))
+    return Outline(fields, tuple((compact_text(name), left_s) for name, left_s in first), requests)
+
+
+def fields_in(state: Any, nodes: Container[str]) -> tuple[Field, ...]:
+    """Flatten a protocol object, or a dictionary of named values. ``nodes`` holds the names of the cluster's nodes."""
+    attributes = state if isinstance(state, dict) else _attributes(state)
+    return tuple(islice(_flatten("", attributes, nodes, DEPTH_MAX), FIELDS_MAX))
+
+
+def _attributes(holder: Any) -> dict[str, Any]:
+    """Return an object's attributes, including the defaults in its class but not the constants there."""
+    defaults = {
+        name: value
+        for owner in type(holder).__mro__[-2::-1]
+        for name, value in vars(owner).items()
+        if name[0].islower() and not hasattr(value, "__get__")
+    }
+    return defaults | (_fields_of(holder) or {})
+
+
+def _flatten(prefix: str, attributes: Mapping[Any, Any], nodes: Container[str], depth: int) -> Iterator[Field]:
+    for name, value in attributes.items():
+        if type(value) is Me or callable(value):
+            continue
+        path = f"{prefix}{name}"
+        parts = _record_parts(value, nodes) if depth else None
+        if parts is None:
+            yield _field(path, value, nodes)
+            continue
+        if not isinstance(value, dict | tuple):
+            yield Field(path, "class", type(value).__name__)
+        yield from _flatten(f"{path}.", parts, nodes, depth - 1)
+
+
+def _record_parts(value: Any, nodes: Container[str]) -> Mapping[str, Any] | None:
+    """Return the parts of a value that groups several attributes, or None if it is better shown as one."""
+    if isinstance(value, (*_SCALARS, list, set, frozenset, deque, Request)):
+        return None
+    if isinstance(value, dict):
+        is_named = 1 < len(value) <= ITEMS_MAX and all(
+            isinstance(key, str) and key.isidentifier() and key not in nodes for key in value
+        )
+        is_mixed = is_named and len({isinstance(item, _SCALARS) for item in value.values()}) > 1
+        return value if is_mixed else None
+    if isinstance(value, tuple):
+        return _fields_of(value) if len(value) > 2 else None
+    return _attributes(value) if _fields_of(value) else None
+
+
+def _field(path: str, value: Any, nodes: Container[str]) -> Field:
+    text = compact_text(value)
+    if isinstance(value, _SCALARS):
+        if isinstance(value, str) and value in nodes:
+            return Field(path, "value", text, value)
+        return Field(path, _scalar_kind(value), text)
+    if isinstance(value, tuple) or _is_pair(value):
+        # A node with its incarnation names that node. A ballot, which starts with a number, does not.
+        first = value[0] if value else None
+        return Field(path, "value", text, first if isinstance(first, str) and first in nodes else "")
+    if isinstance(value, list | deque):
+        last = list(islice(reversed(value), CELLS_MAX))[::-1]
+        return Field(path, "list", text, "", len(value), _cells(enumerate(last, len(value) - len(last) + 1)))
+    if isinstance(value, dict):
+        slots = list(islice(reversed(value), CELLS_MAX))
+        if slots and all(type(slot) is int and abs(slot) < 2**53 for slot in slots):
+            return Field(path, "list", text, "", len(value), _cells((slot, value[slot]) for slot in sorted(slots)))
+    if isinstance(value, dict | set | frozenset):
+        return Field(path, "collection", text, "", len(value))
+    return Field(path, "value", text)
+
+
+def _scalar_kind(value: Any) -> str:
+    if isinstance(value, enum.Enum):
+        return "enum"
+    if isinstance(value, str):
+        return "word" if len(value) <= 24 and value[:1].isalpha() else "value"
+    return {type(None): "none", bool: "flag", int: "integer", float: "real"}.get(type(value), "value")
+
+
+def _is_pair(value: Any) -> bool:
+    """Return whether a list is used as a tuple, like ``[3, "n1"]``."""
+    return type(value) is list and len(value) == 2 and {type(item) for item in value} == {int, str}
+
+
+def _cells(entries: Iterable[tuple[int, Any]]) -> tuple[tuple[int, str, str], ...]:
+    return tuple((position, *_entry_texts(entry)) for position, entry in entries)
+
+
+def _entry_texts(entry: Any) -> tuple[str, str]:
+    """Split a log entry into its leading number, such as a term, and the text of the rest."""
+    parts = entry if isinstance(entry, dict) else None if isinstance(entry, _SCALARS) else _fields_of(entry)
+    items = list(islice(parts.values(), ITEMS_MAX)) if parts else entry
+    if isinstance(items, list | tuple) and 1 < len(items) < ITEMS_MAX and type(items[0]) is int:
+        return compact_text(items[0]), " ".join(compact_text(item, 2) for item in items[1:])
+    return "", compact_text(entry, 2)
+
+
+def compact_text(value: Any, depth: int = DEPTH_MAX) -> str:
+    """Format a value for a label: without quotes and class names, and with only the first items of a collection."""
+    if isinstance(value, enum.Enum):
+        return str(value.name)
+    if isinstance(value, str):
+        return short(value, CHARACTERS_MAX) or '""'
+    if isinstance(value, float):
+        return f"{value:.4g}"
+    if value is None or (isinstance(value, int) and value.bit_length() < 64):
+        return str(value)
+    if isinstance(value, _SCALARS):
+        return short(value, CHARACTERS_MAX)
+    if not depth:
+        return "…"
+    if isinstance(value, Request):
+        return value.kind + (compact_text(value.args, depth) if value.args else "")
+    if isinstance(value, dict):
+        pairs = (f"{compact_text(key, depth - 1)}: {compact_text(item, depth - 1)}" for key, item in value.items())
+        return _joined("{}", pairs)
+    if isinstance(value, set | frozenset):
+        return _joined("{}", sorted(compact_text(item, depth - 1) for item in islice(value, SORTED_MAX)))
+    if isinstance(value, list | deque | tuple):
+        return _joined("()" if isinstance(value, tuple) else "[]", (compact_text(item, depth - 1) for item in value))
+    if parts := _fields_of(value):
+        return _joined("()", (compact_text(item, depth - 1) for item in parts.values() if type(item) is not Me))
+    return short(value, CHARACTERS_MAX)
+
+
+def _joined(brackets: str, texts: Iterable[str]) -> str:
+    shown: list[str] = []
+    for text in texts:
+        if len(shown) == ITEMS_MAX or sum(map(len, shown)) > CHARACTERS_MAX:
+            shown.append("…")
+            break
+        shown.append(text)
+    return f"{brackets[0]}{', '.join(shown)}{brackets[1]}"

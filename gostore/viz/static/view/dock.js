@@ -1,0 +1,37 @@
+// -- which view has the dock: the newest one, for as long as its notebook is open
+
+extend(
+  View,
+  class {
+    // Take the dock if the kernel asks for it or an older view has it. Each request is considered once.
+    considerDock() {
+      const docking = this.model.get("docking");
+      if (!docking || docking.since_s === this.dockedSince) return;
+      this.dockedSince = docking.since_s;
+      const isNewest = DOCK.view ? docking.since_s >= (DOCK.view.dockedSince ?? 0) : docking.wanted && window.innerWidth >= DOCK_WINDOW_MIN;
+      if (isNewest && this.layout === "page") this.setLayout("beside");
+    }
+
+    enterDock() {
+      const before = DOCK.view;
+      DOCK.view = this;
+      before?.setLayout("page");
+      this.edge.open(Boolean(this.picture.motion));
+      // Closing a notebook removes its panel from the page, which changes the panel's size.
+      const panel = (this.panel ??= this.home.closest(".jp-MainAreaWidget"));
+      this.panelWatcher = new ResizeObserver(() => this.leaveClosedNotebook());
+      if (panel) this.panelWatcher.observe(panel);
+    }
+
+    leaveDock() {
+      this.panelWatcher?.disconnect();
+      if (DOCK.view !== this) return;
+      DOCK.view = null;
+      this.edge.hide();
+    }
+
+    leaveClosedNotebook() {
+      if (this.panel && !this.panel.isConnected) this.setLayout("page");
+    }
+  },
+);
