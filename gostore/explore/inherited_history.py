@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class HeldBackViolation(ConfigError):
-    """Raised for a start at which a reply or delivery that waits for a save violates the property."""
+    """Raised for a start at which a reply or delivery that has not taken effect yet violates the property."""
 
 
 def earlier_requests(
@@ -54,16 +54,17 @@ def _index_of(node: str, names: Sequence[str]) -> int:
 
 
 def held_back_effects(cluster: SimProtocolCluster) -> list[tuple[str, Reply | Deliver]]:
-    """Return the replies and deliveries that wait for a save, each with its node.
+    """Return the replies that are on their way to a client, and the replies and deliveries that wait for a save.
 
-    A search counts a save in flight as complete, so these effects precede its first step.
+    Each follows its node. In a search, a save is complete and a reply arrives at once, so these precede its first step.
     """
-    return [
+    held_back = [
         (name, action)
         for name, driver in cluster.drivers().items()
         for action in driver.core.held_back()
         if isinstance(action, Reply | Deliver)
     ]
+    return [*cluster.replies_in_flight(), *held_back]
 
 
 def summarize_initial_history(
@@ -83,7 +84,7 @@ def summarize_initial_history(
         known = judge.replied(known, number, operation.outcome is Outcome.OK, pack(operation.result), tuple(waiting))
         waiting.remove(number)
         if isinstance(known, Rejection):
-            raise ConfigError("start: the answers of this simulation are wrong already; look at them with gs.check")
+            raise ConfigError("start: the history of this run already violates the property; examine it with gs.check")
     # Whether a conflict of deliveries is a violation depends on what follows; the rules judge it in the first state.
     earlier = judge.tolerant() if isinstance(judge, AgreementMonitor) else judge
     between = _requests_and_restarts(cluster, judge, first)
@@ -92,7 +93,7 @@ def summarize_initial_history(
         judge.observed.delivered = True
         known = earlier.delivered(known, _index_of(delivery.node, names), pack(delivery.value))
         if isinstance(known, Rejection):
-            raise ConfigError(f"start: the deliveries of this simulation are wrong already: {known}")
+            raise ConfigError(f"start: the deliveries of this run already violate the property: {known}")
     known = _noted(judge, known, chain.from_iterable(between.values()), names)
     still_open = {number: first + operation for number, operation in cluster.open_requests().items()}
     for node, action in held_back_effects(cluster):
@@ -106,8 +107,8 @@ def summarize_initial_history(
         if isinstance(known, Rejection):
             kind = "delivery" if isinstance(action, Deliver) else "reply"
             raise HeldBackViolation(
-                f"start: a {kind} that {node} holds back for a save is wrong already: {known}; "
-                "let the simulation run until the value is on disk, and look at it with gs.check"
+                f"start: a {kind} of {node} that is in flight or waits for a save already violates the property: "
+                f"{known}; let the simulation run until it has taken effect, and examine it with gs.check"
             )
     if isinstance(judge, AgreementMonitor):
         judge.late_nodes = frozenset(cluster.late_nodes)
@@ -142,14 +143,14 @@ def _noted(judge: PropertyMonitor, known: Any, entries: Iterable[tuple[int, bool
             continue
         known = judge.asked(known, entry[0])
         if entry[1] and isinstance(known := judge.replied(known, entry[0], True, pack(None), ()), Rejection):
-            raise ConfigError(f"start: the deliveries of this simulation are wrong already: {known}")
+            raise ConfigError(f"start: the deliveries of this run already violate the property: {known}")
     return known
 
 
 def history_before(cluster: SimProtocolCluster) -> tuple[History, dict[int, Operation]]:
     """Return a copy of the simulation's history, and its open operations by the request numbers that nodes use.
 
-    A reply that waits for a save completes its operation in the copy.
+    A reply that is in flight or waits for a save completes its operation in the copy.
     """
     history = copy(cluster.history)
     history.operations = [copy(operation) for operation in cluster.history]

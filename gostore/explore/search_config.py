@@ -204,6 +204,11 @@ def check_start(start: SimProtocolCluster, names: tuple[str, ...], used: Mapping
         )
     if any(fault.kind == "alter" for fault in start.faults.active):
         raise ConfigError("start: faults.alter is active, but a search never alters messages; heal that fault first")
+    for node, kind in start.unhandled_requests():
+        raise ConfigError(
+            f"start: {node} has not handled the request {kind} yet, which a search cannot inherit; let the simulation "
+            f"run until it has, with {node} resumed, or start earlier and put that request into ask="
+        )
     if start.channels != channels:
         raise ConfigError(
             f"start has channels={start.channels!r}, but the search has {channels!r}; use the same in both"

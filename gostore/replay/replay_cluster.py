@@ -186,6 +186,9 @@ class _ReplayWire(NodeWire):
 class RecordedCluster(SimProtocolCluster):
     """A simulated cluster that replays the first ``until`` steps of a recording when it starts, and pauses there."""
 
+    _step: RecordedStep | None = None
+    """The step that is being replayed."""
+
     def __init__(self, recording: Recording, programs: Mapping[str, Runnable], steps: list[RecordedStep], until: int,
                  invariant: RecordedInvariant | None) -> None:  # fmt: skip
         self.played = recording
@@ -217,14 +220,14 @@ class RecordedCluster(SimProtocolCluster):
         self._original_programs = dict(programs)
         self.membership = RecordedMembership(steps)
         self._steps, self._until = steps, until
-        self._step: RecordedStep | None = None
         self._operations: dict[int, Operation] = {}
         """The operations of the client history, by their index in the recording."""
         self._open: dict[int, tuple[str, int]] = {}
         """Maps the number of an unanswered request to its node and its index in the recording."""
         self._disks: dict[str, bytes | None] = {}
         """The value that each node has saved on its disk."""
-        self._answers: dict[int, tuple[bool, bytes]] = {}
+        self._answers: dict[int, tuple[str, Reply]] = {}
+        """Maps the index of a request in the recording to its node and its reply."""
         self._altered = {
             (event.node, event.data.get("message")) for event in recording.happened if event.kind == "altered"
         }  # fmt: skip
@@ -528,7 +531,16 @@ class RecordedCluster(SimProtocolCluster):
         return self._last_request
 
     def open_requests(self) -> dict[int, int]:
-        return {number: self._operations[index].id for number, (_, index) in self._open.items()}
+        pending = {number: self._operations[index].id for number, (_, index) in self._open.items()}
+        return pending | {reply.request: self._operations[index].id for index, (_, reply) in self._unreceived().items()}
+
+    def replies_in_flight(self) -> list[tuple[str, Reply]]:
+        return list(self._unreceived().values())
+
+    def _unreceived(self) -> dict[int, tuple[str, Reply]]:
+        """Return the entries of ``_answers`` for which the client still waits."""
+        waiting = {index for index, operation in self._operations.items() if not operation.finished}
+        return {index: answer for index, answer in self._answers.items() if index in waiting}
 
     def later_requests(self) -> list[RecordedRequest]:
         """Return the recorded requests that the clients have not sent yet at this point of the replay."""
@@ -567,30 +579,21 @@ class RecordedCluster(SimProtocolCluster):
     def answered(self, request: int, ok: bool, data: bytes) -> None:
         """Store a node's reply to a request until the time at which the client received it in the recording."""
         if (pending := self._open.pop(request, None)) is not None:
-            self._answers[pending[1]] = ok, data
+            self._answers[pending[1]] = pending[0], Reply(request, ok, data)
             if pending[1] in self._operations:
                 self.reply_steps[self._operations[pending[1]].id] = self.taken
-
-    def deliver_replies(self) -> None:
-        """Complete the operations whose reply is still on its way to the client.
-
-        In a search, a client learns a reply at once. A search from here would otherwise never see these replies.
-        """
-        for index in self._answers:
-            if index in self._operations and not self._operations[index].finished:
-                self._return(index, self.played.asked[index])
 
     def _return(self, index: int, asked: RecordedRequest) -> None:
         """Complete an operation in the client history with the node's reply, or with its recorded failure."""
         operation = self._operations[index]
-        answer = self._answers.get(index)
+        _, reply = self._answers.get(index, ("", None))
         if asked.outcome == "ok":
             if index not in self._stepped:  # the request is older than the node's input log
                 self.history.ok(operation, unpack(asked.result, self.classes))
-            elif answer is not None and answer[0]:
-                self.history.ok(operation, unpack(answer[1], self.classes))
-            elif answer is not None:
-                self.history.fail(operation, str(unpack(answer[1])))
+            elif reply is not None and reply.ok:
+                self.history.ok(operation, unpack(reply.data, self.classes))
+            elif reply is not None:
+                self.history.fail(operation, str(unpack(reply.data)))
         elif asked.outcome == "fail":
             self.history.fail(operation, asked.error)
         else:

@@ -114,7 +114,6 @@ class RecordedTurningPointSearch:
         """
         repeated = self._repeated
         cluster = repeated.at(moment).cluster
-        cluster.deliver_replies()
         members = {name: program for name, program in cluster.original_programs().items() if name in cluster.nodes}
         if gone := sorted(_involved_nodes(cluster) - members.keys()):
             raise _refusal(f"the run depends on {gone[0]}, which is not a node of the cluster after step {moment}")

@@ -29,7 +29,7 @@ from gostore.protocol import auxiliary_programs, names_of, open_programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.message_labels import attributes_of
-from gostore.protocol.node import Send
+from gostore.protocol.node import Reply, Send
 from gostore.protocol.role_programs import RolePrograms
 from gostore.protocol.value_classes import table_of
 from gostore.protocol.values import pack, unpack
@@ -148,6 +148,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._places: dict[str, ProtocolNodeRecord] = {}
         self._removed: dict[str, Runnable] = {}
         self._asked: dict[int, InFlightSimRequest] = {}
+        self._replies: dict[int, tuple[str, Reply]] = {}
+        """Maps the number of a request whose reply is on its way to the node and that reply."""
         self._last_request = 0
         self._has_performed = False
         self._shown = True
@@ -321,6 +323,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             raise self._unanswered(node, kind, timeout_s) from None
         finally:
             self._asked.pop(number, None)
+            self._replies.pop(number, None)
         return unwrap_reply(node, kind, ok, unpack(answer, self.classes))
 
     def _latency_s(self, node: str) -> float:
@@ -361,6 +364,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     def _on_reply(self, node: str, number: int, ok: bool, data: bytes) -> None:
         request = self._asked.get(number)
         if request is not None:
+            self._replies.setdefault(number, (node, Reply(number, ok, data)))
             self.sim.scheduler.after(self._latency_s(node), lambda _: self._settle(request, (ok, data)))
 
     def _settle(self, asked: InFlightSimRequest, answer: tuple[bool, bytes] | GoStoreError) -> None:
@@ -485,7 +489,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         carrier = self.mail.carrier
         packets = [] if carrier is None else carrier.waiting()
         packets += self.sim.net.waiting(PORT)  # with a carrier, these are the messages of nodes to themselves
-        wires = {name: record.wire for name, record in self._places.items() if record.driver and record.wire}
+        wires = self._wires()
         messages = [(sender, name, parts) for name, wire in wires.items() for sender, parts in wire.unread_messages()]
         messages += [
             (source.name, target.name, cast(SimProtocolMessage, data).parts) for source, target, data in packets
@@ -510,6 +514,19 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     def open_requests(self) -> dict[int, int]:
         """Map the number of each unanswered client request to its operation's number in the recorded client history."""
         return {number: request.operation for number, request in self._asked.items()}
+
+    def replies_in_flight(self) -> list[tuple[str, Reply]]:
+        """Return each reply to one of :meth:`open_requests` that is on its way to the client, after its node."""
+        return [reply for number, reply in self._replies.items() if number in self._asked]
+
+    def unhandled_requests(self) -> list[tuple[str, str]]:
+        """Return the node and the kind of each request that is on its way to its node, or in its receive buffer."""
+        travelling = (self._asked.get(number) for number in self.sim.scheduler.waiting_for(self._arrive))
+        requests = [(request.node, request.kind) for request in travelling if request is not None]
+        return requests + [(name, kind) for name, wire in self._wires().items() for kind in wire.unread_requests()]
+
+    def _wires(self) -> dict[str, NodeWire]:
+        return {name: record.wire for name, record in self._places.items() if record.driver and record.wire}
 
     def always(self, function: Invariant | Sequence[Invariant]) -> None:
         """Check an invariant, or a list of them, after every callback of a node.

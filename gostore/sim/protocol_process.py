@@ -271,6 +271,10 @@ class NodeWire:
         hosts = self._net.by_address
         return [(hosts[source[0]].name, parts) for parts, source, _ in self._loop.waiting_for(self._take)]
 
+    def unread_requests(self) -> list[str]:
+        """Return the kind of each client request that has arrived, but that the node has not handled yet."""
+        return [kind for _, _, kind, _, _ in self._loop.waiting_for(self.take_request)]
+
     def _take(self, parts: Parts, source: SocketAddress, size: int) -> None:
         self.queued_bytes -= size
         number, stamp, sent_s, label, value = parts

@@ -62,7 +62,7 @@ def test_the_stale_read_is_blamed_and_not_the_read_of_the_initial_value(properti
 
 def test_too_many_nodes_are_refused():
     run = run_of(Door, ("n1", "enter"), ("n2", "enter"), nodes=17)
-    with pytest.raises(BadRequest, match=r"cannot be found.*nodes = 17"):
+    with pytest.raises(BadRequest, match=r"cannot be found.*got 17"):
         gs.check(run, "lock").turning_point()
 
 
