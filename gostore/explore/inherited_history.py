@@ -13,7 +13,7 @@ from gostore.check.request_mapping import as_model, client_of
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
 from gostore.explore.model.broadcast_monitor import BroadcastMonitor
-from gostore.explore.model.clients import REQUESTS_MAX, InitialHistory
+from gostore.explore.model.clients import InitialHistory
 from gostore.explore.model.global_state import Rules, Step
 from gostore.explore.model.monitors import AgreementMonitor, PlannedRequest, PropertyMonitor, Rejection
 from gostore.explore.walk import Walk
@@ -147,6 +147,15 @@ def _noted(judge: PropertyMonitor, known: Any, entries: Iterable[tuple[int, bool
     return known
 
 
+def inherited_requests(cluster: SimProtocolCluster) -> dict[int, tuple[int, str]]:
+    """Map each request that the simulation has left unanswered to the number of its operation, and to its kind."""
+    operations = cluster.history.operations
+    requests = {number: (index, operations[index].kind) for number, index in cluster.open_requests().items()}
+    for driver in cluster.drivers().values():  # a node may still answer a request whose client has given up
+        requests |= driver.open_requests()
+    return requests
+
+
 def history_before(cluster: SimProtocolCluster) -> tuple[History, dict[int, Operation]]:
     """Return a copy of the simulation's history, and its open operations by the request numbers that nodes use.
 
@@ -170,7 +179,7 @@ def history_after(cluster: SimProtocolCluster, rules: Rules, steps: Iterable[Ste
         front = walk.world.clients
         if step.kind == "request":
             number = clients.request(front, step.what)
-            client, node, kind, args = clients.asks[step.what][number % REQUESTS_MAX]
+            client, node, kind, args = clients.next_request(front, step.what)
             argument = {"node": rules.nodes.names[node], "args": list(args), "named": True}
             pending[number] = history.invoke(client, kind, None, argument)
         for number, ok, data in rules.effects(walk.world, step)[0].told.replies:

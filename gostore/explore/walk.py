@@ -53,6 +53,12 @@ class Walk:
             what = next(index for index, (name, _) in enumerate(timers) if name == what)
         return step.kind, step.node, what, step.cut, *step.draws
 
+    def encode(self, step: Step) -> TokenStep:
+        """Return :meth:`told` for a step that is taken next, and mark its message as delivered."""
+        told = self.told(step)
+        self.step_of(told)
+        return told
+
     def step_of(self, told: TokenStep) -> Step:
         """Convert a replay token's step to a :class:`Step` in the current state, and mark its message as delivered.
 
@@ -100,8 +106,7 @@ def encode_steps(rules: Rules, steps: Iterable[Step]) -> tuple[TokenStep, ...]:
     walk = Walk(rules)
     encoded = []
     for step in walk.along(steps):
-        encoded.append(walk.told(step))
-        walk.step_of(encoded[-1])
+        encoded.append(walk.encode(step))
     return tuple(encoded)
 
 

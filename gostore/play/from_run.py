@@ -15,6 +15,7 @@ from gostore.explore.model.clients import request_entry
 from gostore.play.game import Game, GameTokenStep
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack_foreign as unpack
+from gostore.recordings import recorder
 from gostore.recordings.recorder import BEGUN, MESSAGE, MET, REQUEST, is_recorded_as, keys_of_timer
 from gostore.recordings.recording import RecordedRequest, RecordedStep, Recording
 
@@ -80,9 +81,9 @@ def take_recorded(
             raise BadRequest("a node is added or removed")
         node = game.names.index(step.node)
         match step.kind:
-            case 0 if step.what[0] > 1:  # BEGUN
+            case recorder.BEGUN if step.what[0] > 1:
                 game.take(("restart", node, None, 0))
-            case 1:  # MESSAGE
+            case recorder.MESSAGE:
                 if step.what[0] not in game.names:
                     raise BadRequest(f"a message of {step.what[0]} arrives, which has been removed")
                 sender = game.names.index(step.what[0])
@@ -92,13 +93,13 @@ def take_recorded(
                 if not left[key]:
                     arrived.add((sender, index))
                 game.take(("double" if left[key] else "message", node, [sender, index], 0))
-            case 2:  # TIMER
+            case recorder.TIMER:
                 timers = game.now.walk.rules.nodes.states[game.now.walk.world.nodes[node]].timers
                 indexes = [index for index, (name, _) in enumerate(timers) if step.what[0] in keys_of_timer(name)]
                 if not indexes:
                     raise BadRequest(f"{step.node} has no such timer here")
                 game.take(("timer", node, indexes[0], 0))
-            case 3:  # REQUEST
+            case recorder.REQUEST:
                 client = operations[step.what[1]].process
                 if client in clients:
                     game.take(("request", node, clients.index(client), 0))

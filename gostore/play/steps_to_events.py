@@ -12,15 +12,12 @@ from gostore.check.request_mapping import MODEL
 from gostore.check.shrinking import minimal_failing_subset
 from gostore.core.events import Event
 from gostore.core.plural import plural
-from gostore.explore.inherited_history import history_before
-from gostore.explore.model.clients import REQUESTS_MAX
+from gostore.explore.diagnosis.step_events import StepEvents
+from gostore.explore.inherited_history import history_before, inherited_requests
 from gostore.explore.model.transitions import Outcome
 from gostore.play.game import Game, Position
-from gostore.protocol.message_labels import content_of
-from gostore.protocol.values import short, unpack
 from gostore.testbed.protocol_cluster import Delivery
 from gostore.testbed.state_history import StateHistory
-from gostore.trace.export import TESTBED
 from gostore.viz.spacetime.model import SpaceTime, space_time
 
 ROWS_MAX = 60
@@ -28,7 +25,7 @@ NAMES_EVERY = 12
 """The number of diagram rows after which the node names are repeated."""
 
 
-class GameJournal:
+class GameJournal(StepEvents):
     """The event log (``events``) and client ``history`` of the steps taken so far in an interactive game.
 
     The time of an event is the number of its step. ``words`` maps the index of an event to a custom label, for
@@ -36,131 +33,77 @@ class GameJournal:
     """
 
     def __init__(self, game: Game) -> None:
-        self.events: list[Event] = []
+        super().__init__(game.now.walk.rules, "you lost it")
         self.words: dict[int, str] = {}
-        self.contents: dict[int, bytes] = {}
-        """Maps the ``id`` of each ``send`` event to its complete message."""
         self.history = History(MODEL)
         self.latest: list[Event] = []
         """The events of the last step."""
         self._game = game
-        self._sent = [0] * len(game.names)
-        self._lives = dict.fromkeys(game.names, 0)
-        self._seq: dict[str, int] = {}
         self._open: dict[int, Operation] = {}
+        self._before: dict[int, tuple[int, str]] = {}
         self._latest_event: dict[int, Event] = {}
         """Maps the id of each operation to its latest event."""
         self._delivered: list[Delivery] = []
         if (start := game.found.start) is not None:
             self.history, self._open = history_before(start)
-        for step, position in zip(game.step_numbers(), game.path(), strict=True):
-            first_index = len(self.events)
-            self._add_position(position, float(step))
+            self._before = inherited_requests(start)
+        for number, position in zip(game.step_numbers(), game.path(), strict=True):
+            self.now_s, first_index = float(number), len(self.events)
+            self._add_position(position)
             self.latest = self.events[first_index:]
 
-    def _add(self, node: str, kind: str, time_s: float, cause: Any = None, **data: Any) -> None:
-        seq = self._seq[node] = self._seq.get(node, 0) + 1
-        event = Event(node, seq, kind, (len(self.events) + 1) << 16, time_s, cause, data)
-        self.events.append(event)
-        if kind == "deliver":
-            self._delivered.append(Delivery(node, data["value"], time_s, event))
+    def _add_position(self, position: Position) -> None:
+        if position.step is None or position.told is None:
+            self._add_beginning(position)
+            return
+        if (step := position.step).kind == "timer":
+            self.words[len(self.events)] = f"timer {step.what!r} expires"
+            self._add(self._game.names[step.node], "note", text=f"timer {step.what}")
+        self.take(position.before, step, position.told)
 
-    def _start(self, node: str, time_s: float) -> None:
-        # Count starts here: the model merges states that differ only in their incarnation number.
-        self._lives[node] += 1
-        self._add(node, "node_started", time_s, incarnation=self._lives[node])
-
-    def _add_beginning(self, position: Position, time_s: float) -> None:
-        rules, from_start = position.walk.rules, self._game.found.start is None
+    def _add_beginning(self, position: Position) -> None:
+        rules, from_start = self._rules, self._game.found.start is None
         sent = rules.sent_before(position.before)
         cut = {later.step.node for later in self._game.path() if later.step and later.step.kind == "start"}
         for node, name in enumerate(self._game.names):
             if node in cut:  # a later step replaces this start
                 continue
-            if rules.nodes.states[position.before.nodes[node]].app >= 0:
+            if rules.nodes.states[position.before.nodes[node]].is_up:
                 if not from_start:
                     self.words[len(self.events)] = "continues as recorded"
-                self._start(name, time_s)
-            self._outcome(node, rules.nodes.start(node) if from_start else Outcome(0, tuple(sent[node])), time_s)
+                self._start(name)
+            self._outcome(node, rules.nodes.start(node) if from_start else Outcome(0, tuple(sent[node])))
 
-    def _add_position(self, position: Position, time_s: float) -> None:
-        rules = position.walk.rules
-        if position.step is None:
-            self._add_beginning(position, time_s)
-            return
-        step, name = position.step, self._game.names[position.step.node]
-        match step.kind:
-            case "message" | "double" | "lose":
-                message = rules.nodes.messages[step.what]
-                sender = self._game.names[message.sender]
-                assert position.told is not None
-                number = position.told[2][1] + 1
-                if step.kind == "lose":
-                    self._add(sender, "drop", time_s, (sender, -number), peer=name, reason="you lost it",
-                              bytes=len(message.data))  # fmt: skip
-                    return
-                self._add(name, "recv", time_s, (sender, -number), message=number, service="protocol",
-                          function=message.label, frame="message", request=0, bytes=len(message.data),
-                          transport="udp", **{"from": sender})  # fmt: skip
-            case "request":
-                number = rules.clients.request(position.before.clients, step.what)
-                client, request_index = divmod(number, REQUESTS_MAX)
-                ask = rules.clients.asks[client][request_index]
-                self._open[number] = self.history.invoke(
-                    ask.client, ask.kind, None, {"node": name, "args": list(ask.args), "named": True}, time_s=time_s
-                )
-                self._add(
-                    name, "request", time_s, operation=number, name=ask.kind, args=[short(arg) for arg in ask.args]
-                )
-                self._latest_event[self._open[number].id] = self.events[-1]
-            case "timer":
-                self.words[len(self.events)] = f"sees its timer {step.what!r} expire"
-                self._add(name, "note", time_s, text=f"timer {step.what}")
-            case "start":
-                self._start(name, time_s)
-            case "crash" | "restart":
-                if rules.nodes.states[position.before.nodes[step.node]].app >= 0:
-                    self._add(TESTBED, "fault", time_s, fault="power_cut", arguments={"node": name})
-                if step.kind == "crash":
-                    return
-                self._start(name, time_s)
-        self._outcome(step.node, position.outcomes[0], time_s)
-        if step.cut:
-            moment = "when" if position.outcomes[0].withheld else "before"
-            self.words[len(self.events)] = f"{name} loses its power {moment} this is saved"
-            self._add(TESTBED, "fault", time_s, fault="power_cut", arguments={"node": name})
-        for outcome in position.outcomes[1:]:
-            self._start(name, time_s)
-            self._outcome(step.node, outcome, time_s)
+    def _crash(self, name: str, interrupted: Outcome | None) -> Event:
+        if interrupted is not None:
+            moment = "just after" if interrupted.withheld else "before"
+            self.words[len(self.events)] = f"{name} crashes {moment} its state is saved"
+        return super()._crash(name, interrupted)
 
-    def _outcome(self, node: int, outcome: Outcome, time_s: float) -> None:
-        name, rules = self._game.names[node], self._game.now.walk.rules
-        for text in outcome.notes:
-            self._add(name, "note", time_s, text=text)
-        for number in outcome.sent:
-            message = rules.nodes.messages[number]
-            self._sent[node] += 1
-            self._add(name, "send", time_s, message=self._sent[node], to=self._game.names[message.to],
-                      service="protocol", function=message.label, frame="message", request=0, bytes=len(message.data),
-                      transport="udp", content=content_of(message.data))  # fmt: skip
-            self.contents[id(self.events[-1])] = message.data
-        for request, ok, data in outcome.told.replies:
-            client, request_index = divmod(request, REQUESTS_MAX)
-            value = unpack(data, rules.clients.judge.classes)
-            operation = self._open.pop(request, None)
-            kind = operation.kind if operation is not None else rules.clients.asks[client][request_index].kind
-            self._add(name, "reply", time_s, operation=request, name=kind, value=short(value), ok=ok)
-            if operation is not None:
-                self._latest_event[operation.id] = self.events[-1]
-                if ok:
-                    self.history.ok(operation, value, time_s=time_s)
-                else:
-                    self.history.fail(operation, str(value), time_s=time_s)
-        for data in outcome.told.delivered:
-            self._add(name, "deliver", time_s, value=unpack(data, rules.clients.judge.classes))
-        if outcome.failed is not None:
-            self._add(name, "node_failed", time_s, callback=outcome.failed.callback, error=str(outcome.failed.error),
-                      line=0, text="")  # fmt: skip
+    def _request(self, name: str, request: int) -> Event:
+        ask, event = self._planned(request), super()._request(name, request)
+        argument = {"node": name, "args": list(ask.args), "named": True}
+        self._open[request] = self.history.invoke(ask.client, ask.kind, None, argument, time_s=self.now_s)
+        self._latest_event[self._open[request].id] = event
+        return event
+
+    def _reply(self, name: str, request: int, ok: bool, data: bytes) -> Event:
+        event = super()._reply(name, request, ok, data)
+        if (operation := self._open.pop(request, None)) is not None:
+            self._latest_event[operation.id] = event
+            if ok:
+                self.history.ok(operation, self._value(data), time_s=self.now_s)
+            else:
+                self.history.fail(operation, str(self._value(data)), time_s=self.now_s)
+        return event
+
+    def _deliver(self, name: str, data: bytes) -> Event:
+        event = super()._deliver(name, data)
+        self._delivered.append(Delivery(name, event.data["value"], self.now_s, event))
+        return event
+
+    def _operation_of(self, request: int) -> tuple[int, str]:
+        return (request, self._before[request][1]) if request in self._before else super()._operation_of(request)
 
     def sentence(self) -> str:
         """Return the description of the violation that the game's steps so far have caused, or "" if there is none."""
@@ -185,7 +128,7 @@ class GameJournal:
                 last = {event.node: event for event in self.events}
                 return now.wrong, [last[name] for name in game.guilty() if name in last]
             case "waits":
-                return now.wrong, [self._latest_event[operation.id] for operation in self._open.values()]
+                return now.wrong, [event for one in self._open.values() if (event := self._event_of(one))]
         return now.wrong, self.latest[-1:]
 
     def _event_of(self, fact: Any) -> Event | None:

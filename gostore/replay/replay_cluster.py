@@ -33,6 +33,7 @@ from gostore.protocol.message_labels import label_of, text_of
 from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write
 from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.values import unpack
+from gostore.recordings import recorder
 from gostore.recordings.checkpoints import ModuleVariables, restore_app
 from gostore.recordings.clock_constants import with_recorded_constants
 from gostore.recordings.memory_input_log import MemoryInputLog
@@ -388,27 +389,27 @@ class RecordedCluster(SimProtocolCluster):
                 return  # a failed process takes a moment to exit, and may still have logged this
             raise self._end(f"{name} has ended")
         match step.kind:
-            case 1:  # MESSAGE
+            case recorder.MESSAGE:
                 sent = self._message(name, *fields)
                 if sent.data != fields[2]:  # a modified class has sent another message
                     self._replayed[-1] = self._replayed[-1]._replace(what=(*fields[:2], sent.data))
                 self._post(name, driver.on_message, fields[0], fields[1], sent.stamp, self.sim.now - sent.sent_s,
                            sent.label, sent.data)  # fmt: skip
-            case 2:  # TIMER
+            case recorder.TIMER:
                 timers = {key: timer for timer, _ in driver.timers_left() for key in keys_of_timer(timer)}
                 if fields[0] not in timers:
                     raise self._end(f"{name} has no timer {timer_of(fields[0])!r}")
                 if (name, fields[0]) in self._postponed:
                     raise self._end(f"the timer {timer_of(fields[0])!r} of {name} is not due yet")
                 self._post(name, driver.fire, timers[fields[0]])
-            case 3:  # REQUEST
+            case recorder.REQUEST:
                 _, request_index, kind, args = fields
                 operation = self._operations[request_index].id if request_index in self._operations else -1
                 # renumber, because each recorded node numbered its requests separately
                 self._last_request = number = self._last_request + 1
                 self._open[number] = name, request_index
                 self._post(name, driver.on_request, number, operation, kind, tuple(unpack(args)))
-            case 4:  # SAVED
+            case recorder.SAVED:
                 if driver.saving is None:
                     raise self._end(f"{name} saves nothing")
                 self._disks[name], driver.saving = driver.saving, None
@@ -419,11 +420,11 @@ class RecordedCluster(SimProtocolCluster):
     def _replay_rare_step(self, step: RecordedStep, driver: Driver) -> None:
         name, what = step.node, step.what
         match step.kind:
-            case 5:  # MET
+            case recorder.MET:
                 self._post(name, driver.meet, tuple(what[0]))
-            case 6:  # REFUSED
+            case recorder.REFUSED:
                 self._post(name, self.refusing[name], what[0])
-            case 9:  # ENDED
+            case recorder.ENDED:
                 raise self._end(f"the notes of {name} end here: {what[0]}")
             case _:
                 raise BadRequest(f"the recording has a step of kind {step.kind}, which this release does not know")

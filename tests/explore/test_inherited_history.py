@@ -166,14 +166,20 @@ def test_a_reply_on_its_way_to_the_client_precedes_the_search():
 
 
 def test_a_moment_of_a_recording_includes_the_replies_on_their_way():
+    class Cell:
+        value = 0
+
+        def on_request(self, request):
+            self.value = request.args[0] if request.args else self.value
+            return self.value
+
     async def write_twice():
-        await cluster.faults.isolate("n2")
         await asyncio.gather(cluster.ask("n1", "write", 1), cluster.ask("n1", "write", 2))
 
-    with gs.simulate(2, protocol=Register, latency=0.1) as cluster:
+    with gs.simulate(2, protocol=Cell) as cluster:
         cluster.run(write_twice())
-        replay = gs.replay(cluster.recording_sync(), Register)
-    moment = replay.at(replay.step - 1)  # the first write is saved, the second is not
+        replay = gs.replay(cluster.recording_sync(), Cell)
+    moment = replay.at(replay.step - 1)  # the second request arrives before the first reply does
     assert len(moment.cluster.replies_in_flight()) == 1
     assert not any(operation.finished for operation in moment.cluster.history)
-    assert explore_stale_read(moment).outcome == "violated"
+    assert gs.explore(Cell, 2, ask={"n2": ["read"]}, check="register", initial=0, start=moment).outcome == "violated"

@@ -5,25 +5,25 @@ The diagram can then show one continuous run: the original events, the steps of 
 
 from __future__ import annotations
 
+from collections import defaultdict, deque
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.predicates import Invariants
 from gostore.core.events import Event
 from gostore.explore.diagnosis.model_states import ModelStates
-from gostore.explore.model.clients import REQUESTS_MAX
-from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
-from gostore.explore.model.transitions import Outcome
+from gostore.explore.diagnosis.step_events import StepEvents
+from gostore.explore.inherited_history import inherited_requests
+from gostore.explore.model.global_state import GlobalState, Rules
 from gostore.explore.search.state_checker import guilty_nodes
 from gostore.explore.search.subsumption_search import Failure
+from gostore.explore.walk import Walk
 from gostore.lazy_views import load_view
-from gostore.protocol.driver import fields_received, fields_sent
 from gostore.protocol.message_labels import content_of
 from gostore.protocol.node import Deliver, Reply, Send
-from gostore.protocol.values import short, unpack
+from gostore.protocol.values import short
 from gostore.recordings.recorder import TIMER, key_of_timer
 from gostore.recordings.recording import RecordedStep
 from gostore.testbed.state_history import StateHistory
-from gostore.trace.export import TESTBED
 
 if TYPE_CHECKING:
     from gostore.sim.protocol_cluster import SimProtocolCluster
@@ -32,7 +32,7 @@ STEP_S: Final = 0.001
 """The artificial time between two steps in the journal. The search itself knows only their order."""
 
 
-class JournalContinuation:
+class JournalContinuation(StepEvents):
     """A counterexample as log events that continue the simulation from which the model checker started.
 
     ``events`` holds the events of the steps. ``about`` holds the events that together show the violation.
@@ -41,43 +41,30 @@ class JournalContinuation:
     def __init__(
         self, start: SimProtocolCluster, rules: Rules, failure: Failure, invariants: Invariants, peek: str | None
     ) -> None:
-        self.events: list[Event] = []
-        self.about: list[Event] = []
         self._earlier = list(start.events)
-        self._rules = rules
-        self._now = self._begun_s = start.sim.now
-        self._seq: dict[str, int] = {}
-        self._stamp = 0
-        self._sent: dict[str, int] = {}
-        """Maps each node to the number of the last message that it sent."""
-        self._open: list[tuple[str, str, bytes, Event]] = []
-        """The messages in flight, as (sender, receiver, content, ``send`` event)."""
-        self._before = {
-            number: (operation, start.history.operations[operation].kind)
-            for number, operation in start.open_requests().items()
-        }
-        for driver in start.drivers().values():  # a node may still answer a request whose client has given up
-            self._before |= driver.open_requests()
-        """Maps each request that the simulation left unanswered to its operation number and kind."""
-        self._read(start)
-        self._release(start)
-        world = rules.first()
+        super().__init__(rules, "the search lost it", self._earlier)
+        self.about: list[Event] = []
+        self.now_s = self._begun_s = start.sim.now
+        self._before = inherited_requests(start)
         self._earlier_states = start.events.states
         self._states = ModelStates(rules)
         self._timers: list[RecordedStep] = []
-        self._starts: list[float] = []
-        for step in failure.steps:
-            self._now += STEP_S
-            self._starts.append(self._now)
-            self._states.take(world, step, self._now)
-            self._take(world, step)
-            try:
-                world = rules.after(world, step)
-            except ViolationFound:
-                self.about = self.events[-1:]
-                return
+        self._step_starts: list[float] = []
+        walk = Walk(rules)
+        self._release(start)
+        self._find_sends(walk)
+        for step in walk.along(failure.steps):
+            self.now_s += STEP_S
+            self._step_starts.append(self.now_s)
+            self._states.take(walk.world, step, self.now_s)
+            if step.kind == "timer":
+                name = rules.nodes.names[step.node]
+                self._timers.append(RecordedStep(self.now_s, name, TIMER, (key_of_timer(step.what),), (0, [])))
+            self.take(walk.world, step, walk.encode(step))
         if failure.kind == "always":
-            self._judge(world, invariants, peek)
+            self._judge(walk.world, invariants, peek)
+        elif failure.kind in ("check", "failed"):
+            self.about = self.events[-1:]
 
     def event_of(self, step: int) -> Event | None:
         """Return the first log event of the counterexample's step number ``step`` (counted from 1), or None."""
@@ -90,23 +77,13 @@ class JournalContinuation:
         history.inputs = [step for step in history.inputs if step.time_s <= self._begun_s]
         history.advance(len(history.inputs))
         history.inputs = [*history.inputs, *self._timers]
-        history.replayed, history.step_starts, history.has_prologue = len(history.inputs), self._starts, True
+        history.replayed, history.step_starts, history.has_prologue = len(history.inputs), self._step_starts, True
         return self._states.append_to(history)
 
     def space_time(self, **options: Any) -> Any:
         """Draw the original run, followed by the counterexample, as a space-time diagram."""
         options = {"states": self.states, "violation": self.about, **options}
         return load_view("space_time", "space_time")([*self._earlier, *self.events], self.about, **options)
-
-    def _read(self, start: SimProtocolCluster) -> None:
-        arrived = {event.cause for event in start.events if event.kind in ("recv", "drop")}
-        for event in start.events:
-            self._seq[event.node] = max(self._seq.get(event.node, 0), event.seq)
-            self._stamp = max(self._stamp, event.stamp)
-            if event.kind == "send":
-                self._sent[event.node] = event.data["message"]
-                if event.id not in arrived:
-                    self._open.append((event.node, event.data["to"], event.data["content"], event))
 
     def _release(self, start: SimProtocolCluster) -> None:
         """Add the events of the actions that wait for a save, which the search counts as complete."""
@@ -118,96 +95,23 @@ class JournalContinuation:
                     case Reply():
                         self._reply(name, *action)
                     case Deliver(data):
-                        self._add(name, "deliver", value=unpack(data))
+                        self._deliver(name, data)
 
-    def _add(self, node: str, kind: str, cause: Any = None, **data: Any) -> Event:
-        seq = self._seq[node] = self._seq.get(node, 0) + 1
-        self._stamp += 1
-        event = Event(node, seq, kind, self._stamp, self._now, cause, data)
-        self.events.append(event)
-        return event
+    def _find_sends(self, walk: Walk) -> None:
+        """Find the ``send`` event of each message that is in flight when the search begins."""
+        nodes, events = self._rules.nodes, [*self._earlier, *self.events]
+        arrived = {event.cause for event in events if event.kind in ("recv", "drop")}
+        travelling = defaultdict[tuple[str, str, bytes], deque[Event]](deque)
+        for event in events:
+            if event.kind == "send" and event.id not in arrived:
+                travelling[event.node, event.data["to"], event.data["content"]].append(event)
+        for sender, numbers in enumerate(walk.sent):
+            for message in map(nodes.messages.__getitem__, numbers):
+                equal = travelling[nodes.names[sender], nodes.names[message.to], content_of(message.data)]
+                self._sends[sender].append(equal.popleft() if equal else None)
 
-    def _take(self, world: GlobalState, step: Step) -> None:
-        rules = self._rules
-        name = rules.nodes.names[step.node]
-        match step.kind:
-            case "message" | "double":
-                message = rules.nodes.messages[step.what]
-                sender, in_flight = rules.nodes.names[message.sender], self._in_flight(step)
-                if in_flight is not None and step.kind == "message":
-                    self._open.remove(in_flight)
-                number = in_flight[3].data["message"] if in_flight else 0
-                fields = fields_received(sender, number, message.label, len(message.data))
-                self._add(name, "recv", in_flight and in_flight[3].id, **fields)
-            case "request":
-                client, position = divmod(rules.clients.request(world.clients, step.what), REQUESTS_MAX)
-                ask = rules.clients.asks[client][position]
-                self._add(name, "request", operation=-1, name=ask.kind, args=[short(arg) for arg in ask.args])
-            case "timer":
-                self._timers.append(RecordedStep(self._now, name, TIMER, (key_of_timer(step.what),), (0, [])))
-            case "lose":
-                self._lose(step)
-            case "crash" | "restart" if rules.nodes.states[world.nodes[step.node]].app >= 0:
-                self._power_cut(name)
-        until, *restart = rules.effects(world, step)
-        if step.kind == "restart":
-            self._start(name)
-        self._outcome(name, until)
-        if step.cut:
-            self._power_cut(name)
-        for outcome in restart:
-            self._start(name)
-            self._outcome(name, outcome)
-
-    def _in_flight(self, step: Step) -> tuple[str, str, bytes, Event] | None:
-        """Return (sender, receiver, content, event) of the oldest in-flight copy of this step's message, or None."""
-        names, message = self._rules.nodes.names, self._rules.nodes.messages[step.what]
-        wanted = names[message.sender], names[message.to], content_of(message.data)
-        return next((entry for entry in self._open if entry[:3] == wanted), None)
-
-    def _lose(self, step: Step) -> None:
-        if (entry := self._in_flight(step)) is not None:
-            self._open.remove(entry)
-            sender, receiver, _, sent = entry
-            self._add(sender, "drop", sent.id, peer=receiver, reason="down", bytes=sent.data["bytes"])
-
-    def _asked(self, request: int) -> tuple[int, str]:
-        """Return a request's operation number in the simulation's history (-1 if the search sent it), and its kind."""
-        if request in self._before:
-            return self._before[request]
-        client, position = divmod(request, REQUESTS_MAX)
-        return -1, self._rules.clients.asks[client][position].kind
-
-    def _start(self, name: str) -> None:
-        lives = sum(event.kind == "node_started" and event.node == name for event in (*self._earlier, *self.events))
-        self._add(name, "node_started", incarnation=lives + 1)
-
-    def _power_cut(self, name: str) -> None:
-        self._add(TESTBED, "fault", fault="power_cut", arguments={"node": name})
-
-    def _send(self, name: str, to: str, label: str, data: bytes) -> None:
-        content = content_of(data)
-        self._sent[name] = self._sent.get(name, 0) + 1
-        event = self._add(name, "send", **fields_sent(to, self._sent[name], label, len(data), content))
-        self._open.append((name, to, content, event))
-
-    def _reply(self, name: str, request: int, ok: bool, data: bytes) -> None:
-        operation, kind = self._asked(request)
-        self._add(name, "reply", operation=operation, name=kind, value=short(unpack(data)), ok=ok)
-
-    def _outcome(self, name: str, outcome: Outcome) -> None:
-        for text in outcome.notes:
-            self._add(name, "note", text=text)
-        for number in outcome.sent:
-            message = self._rules.nodes.messages[number]
-            self._send(name, self._rules.nodes.names[message.to], message.label, message.data)
-        for reply in outcome.told.replies:
-            self._reply(name, *reply)
-        for data in outcome.told.delivered:
-            self._add(name, "deliver", value=unpack(data))
-        if outcome.failed is not None:
-            self._add(name, "node_failed", callback=outcome.failed.callback, error=str(outcome.failed.error), line=0,
-                      text="")  # fmt: skip
+    def _operation_of(self, request: int) -> tuple[int, str]:
+        return self._before.get(request) or (-1, self._planned(request).kind)
 
     def _judge(self, world: GlobalState, invariants: Invariants, peek: str | None) -> None:
         """Record the events that show an invariant violation in ``about``, one for each node that the violation needs.
@@ -220,6 +124,6 @@ class JournalContinuation:
             if peek is None:
                 self.about += [event for event in self.events if event.node == name][-1:]
                 continue
-            self._now += STEP_S
+            self.now_s += STEP_S
             self._add(name, "request", operation=-1, name=peek, args=[])
             self.about.append(self._add(name, "reply", operation=-1, name=peek, value=short(nodes[name]), ok=True))
