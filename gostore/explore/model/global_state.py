@@ -247,7 +247,7 @@ class Rules:
         if self._start is None or first is None:
             return [list(self.nodes.start(node).sent) for node in range(self.count)]
         sent: list[list[int]] = [[] for _ in range(self.count)]
-        for number in self._numbers_in(first):
+        for number in self.in_flight(first):
             sent[self.nodes.messages[number].sender].append(number)
         return sent
 
