@@ -250,7 +250,7 @@ def test_a_player_cuts_the_power_in_the_middle_of_a_save() -> None:
     assert words == [
         'receives "vote?" from n1',
         'sends "yes" to n1',
-        "n2 loses its power before this is saved",
+        "n2 crashes before its state is saved",
         "starts again (life 2)",
     ]
     assert (0, "message", "yes ← n2") in offered(player), "what it had sent before is under way"
