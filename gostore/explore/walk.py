@@ -104,10 +104,7 @@ class Walk:
 def encode_steps(rules: Rules, steps: Iterable[Step]) -> tuple[TokenStep, ...]:
     """Convert a sequence of steps to the form that a token stores. The last step may cause a violation."""
     walk = Walk(rules)
-    encoded = []
-    for step in walk.along(steps):
-        encoded.append(walk.encode(step))
-    return tuple(encoded)
+    return tuple(map(walk.encode, walk.along(steps)))
 
 
 def draws_by_incarnation(rules: Rules, steps: Iterable[TokenStep]) -> dict[tuple[int, int], list[int]]:
