@@ -292,7 +292,7 @@ def graded(scenario, spec):
         submitted, rest = spec.protocol["n"].protocol, spec.protocol | {"n": replace(spec.protocol["n"], protocol=None)}
     subject = ProtocolSubject(policy_source(submitted))
     try:
-        subject.explore(spec.replace(protocol=rest), worlds_max=10_000)
+        subject.explore(spec.replace(protocol=rest), max_states=10_000)
     except Inconclusive:
         raise
     except Wrong:
@@ -340,7 +340,7 @@ def is_written(nodes):
 @pytest.mark.parametrize("feature", a_third_of(feature for feature in SCENARIOS if feature != "17 nodes"))
 def test_reachability_liveness_and_the_random_mode_work_in_every_scenario(feature):
     right, wrong = (SCENARIOS[feature].specification(is_wrong) for is_wrong in (False, True))
-    assert gs.explore(right, mode="random", worlds_max=300).outcome == "inconclusive"
+    assert gs.explore(right, mode="random", max_states=300).outcome == "inconclusive"
     assert gs.replay(gs.explore(wrong, mode="random").token, wrong).outcome == "violated"
     live = right.replace(sometimes=is_written, eventually=is_written, channels="fifo")
     result = gs.explore(live)

@@ -142,7 +142,7 @@ def measure(instance: Instance) -> Measurement:
 
 def print_measurement(instance_json: str) -> None:
     """Check an :class:`Instance` in this process, and print its :class:`Measurement` as JSON."""
-    result = explore(Instance(*json.loads(instance_json)).specification(), limit_s=RUN_S_MAX, worlds_max=WORLDS_MAX)
+    result = explore(Instance(*json.loads(instance_json)).specification(), limit_s=RUN_S_MAX, max_states=WORLDS_MAX)
     if not result:
         raise SystemExit(str(result))
     print(json.dumps(Measurement(time.process_time(), peak_memory_bytes() / 2**20, result.distinct_states)))

@@ -145,7 +145,8 @@ def explore(
     result = search(spec, limit_s=limit_s, mode=mode, seed=seed)
     witness = result.witness
     if wants_json():
-        summary: dict[str, Any] = {"found": result.found, "steps": list(result.steps), "worlds": result.worlds}
+        summary: dict[str, Any] = {"found": result.found, "steps": list(result.steps), "states": result.states}
+        summary["worlds"] = result.states
         summary |= {"complete": result.complete, "token": result.token, "wall_s": round(result.wall_s, 3)}
         summary["distinct_states"] = result.distinct_states
         summary["witness"] = witness and {"steps": list(witness.steps), "token": witness.token}

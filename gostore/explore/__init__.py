@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.predicates import Invariant, Predicate
 from gostore.check.specification import DEFAULT_TIMERS, accepts_specification
+from gostore.compat.renames import renamed_keywords
 from gostore.lazy import callable_package
 
 if TYPE_CHECKING:
@@ -22,12 +23,13 @@ if TYPE_CHECKING:
 
 __all__ = ["explore"]
 
-WORLDS_MAX: Final = 3_000_000
-"""The default limit on the number of global states ("worlds") in a search. Each takes about 200 bytes."""
+MAX_STATES: Final = 3_000_000
+"""The default limit on the number of global states in a search. Each takes about 200 bytes."""
 
 LIMIT_S: Final = 45.0
 
 
+@renamed_keywords(worlds_max="max_states")
 @accepts_specification
 def explore(
     protocol: Any,
@@ -53,7 +55,7 @@ def explore(
     mode: str = "exhaustive",
     seed: int | str | None = None,
     limit_s: float = LIMIT_S,
-    worlds_max: int = WORLDS_MAX,
+    max_states: int = MAX_STATES,
 ) -> Exploration:
     """Model-check a protocol: try every interleaving of its events, and report the shortest counterexample.
 
@@ -81,7 +83,7 @@ def explore(
     ``(sender, receiver, value)``.
 
     Messages can be lost, reordered and duplicated. ``timers`` and ``crashes`` bound the number of timer expiries and
-    power failures, summed over all nodes; executions with fewer are tried first. ``others`` and ``channels`` have the
+    crashes, summed over all nodes; executions with fewer are tried first. ``others`` and ``channels`` have the
     same meaning as for :func:`gostore.simulate`.
 
     ``symmetric`` names interchangeable nodes: a role, a list of nodes, or a list of several such groups. The search
@@ -100,16 +102,17 @@ def explore(
     ``gs.replay("run.gsrec", Turn).at(40)``. The search starts from that state and does not modify it. Its
     counterexamples have steps, but no replay token.
 
-    The search stops after ``limit_s`` seconds or ``worlds_max`` global states, or when you interrupt it. The result is
-    then inconclusive, as it is if no property was given or evaluated. Raises :class:`ConfigError` or
-    :class:`BadRequest` for invalid arguments, and :class:`PolicyError` if the class holds a value that cannot be copied
-    or compared.
+    The search stops after ``limit_s`` seconds or ``max_states`` global states, or when you interrupt it. The result is
+    then inconclusive, as it is if no property was given or evaluated, or if the search has left out anything else
+    within its bounds, such as the values of a stored random float; ``result.checked.approximations`` lists these.
+    Raises :class:`ConfigError` or :class:`BadRequest` for invalid arguments, and :class:`PolicyError` if the class
+    holds a value that cannot be copied or compared.
     """
     from gostore.explore.run import search
 
     return search(
         protocol, nodes, others=others, channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
-        initial=initial, kinds=kinds, always=always, peek=peek, start=start, limit_s=limit_s, worlds_max=worlds_max,
+        initial=initial, kinds=kinds, always=always, peek=peek, start=start, limit_s=limit_s, max_states=max_states,
         symmetric=symmetric, sometimes=sometimes, eventually=eventually, partition=partition, prune=prune, mode=mode,
         seed=seed, consistency=consistency,
     )  # fmt: skip

@@ -136,7 +136,7 @@ class Token:
                 tuple(PlannedRequest(a, b, c, tuple(unpack_embedded(args))) for a, b, c, args in client)
                 for client in asks
             )
-            parsed_steps = tuple(
+            parsed_steps: tuple[Any, ...] = tuple(
                 (str(step), int(node), at, int(cut), *map(int, draws)) for step, node, at, cut, *draws in steps
             )
             properties = TokenProperties.from_wire(dict(*more))
@@ -155,7 +155,7 @@ def hash_of(program: Runnable) -> str:
     return hashlib.sha256(program.source.source.encode()).hexdigest()[:16]
 
 
-def budget_of(steps: Iterable[TokenStep]) -> Budget:
+def budget_of(steps: Iterable[TokenStep | Step]) -> Budget:
     """Return the budget of timers, crashes and duplicates that is sufficient for these steps."""
     steps = list(steps)
     kinds = [step[0] for step in steps]

@@ -7,27 +7,29 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
+from gostore.explore.model.transitions import CallbackLimitReached
 from gostore.explore.progress import SearchProgress
-from gostore.explore.report import INTERRUPTED
+from gostore.explore.search.selection import AnySearch
+from gostore.explore.symmetry.renaming import OutOfTime
 from gostore.usercode.runtime.resource_limits import MEMORY_BYTES_MAX, data_bytes, lift
 
-TIME_IS_OVER: Final = "the time is over"
+INTERRUPTED: Final = "the search was interrupted"
 
-MEMORY_LOOK_S: Final = 0.1
-"""The interval between two measurements of the memory in use."""
+CALLBACKS_EACH: Final = 10
+"""The number of callback executions allowed per state of ``max_states``. Typical searches need one or two.
 
+A protocol that keeps creating new messages has thousands in flight, and would be run on each in every state.
+"""
+CALLBACKS_MIN: Final = 10_000
 
-def taken_bytes(memory: int) -> int:
-    """Return the bytes that a search has allocated, given the process's ``memory`` use before it started."""
-    return (data_bytes() or 0) - memory
+LOOK_STATES: Final = 1_000
+"""The maximum number of states searched between two checks of the time and memory limits."""
 
+LOOK_S: Final = 0.1
+"""The target interval between two checks of the limits when states are slow to compute: a callback may take seconds."""
 
-def too_large(taken: int) -> str:
-    """Return the message for a search that ran out of memory after allocating ``taken`` bytes.
-
-    A search has the same memory limit as a node's callbacks (``MEMORY_BYTES_MAX``), or less if less is free.
-    """
-    return f"it takes more than {min(taken, MEMORY_BYTES_MAX) / (1 << 30):.2g} GiB"
+SMALL_BYTES: Final = 1 << 26
+"""If the search has allocated less memory than this, a ``MemoryError`` in a callback is blamed on the protocol."""
 
 
 class _LimitReached(Exception):
@@ -35,17 +37,21 @@ class _LimitReached(Exception):
 
 
 class SearchLimits:
-    """Counts the states of a search, shows its progress, and ends it at ``end_s`` or after ``worlds_max`` states.
+    """Counts the states of a search, shows its progress, and ends it at ``end_s`` or after ``max_states`` states.
 
-    ``stopped`` is the reason why the search was ended, or "".
+    ``limit_s`` is the user's argument from which ``end_s`` follows. ``stopped`` is the reason why the search was ended,
+    or "".
     """
 
-    def __init__(self, end_s: float, worlds_max: int) -> None:
-        self.end_s, self.worlds_max = end_s, worlds_max
-        self.worlds = 0
+    def __init__(self, end_s: float, max_states: int, limit_s: float | None = None) -> None:
+        self.end_s, self.max_states = end_s, max_states
+        self.callbacks_max = max(CALLBACKS_EACH * max_states, CALLBACKS_MIN)
+        self.states = 0
         self.stopped = ""
+        self._time_limit = "its time limit" if limit_s is None else f"limit_s={limit_s:g}"
         self._memory = data_bytes() or 0
         self._looked_s = time.monotonic()
+        self._look_states = 1
         self._progress = SearchProgress()
 
     @contextmanager
@@ -55,24 +61,62 @@ class SearchLimits:
             yield
         except _LimitReached as reached:
             self.stopped = str(reached)
+        except OutOfTime:
+            self.stopped = f"the search reached {self._time_limit}"
+        except CallbackLimitReached:
+            self.stopped = (
+                f"the search reached its limit of {self.callbacks_max:,} callback executions; raise max_states"
+            )
         except KeyboardInterrupt:
             self.stopped = INTERRUPTED
         except MemoryError:
             lift()
-            self.stopped = too_large(taken_bytes(self._memory))
+            # A search has the same memory limit as a node's callbacks, or less if less is free.
+            gibibytes = min(self._taken_bytes(), MEMORY_BYTES_MAX) / (1 << 30)
+            self.stopped = f"the search reached its memory limit of {gibibytes:.2g} GiB"
         finally:
             self._progress.clear()
 
-    def count(self, worlds: int = 1) -> None:
+    def count(self, states: int = 1) -> None:
         """Add visited states. If that exceeds a limit, end the block of :meth:`applied`."""
-        self.worlds += worlds
-        if self.worlds >= self.worlds_max:
-            raise _LimitReached(f"there are more than {self.worlds_max:,} worlds")
-        now_s = time.monotonic()
-        if now_s > self.end_s:
-            raise _LimitReached(TIME_IS_OVER)
-        if now_s > self._looked_s + MEMORY_LOOK_S:
-            self._looked_s = now_s
-            self._progress.update(None, self.worlds, self.end_s)
-            if (taken := taken_bytes(self._memory)) > MEMORY_BYTES_MAX:
-                raise _LimitReached(too_large(taken))
+        self.states += states
+        self.check_states(self.states)
+        if time.monotonic() > min(self.end_s, self._looked_s + LOOK_S):
+            self.check_resources()
+
+    def check_states(self, states: int) -> None:
+        """End the block of :meth:`applied` if so many ``states`` reach their limit."""
+        if states >= self.max_states:
+            raise _LimitReached(f"the search reached max_states={self.max_states:_}")
+
+    def check_resources(self, search: AnySearch | None = None) -> None:
+        """End the block of :meth:`applied` if time or memory has run out. Otherwise, show the progress."""
+        self._looked_s = time.monotonic()
+        if self._looked_s > self.end_s:
+            raise OutOfTime
+        if self._taken_bytes() > MEMORY_BYTES_MAX:
+            raise MemoryError
+        self._progress.update(search, self.states, self.end_s)
+
+    def advance(self, search: AnySearch, end: int) -> None:
+        """Advance ``search`` until it has ``end`` states or ends, within the limits on time and memory."""
+        while search.worlds < end and not search.complete and search.failure is None:
+            before, began_s = search.worlds, time.monotonic()
+            search.advance(min(self._look_states, end - before))
+            self.states += search.worlds - before
+            speed_up = min(2.0, LOOK_S / max(time.monotonic() - began_s, 1e-9))
+            self._look_states = min(LOOK_STATES, max(1, int(self._look_states * speed_up)))
+            if self._has_starved(search):
+                raise MemoryError
+            if search.failure is None and not search.complete:
+                self.check_resources(search)
+
+    def _has_starved(self, search: AnySearch) -> bool:
+        """Return whether a callback raised ``MemoryError`` because the search itself had used up the memory."""
+        failure = search.failure
+        if failure is None or failure.kind != "failed" or "MemoryError" not in failure.what:
+            return False
+        return self._taken_bytes() > SMALL_BYTES
+
+    def _taken_bytes(self) -> int:
+        return (data_bytes() or 0) - self._memory

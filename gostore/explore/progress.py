@@ -9,7 +9,7 @@ from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import Search
 from gostore.system.progress_line import StatusLine, is_interactive
 
-WATCHED_WORLDS: Final = 50_000
+WATCHED_STATES: Final = 50_000
 """The number of states after which a search starts to show its progress.
 
 This threshold is not a time, so that a saved notebook looks the same on every machine.
@@ -29,15 +29,15 @@ class SearchProgress(StatusLine):
         super().__init__()
         self._began_s = time.process_time()
 
-    def update(self, search: Search | ReferenceSearch | None, worlds: int, end_s: float) -> None:
-        """Show the state of the running ``search``. ``worlds`` counts all searches, which stop at ``end_s``."""
-        if (worlds < WATCHED_WORLDS and time.process_time() - self._began_s < WATCHED_S) or not is_interactive():
+    def update(self, search: Search | ReferenceSearch | None, states: int, end_s: float) -> None:
+        """Show the state of the running ``search``. ``states`` counts all searches, which stop at ``end_s``."""
+        if (states < WATCHED_STATES and time.process_time() - self._began_s < WATCHED_S) or not is_interactive():
             return
-        facts = [f"{worlds:,} worlds so far"]
+        facts = [f"{states:,} states explored"]
         if search is not None:
             facts.append(f"{search.queued:,} queued")
         if search is not None and search.level:
-            facts.append(f"timers and faults used: {search.level}")
+            facts.append(f"now searching executions with {search.level} timeouts or crashes")
         if (left_s := end_s - time.monotonic()) < SHOWN_LIMIT_S_MAX:
             facts.append(f"at most {max(left_s, 0):,.0f} s more")
         self.show(", ".join(facts))

@@ -1,4 +1,4 @@
-"""Checks each kind of property of a specification with a search of its own, and merges the results.
+"""Checks each kind of property of a specification with a search of its own.
 
 Safety comes first, because its violations are the most specific. ``sometimes`` is the search for a violation of the
 invariant "the predicate is false". ``eventually`` is checked by :mod:`gostore.explore.liveness`.
@@ -7,85 +7,60 @@ invariant "the predicate is false". ``eventually`` is checked by :mod:`gostore.e
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 from gostore.check.initial_value import FROM_HISTORY
-from gostore.check.predicates import Predicate, name_of, satisfies, subject_of
-from gostore.check.specification import Specification
-from gostore.core.plural import plural
-from gostore.core.verdict import CheckCoverage
-from gostore.explore.limits import SearchLimits
+from gostore.check.predicates import Predicate, functions_in, name_of, satisfies, subject_of
+from gostore.explore.confirmation import confirm, confirm_witness
+from gostore.explore.findings import FailureKind, Findings, Violation
+from gostore.explore.limits import INTERRUPTED, SearchLimits
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.liveness.stop_states import LivenessSearch
+from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Budget
 from gostore.explore.model.network import Network
 from gostore.explore.model.observations import Observations
-from gostore.explore.report import INTERRUPTED, SearchReport
-from gostore.explore.result import Exploration
 from gostore.explore.search_config import Setup
-from gostore.explore.token_properties import TokenProperties
-from gostore.explore.vacuity import NO_EXCEPTION
-from gostore.explore.witness import Witness
+from gostore.explore.vacuity import NO_EXCEPTION, PRUNED_START
 
 TIME_SHARE: Final = 2 / 3
 """The share of the remaining time that a search may use while other properties wait for theirs."""
 
-SafetySearch = Callable[[Setup, float], Exploration]
-"""Searches exhaustively for a violation of the check and the invariant of a configuration, until a deadline."""
+SafetySearch = Callable[[Setup, SearchLimits], Findings]
+"""Searches exhaustively for a violation of the check and the invariants of a configuration."""
+
+NewLimits = Callable[[], SearchLimits]
+"""Returns limits that have counted nothing yet, for each attempt of a search; see :meth:`Setup.settled`."""
 
 
-def check_properties(config: Setup, search: SafetySearch, end_s: float, worlds_max: int) -> Exploration:
-    """Check all properties of ``config`` exhaustively. The searches share the time until ``end_s``."""
+def check_properties(
+    config: Setup, search: SafetySearch, end_s: float, limits_until: Callable[[float], SearchLimits]
+) -> Iterator[Findings]:
+    """Check the properties of ``config`` exhaustively, up to the first violation. They share the time to ``end_s``."""
     spec = config.spec
-    parts: list[Callable[[float], Exploration]] = []
+    parts: list[Callable[[NewLimits], Findings]] = []
     of_nodes = [function for function in spec.invariants if function not in spec.message_invariants]
     if spec.check is not None or of_nodes or not spec.has_property:
         safety = replace(config, spec=spec.replace(always=of_nodes)) if spec.message_invariants else config
-        parts.append(lambda end_s: _as_violation_of(config, search(safety, end_s)))
+        parts.append(partial(_check_safety, config, safety, search))
     if spec.message_invariants:  # their search has steps that lose messages, after which a request may wait for ever
-        in_flight = _without_check(config, always=spec.message_invariants)
-        parts.append(lambda end_s: _as_violation_of(config, search(in_flight, end_s)))
-    if spec.sometimes is not None:
-        parts.append(lambda end_s: _check_reachability(config, search, end_s))
-    if spec.eventually is not None:
-        parts.append(lambda end_s: _check_liveness(config, end_s, worlds_max))
-    results: list[Exploration] = []
+        parts.append(partial(_check_safety, config, _without_check(config, always=spec.message_invariants), search))
+    parts += [partial(_check_reachability, config, search, predicate) for predicate in functions_in(spec.sometimes)]
+    parts += [partial(_check_liveness, config, predicate) for predicate in functions_in(spec.eventually)]
     for part in parts:
         now_s = time.monotonic()
-        results.append(part(end_s if part is parts[-1] else now_s + (end_s - now_s) * TIME_SHARE))
-        if results[-1].found is not None or results[-1].stopped == INTERRUPTED:
-            break
-    return _merged(results, spec)
+        findings = part(partial(limits_until, end_s if part is parts[-1] else now_s + (end_s - now_s) * TIME_SHARE))
+        yield findings
+        if findings.violation is not None or findings.stopped == INTERRUPTED:
+            return
 
 
-def _merged(results: Sequence[Exploration], spec: Specification) -> Exploration:
-    """Merge the results for several properties. Only the last can be a violation, which then is the result."""
-    if len(results) == 1:
-        results[0].spec = spec
-        return results[0]
-    is_violated = results[-1].found is not None
-    merged = results[-1 if is_violated else 0]
-    merged.spec, merged.worlds = spec, sum(result.worlds for result in results)
-    merged.distinct_states = max(result.distinct_states for result in results)
-    merged.witness = next((result.witness for result in results if result.witness is not None), None)
-    records = [merged.checked, *(result.checked for result in results)]
-    bounds = {name: value for record in reversed(records) for name, value in record.bounds.items()}
-    if any(record.bounds.get("duplicates") == 1 for record in records):  # the verdict has the narrower bound
-        bounds["duplicates"] = 1
-    seen = {name: value for record in reversed(records) for name, value in record.seen.items()}
-    properties = tuple(dict.fromkeys(name for record in records for name in record.properties))
-    merged.checked = CheckCoverage(properties, bounds, seen | {"states": merged.worlds})
-    if not is_violated:
-        searches = [result for result in results if result.witness is None]
-        merged.complete = all(result.complete for result in searches)
-        merged.sentence = " ".join(result.sentence for result in results)
-        merged.reason = "; ".join(dict.fromkeys(result.reason for result in results if result.reason))
-        merged.vacuous = "; ".join(result.vacuous for result in results if result.vacuous)
-        gaps = [result.stopped for result in results if result.reason]
-        merged.stopped = gaps[-1] if gaps and (all(gaps) or gaps[-1] == INTERRUPTED) else ""
-    return merged
+def with_predicate(config: Setup, argument: str, predicate: Predicate) -> Setup:
+    """Return ``config`` with ``predicate`` as its only function for ``sometimes`` or ``eventually``."""
+    return replace(config, spec=config.spec.replace(**{argument: predicate}))
 
 
 class WatchedPredicate:
@@ -101,22 +76,12 @@ class WatchedPredicate:
         return result
 
     def hint(self, config: Setup) -> str:
-        """Return a sentence, after a space, about a likely mistake that keeps the predicate false; or ""."""
+        """Return a sentence about a likely mistake that keeps the predicate false, or ""."""
         if config.peek is not None and not config.observed.peek_answered:
-            return f" No node ever answered peek={config.peek!r} with a value."
+            return f"No node ever answered peek={config.peek!r} with a value."
         if self._is_always_none:
-            return " It only ever returned None: unlike an invariant, it must return True if its condition holds."
+            return "It only ever returned None: unlike an invariant, it must return True if its condition holds."
         return ""
-
-
-def negation_of(config: Setup, predicate: Predicate) -> Setup:
-    """Return the configuration whose only property is the invariant that ``predicate`` is false."""
-
-    def is_false(nodes: Mapping[str, Any]) -> str | None:
-        return "it is true" if satisfies("sometimes", predicate, nodes, config.names) else None
-
-    is_false.__name__ = name_of(predicate)
-    return _without_check(config, always=is_false)
 
 
 def _without_check(config: Setup, **fields: Any) -> Setup:
@@ -125,95 +90,88 @@ def _without_check(config: Setup, **fields: Any) -> Setup:
     return replace(config, check=None, spec=spec, observed=Observations())
 
 
-def witness_of(config: Setup, refutation: Exploration) -> Witness:
-    """Convert a violation of the invariant of :func:`negation_of` into the witness for ``config``."""
-    token, spec = refutation.counterexample, config.spec
-    assert token is not None
-    assert spec.sometimes is not None
-    check = config.check if isinstance(config.check, str) else None
-    token = replace(token, what="", kind="sometimes", check=check, properties=TokenProperties.of(spec))
-    when = f"after {plural(len(token.steps), 'step')}" if token.steps else "in the initial state"
-    sentence = f"Reached: {subject_of('sometimes', spec.sometimes)} is true {when}."
-    return Witness(sentence, refutation.steps, token, config, refutation.continued)
+def _check_safety(config: Setup, searched: Setup, search: SafetySearch, limits: NewLimits) -> Findings:
+    return confirm(config, searched.settled(lambda: search(searched, limits())))
 
 
-def _check_reachability(config: Setup, search: SafetySearch, end_s: float) -> Exploration:
-    assert config.spec.sometimes is not None
-    predicate = WatchedPredicate("sometimes", config.spec.sometimes)
-    negation = negation_of(config, predicate)
-    result = search(negation, end_s)
-    result._setup = config
-    if (token := result.counterexample) is not None and token.kind != "always":
-        return _as_violation_of(config, result)
-    checked = replace(result.checked, properties=(predicate.__name__,))
-    if token is not None:
-        witness = witness_of(config, result)
-        return Exploration(
-            None, (), result.worlds, False, witness.sentence, checked=checked, witness=witness, _setup=config,
-            distinct_states=result.distinct_states,
-            _budget=Budget(config.spec.timer_budget, config.spec.crashes),
-        )  # fmt: skip
+def _check_reachability(config: Setup, search: SafetySearch, function: Predicate, limits: NewLimits) -> Findings:
+    config, predicate = with_predicate(config, "sometimes", function), WatchedPredicate("sometimes", function)
+
+    def is_false(nodes: Mapping[str, Any]) -> str | None:
+        return "it is true" if satisfies("sometimes", predicate, nodes, config.names) else None
+
+    negation = _without_check(config, always=is_false)
+    searched = negation.settled(lambda: search(negation, limits()))
+    findings = replace(searched, properties=(predicate.__name__,), approximations=(), unanswered="")
+    if findings.counterexample is not None:
+        rules, failure = findings.counterexample
+        if failure.kind != "always":
+            return confirm(config, findings)
+        return confirm_witness(config, replace(findings, counterexample=None), rules, failure)
     unreached = f"{predicate.subject} is true in no state"
-    result.checked, result.never = checked, ""
-    if not result.complete:
-        result.vacuous = f"{unreached} that was searched"
-        result.reason, result.sentence = (
-            f"{result.stopped}; {result.vacuous}",
-            f"So far, {unreached}. {result.sentence}",
-        )
-    elif doubt := _failed_peek(negation) or result._doubt:
-        result.vacuous = result.reason = f"{unreached}, but {doubt}"
-        result.sentence = f"Inconclusive: {result.reason}. Searched: {result._scope}."
-    else:
-        result.found, result.reason, result.vacuous = f"{unreached} within the bounds", "", ""
-        result.sentence = f"{result.found}: {result._scope}.{predicate.hint(negation)}"
-    return result
+    if findings.stopped:
+        findings = findings.cut_off(findings.stopped, "witness")
+        return findings.with_approximation(Cause.VACUOUS, f"{unreached} that was searched")
+    # A scenario that puts no invariant to the test still shows that a state is unreachable.
+    doubts = [
+        entry for entry in searched.approximations if entry.cause is not Cause.VACUOUS or entry.text == PRUNED_START
+    ]
+    for cause, text in doubts:
+        findings = findings.with_approximation(cause, f"{unreached}, but {text}")
+    if doubts:
+        return findings
+    text, hint = f"{unreached} within the bounds", predicate.hint(negation)
+    return replace(findings, violation=Violation(FailureKind.UNREACHABLE, predicate.__name__, text, hint=hint))
 
 
-def _failed_peek(config: Setup) -> str:
-    error = config.observed.peek_error
-    return f"peek={config.peek!r} raises an exception ({error})" if error else ""
+def _check_liveness(config: Setup, function: Predicate, limits: NewLimits) -> Findings:
+    config = with_predicate(config, "eventually", function)
+    predicate, derived = WatchedPredicate("eventually", function), _without_check(config, always=None)
+    findings = confirm(config, derived.settled(lambda: _search_liveness(derived, predicate, limits())))
+    if findings.violation is None or findings.violation.kind is not FailureKind.LIVENESS:
+        return findings
+    return replace(findings, violation=findings.violation._replace(hint=predicate.hint(derived)))
 
 
-def _as_violation_of(config: Setup, result: Exploration) -> Exploration:
-    """Make a counterexample of a derived configuration one of ``config``, so that its token has all properties."""
-    stored: dict[str, Any] = {"properties": TokenProperties.of(config.spec)}
-    stored["check"] = config.check if isinstance(config.check, str) else None
-    result._token = result._token and replace(result._token, **stored)
-    result._later = result._later and replace(result._later, **stored)
-    result._setup = config
-    return result
-
-
-def _check_liveness(config: Setup, end_s: float, worlds_max: int) -> Exploration:
-    assert config.spec.eventually is not None
-    predicate = WatchedPredicate("eventually", config.spec.eventually)
-    derived = _without_check(config, always=None)
-    result = derived.settled(lambda: _search_liveness(derived, predicate, SearchLimits(end_s, worlds_max)))
-    return _as_violation_of(config, result)
-
-
-def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchLimits) -> Exploration:
-    budget, searches = Budget(config.spec.timer_budget, config.spec.crashes), list[LivenessSearch]()
-    found = None
+def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchLimits) -> Findings:
+    rules = config.rules(Network.of(config.channels), Budget(config.spec.timer_budget, config.spec.crashes))
+    search, found = LivenessSearch(FairModel(rules, predicate), predicate.subject, limits), None
     with limits.applied():
-        rules = config.rules(Network.of(config.channels), budget)
-        searches.append(LivenessSearch(FairModel(rules, predicate), predicate.subject, limits))
-        found = searches[-1].run()
-    report = SearchReport(config, budget, [one for search in searches for one in search.searches], limits.worlds)
-    peek_error = _failed_peek(config)
-    if found is not None and not (peek_error and found[1].kind == "eventually"):
-        result = report.violation(*found)
-        result.sentence += f".{hint}" if found[1].kind == "eventually" and (hint := predicate.hint(config)) else ""
-        return result
-    undecided = peek_error or next((search.undecided for search in searches if search.undecided), "")
-    undecided = undecided or ("" if limits.stopped else config.observed.approximations.text())
-    if not undecided and not limits.stopped and not any(search.is_tested for search in searches):
-        undecided = (
-            "it is true in every state within the bounds, so nothing was tested; allow more timers, or use always="
-        )
-    if not undecided and limits.stopped and not (searches and searches[0].has_passed_start):
-        undecided = f"not even the executions without faults were finished when {limits.stopped}"
-    networks = {search.covered for search in searches}
-    network = "once" if "once" in networks else next(iter(networks), "")
-    return report.liveness(predicate.subject, (predicate.__name__, NO_EXCEPTION), network, undecided, limits.stopped)
+        found = search.run()
+    findings = Findings(
+        (predicate.__name__, NO_EXCEPTION),
+        limits.states,
+        seen={"completed_requests": len(config.observed.completed)},
+        uses_timers=rules.nodes.has_timers,
+        approximations=tuple(config.observed.approximations),
+    )
+    if found is not None:  # a reply that is missing because of an exception says nothing about the predicate
+        is_void = found[1].kind == "eventually" and config.observed.peek_error
+        return findings if is_void else replace(findings, counterexample=found)
+    if config.spec.symmetric_groups:
+        findings = findings.with_remark("Symmetry was not used for eventually.")
+    if undecided := _why_undecided(search, limits.stopped):
+        findings = findings.with_approximation(Cause.UNDECIDED, describe_undecided(predicate, undecided))
+    if undecided or limits.stopped:
+        level = max((one.level for one in search.searches), default=0)
+        findings = replace(findings, seen={**findings.seen, "complete_fault_levels": level})
+        is_cut_off = limits.stopped == INTERRUPTED or not undecided
+        return findings.cut_off(limits.stopped) if is_cut_off else findings
+    remark = f"Once faults stop, {predicate.subject} becomes true in every fair execution."
+    return replace(findings, covered=Network(search.covered)).with_remark("" if findings.approximations else remark)
+
+
+def describe_undecided(goal: Predicate, cause: str) -> str:
+    """Return the approximation for a predicate of ``eventually`` that was neither proved nor refuted."""
+    name = "" if name_of(goal) == "<lambda>" else f" {name_of(goal)}"
+    return f"the liveness property{name} could not be decided: {cause}"
+
+
+def _why_undecided(search: LivenessSearch, stopped: str) -> str:
+    if search.undecided:
+        return search.undecided
+    if stopped:
+        return "" if search.has_passed_start else f"not even the executions without faults were finished when {stopped}"
+    if search.is_tested:
+        return ""
+    return "it is true in every state within the bounds, so nothing was tested; allow more timers, or use always="

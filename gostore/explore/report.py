@@ -1,259 +1,191 @@
-"""Builds the result of a search: its outcome, what it has covered, and the sentence that reports both."""
+"""Builds the result of :func:`gostore.explore` from the findings of its searches: the outcome, and its sentence."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from gostore.check.api import check as judged_history
-from gostore.check.predicates import name_of, subject_of, violated_invariant
-from gostore.core.errors import PolicyError
+from gostore.check.predicates import functions_in, name_of, subject_of
+from gostore.check.specification import Specification
 from gostore.core.plural import plural
-from gostore.core.verdict import VIOLATED, CheckCoverage
-from gostore.explore.counterexample_token import Token
-from gostore.explore.diagnosis.step_text import describe_first_draws, describe_steps
-from gostore.explore.diagnosis.trace_events import JournalContinuation
-from gostore.explore.inherited_history import history_after
-from gostore.explore.model.global_state import Budget, Rules
-from gostore.explore.model.monitors import DeliveryMonitor, RequestMonitor
+from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, consistency_term, verdict_line
+from gostore.explore.findings import FailureKind, Findings, Violation
+from gostore.explore.limits import INTERRUPTED
+from gostore.explore.model.approximations import Approximations, Cause, derive_outcome
+from gostore.explore.model.global_state import Budget
+from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.result import Exploration
-from gostore.explore.search.reference import ReferenceSearch
-from gostore.explore.search.state_checker import SymmetryReduction
-from gostore.explore.search.subsumption_search import Failure, Search
-from gostore.explore.search.unbounded_state import growing_attribute
 from gostore.explore.search_config import Setup
-from gostore.explore.vacuity import NO_EXCEPTION, SearchCoverage
-from gostore.explore.witness import Witness
-from gostore.usercode.runtime.resource_limits import lift
-
-DOUBLES: Final = 1
-"""The number of duplicates allowed in the ``once`` network. The ``growing`` network allows any number."""
-
-INTERRUPTED: Final = "it was interrupted"
 
 RANDOM_ADVICE: Final = 'To look for deeper bugs, try mode="random"; to finish, lower the bounds or steer the search.'
 
 _NETWORKS: Final = {
-    "growing": "messages may get lost and arrive any number of times",
-    "once": f"messages may get lost, and {DOUBLES} may arrive twice",
-    "reliable": "messages arrive exactly once, in any order",
-    "fifo": "messages arrive in order",
+    Network.GROWING: "messages may be lost, reordered and duplicated",
+    Network.ONCE: "messages may be lost and reordered; at most one is duplicated",
+    Network.RELIABLE: "messages arrive exactly once, in any order",
+    Network.FIFO: "messages arrive in order",
 }
 
-_DUPLICATES: Final = {"growing": "unlimited", "once": DOUBLES, "reliable": 0, "fifo": 0}
-
-AnySearch = Search | ReferenceSearch
+_DUPLICATES: Final = {Network.GROWING: "unlimited", Network.ONCE: DOUBLES, Network.RELIABLE: 0, Network.FIFO: 0}
 
 
-@dataclass(frozen=True, slots=True)
-class SearchReport:
-    """Builds the result of one call of :func:`gostore.explore` from the searches that it has run.
+def build_result(
+    spec: Specification, config: Setup | None, budget: Budget, parts: Sequence[Findings], wall_s: float = 0.0
+) -> Exploration:
+    """Return the result for the searches ``parts`` of ``spec``. Only the last of them can have a violation.
 
-    ``worlds`` is the total number of global states that they visited. ``distinct_states`` is as in
-    :class:`Exploration`, and ``symmetry`` describes the symmetry reduction, if they used one. In the random mode,
-    ``random_rules`` and ``seed`` take the place of ``searches``.
+    ``config`` is the compiled specification, or None if an interrupt came before it was ready.
     """
+    violation = parts[-1].violation
+    record = Approximations(() if violation else (entry for part in parts for entry in part.approximations))
+    searches = [part for part in parts if part.witness is None]
+    stops = [part.stopped for part in parts if part.approximations and not violation]
+    report = _Report(spec, budget, parts, record)
+    return Exploration(
+        outcome=derive_outcome(violation.text if violation else "", record),
+        summary=report.summary(),
+        violation=violation.text if violation else "",
+        reason=record.text(),
+        checked=report.checked(),
+        spec=spec,
+        states=report.states,
+        distinct_states=max(part.distinct_states for part in parts),
+        complete=bool(searches) and all(part.covered is not None for part in searches),
+        wall_s=wall_s,
+        kind=violation.kind if violation else None,
+        trace=violation.trace if violation else None,
+        witnesses=tuple(part.witness for part in parts if part.witness is not None),
+        never="" if violation else parts[0].unanswered,
+        stopped=stops[-1] if stops and (all(stops) or stops[-1] == INTERRUPTED) else "",
+        vacuous=record.text(Cause.VACUOUS),
+        unidentified=next((part.unidentified for part in parts if part.unidentified), ""),
+        _setup=config,
+        _budget=budget._replace(doubles=DOUBLES if spec.channels == "lossy" else 0),
+    )
 
-    config: Setup
-    budget: Budget
-    searches: list[AnySearch]
-    worlds: int
-    distinct_states: int = 0
-    symmetry: SymmetryReduction | None = None
-    random_rules: Sequence[Rules] = ()
-    seed: int | str | None = None
 
-    def complete(self, rules: Rules, *, repeats: bool) -> Exploration:
-        """Build the result of a search that has visited every state without finding a violation.
+class _Report:
+    """The words and figures for the searches ``parts``, which have left out what is in ``record``."""
 
-        ``repeats`` is true if duplicated messages may affect the protocol.
-        """
-        coverage = SearchCoverage(self.config, rules)
-        vacuous, never = coverage.vacuity(), coverage.unanswered()
-        reason = vacuous or coverage.gap(crashes=self.budget.crashes > 0) or rules.nodes.approximations.text()
-        covered = rules.network if repeats else "growing"
-        verdict = f"Inconclusive: {reason}. Searched" if reason else "No order of messages breaks it"
-        sentence = f"{verdict}: {self._limits()}; {_NETWORKS[covered]}. {self._size()}, complete."
-        warning = never or ("" if reason else coverage.agreement_scope()) or coverage.ignored_messages()
-        if warning not in reason:
-            sentence += f" But {warning}."
-        checked = self._checked(coverage.properties(), {"duplicates": _DUPLICATES[covered]})
-        # A larger timer budget might allow a reply.
-        never = "" if self._timed() else never
-        result = Exploration(None, (), self.worlds, True, sentence, never=never, checked=checked)
-        result.reason, result.vacuous = reason, vacuous
-        result._scope = f"{self._limits()}; {_NETWORKS[covered]}. {self._size()}, complete"
-        result._doubt = coverage.pruned_start() or rules.nodes.approximations.text()
-        return self._without_violation(result)
+    def __init__(self, spec: Specification, budget: Budget, parts: Sequence[Findings], record: Approximations) -> None:
+        self._spec, self._budget, self._parts, self._record = spec, budget, parts, record
+        self.states = sum(part.states for part in parts)
+        covered = [part.covered for part in parts if part.covered is not None]
+        # The verdict has the narrower bound on duplicates.
+        self._network = Network.ONCE if Network.ONCE in covered else next(iter(covered), None)
 
-    def liveness(
-        self, subject: str, properties: tuple[str, ...], network: str, undecided: str, stopped: str
-    ) -> Exploration:
-        """Build the result of a search that has found no violation of ``eventually``, which is called ``subject``.
-
-        It holds in the states of the ``network`` model, unless the search is ``undecided`` or was ``stopped``.
-        """
-        if undecided:
-            reason = f"it is open whether {subject} becomes true: {undecided}"
-            sentence = f"Inconclusive: {reason}. Searched: {self._limits()}; {self.worlds:,} worlds."
-        elif reason := stopped:
-            sentence = f"No execution found in which {subject} stays false in {self.worlds:,} worlds, but {stopped}"
-            sentence += f": {self._limits()}." + ("" if stopped == INTERRUPTED else f" {RANDOM_ADVICE}")
+    def summary(self) -> str:
+        """Return the verdict, followed by the remarks of the searches."""
+        spec, parts = self._spec, self._parts
+        if (violation := parts[-1].violation) is not None:
+            return f"{self._violated(violation)} {violation.hint}".rstrip()
+        reachable = _subjects("reachability of", "sometimes", spec.sometimes)
+        if reason := self._record.text():
+            sentences = [verdict_line(INCONCLUSIVE, [*_universal_subjects(spec), *reachable], reason)]
+            sentences.append(f"Bounds: {self._scope()}.")
+        elif subjects := _universal_subjects(spec):
+            sentences = [verdict_line(HOLDS, subjects, f"in every execution within the bounds ({self._scope()})")]
         else:
-            sentence = (
-                f"Once faults stop, {subject} becomes true in every fair execution: {self._limits()}; until then, "
-                f"{_NETWORKS[network]}. {self.worlds:,} worlds, complete."
-            )
-        level = max((search.level for search in self.searches), default=0)
-        checked = (
-            self._checked(properties, {}, complete_fault_levels=level)
-            if reason
-            else self._checked(properties, {"duplicates": _DUPLICATES[network]})
-        )
-        result = Exploration(None, (), self.worlds, not reason, sentence, checked=checked, reason=reason)
-        result.stopped = stopped if stopped == INTERRUPTED or not undecided else ""
-        return self._without_violation(result)
+            sentences = [verdict_line(HOLDS, reachable)]
+        sentences += [part.witness.sentence for part in parts if part.witness is not None]
+        if all(part.covered is not None or part.witness is not None for part in parts) and self._network:
+            sentences.append(self._size(is_exhaustive=not reason))
+        sentences += [remark for part in parts for remark in part.remarks]
+        if any(part.stopped not in ("", INTERRUPTED) and "mode" not in part.bounds for part in parts):
+            sentences.append(RANDOM_ADVICE)
+        return " ".join(dict.fromkeys(sentences))
 
-    def sampled(self, executions: int, stopped: str, witness: Witness | None, undecided: str) -> Exploration:
-        """Build the result of the random mode, whose ``executions`` had no violation until it was ``stopped``.
+    def _violated(self, violation: Violation) -> str:
+        kind, name, text = violation[:3]
+        if kind is FailureKind.UNREACHABLE:
+            subject = _subject("reachability of", "sometimes", name)
+            return verdict_line(VIOLATED, subject, f"{text} ({self._scope()})")
+        subjects = {
+            FailureKind.INVARIANT: _subject("invariant", "always", name),
+            FailureKind.LIVENESS: _subject("liveness property", "eventually", name),
+            FailureKind.EXCEPTION: "absence of exceptions",
+            FailureKind.DEADLOCK: "deadlock freedom",
+        }
+        return verdict_line(VIOLATED, subjects.get(kind) or _check_subject(self._spec), text)
 
-        ``undecided`` says why ``eventually`` was left open in some state, or is "".
-        """
-        spec, reason = self.config.spec, "random executions cannot show that a property holds"
-        coverage = SearchCoverage(self.config, self.random_rules[0]) if self.random_rules else None
-        vacuous = coverage.vacuity() if coverage and stopped else ""
-        if spec.sometimes is not None and witness is None:
-            vacuous = vacuous or f"{subject_of('sometimes', spec.sometimes)} is true in no state"
-        sentence = f"Nothing found in {plural(executions, 'random execution')} with the seed {self.seed!r}"
-        sentence += f", {self.worlds:,} steps in all: {self._limits()}. That is inconclusive: {reason}."
-        sentence += f" In these executions, {vacuous}." if vacuous else ""
-        if spec.eventually is not None and undecided:
-            sentence += f" It is open whether {subject_of('eventually', spec.eventually)} becomes true: {undecided}."
-        sentence += f" {witness.sentence}" if witness is not None else ""
-        predicates = tuple(name_of(one) for one in (spec.sometimes, spec.eventually) if one is not None)
-        properties = (*predicates, *(coverage.properties() if coverage else ()))
-        checked = self._checked(properties, {}, executions=executions, complete_fault_levels=0)
-        result = Exploration(None, (), self.worlds, False, sentence, checked=checked, stopped=stopped, vacuous=vacuous)
-        result.reason = f"{reason}; {vacuous}" if vacuous else reason
-        return self._without_violation(result)
+    def _size(self, *, is_exhaustive: bool) -> str:
+        size = plural(self.states, "global state")
+        if distinct := max(part.distinct_states for part in self._parts):
+            size += f" ({distinct:,} without messages in flight)"
+        return f"The search was exhaustive: {size}." if is_exhaustive else f"The search ended after {size}."
 
-    def unfinished(self, stopped: str) -> Exploration:
-        """Build the result of a search that was cut off for the reason ``stopped``."""
-        lift()  # it may have stopped for lack of memory
-        result = self._cut_off(stopped)
-        if stopped != INTERRUPTED and self.config.peek is None:
-            network, answers = self.searches[0].rules.network, self.searches[0].rules.nodes.answers.kind
-            self.searches.clear()  # free memory for the long random execution
-            growing = growing_attribute(self.config.rules(network, self.budget._replace(crashes=0), answers))
-            result.sentence += f" It may never end: {growing}." if growing else ""
-        result.sentence += "" if stopped == INTERRUPTED else f" {RANDOM_ADVICE}"
-        return self._without_violation(result)
+    def _scope(self) -> str:
+        bounds = describe_bounds(self._spec, self._budget, uses_timers=any(one.uses_timers for one in self._parts))
+        return bounds if self._network is None else f"{bounds}; {_NETWORKS[self._network]}"
 
-    def _cut_off(self, stopped: str) -> Exploration:
-        coverage = SearchCoverage(self.config, self.searches[0].rules)
-        vacuous, level = coverage.vacuity(), max(search.level for search in self.searches)
-        sentence = f"Nothing found in {self.worlds:,} worlds, but {stopped}: {self._limits()}."
-        if level > 0:
-            sentence += f" All orders with up to {level - 1} timers and crashes were tried."
-        if vacuous:
-            sentence += f" In these worlds, {vacuous}."
-        checked = self._checked(coverage.properties(), {}, complete_fault_levels=level)
-        result = Exploration(None, (), self.worlds, False, sentence, checked=checked, stopped=stopped, vacuous=vacuous)
-        result.reason = f"{stopped}; {vacuous}" if vacuous else stopped
-        result.unidentified = self.searches[0].rules.nodes.unidentified
-        if result.unidentified:
-            result.sentence += f" Equal states were searched repeatedly, because {result.unidentified}."
-        return result
+    def checked(self) -> CheckCoverage:
+        """Return the record of the evaluated properties, the bounds, the counts and the approximations."""
+        parts, violation = self._parts, self._parts[-1].violation
+        names = [*([violation.name] if violation else []), *(name for part in parts for name in part.properties)]
+        bounds = bounds_of(self._spec, self._budget)
+        seen: dict[str, int] = {}
+        for part in reversed(parts):
+            bounds |= part.bounds
+            seen |= part.seen
+        if self._network is not None:
+            bounds["duplicates"] = _DUPLICATES[self._network]
+        entries = tuple(self._record)
+        return CheckCoverage(tuple(dict.fromkeys(names)), bounds, {"states": self.states, **seen}, entries)
 
-    def _without_violation(self, result: Exploration) -> Exploration:
-        """Attach the search's configuration to a result without a violation, and return that result."""
-        result.spec, result.distinct_states = self.config.spec, self.distinct_states
-        result.sentence += f" {self.symmetry}" if self.symmetry else ""
-        if self.config.start is None:
-            doubles = DOUBLES if self.config.channels == "lossy" else 0
-            result._setup = self.config
-            result._budget = self.budget._replace(doubles=doubles)
-        return result
 
-    def _size(self) -> str:
-        states = self.distinct_states
-        return f"{states:,} distinct state{'s' * (states != 1)} in {self.worlds:,} worlds"
+def describe_bounds(spec: Specification, budget: Budget, *, uses_timers: bool) -> str:
+    """Return the bounds of a search in words, such as "3 nodes, 4 requests, 1 crash"."""
+    bounds = [plural(len(spec.names), "node")]
+    if requests := _requests_in(spec):
+        bounds.append(plural(requests, "request"))
+    if uses_timers and budget.timers:
+        by_node = ", ".join(f"{most} at {name}" for name, most in (spec.timers_by_node or {}).items() if most)
+        bounds.append(plural(budget.timers, "timeout") + (f" ({by_node})" if by_node else ""))
+    if budget.crashes:
+        bounds.append(f"{budget.crashes} crash{'es' * (budget.crashes > 1)}")
+    if spec.sides:
+        bounds.append(f"the partition {' | '.join(map(' '.join, spec.sides))}")
+    if spec.prune is not None:
+        bounds.append(f"no step after {subject_of('prune', spec.prune)} is true")
+    return ", ".join(bounds)
 
-    def _limits(self) -> str:
-        config, (timers, crashes, _) = self.config, self.budget
-        timed = self._timed()
-        counts = [(len(config.names), "node"), (sum(map(len, config.asks)), "request"), (timers * timed, "timer"),
-                  (crashes, "power cut")]  # fmt: skip
-        limits = {word: plural(count, word) for count, word in counts if count}
-        spec = config.spec
-        if "timer" in limits and (by_node := spec.timers_by_node) is not None:
-            limits["timer"] += f" ({', '.join(f'{most} at {name}' for name, most in by_node.items() if most)})"
-        if spec.sides:
-            limits["partition"] = f"the partition {' | '.join(map(' '.join, spec.sides))}"
-        if spec.prune is not None:
-            limits["prune"] = f"no step after {subject_of('prune', spec.prune)} is true"
-        return ", ".join(limits.values())
 
-    def _timed(self) -> bool:
-        """Return whether the protocol has set a timer in any state seen so far."""
-        every = [*(search.rules for search in self.searches), *self.random_rules]
-        return any(state.timers for rules in every for state in rules.nodes.states)
+def bounds_of(spec: Specification, budget: Budget) -> dict[str, Any]:
+    """Return the bounds that the user has chosen, for :attr:`CheckCoverage.bounds`."""
+    bounds: dict[str, Any] = {
+        "nodes": len(spec.names),
+        "requests": _requests_in(spec),
+        "channels": spec.channels,
+        "timers": spec.timers_by_node or budget.timers,
+        "crashes": budget.crashes,
+    }
+    if spec.sides:
+        bounds["partition"] = [list(side) for side in spec.sides]
+    if spec.prune is not None:
+        bounds["prune"] = name_of(spec.prune)
+    return bounds
 
-    def _checked(self, properties: tuple[str, ...], bounds: Mapping[str, Any], **seen: int) -> CheckCoverage:
-        """Return the record of a search's coverage: the evaluated ``properties``, its bounds and its counts.
 
-        ``bounds`` and ``seen`` add entries to the standard bounds (nodes, requests, faults) and counts (states,
-        requests).
-        """
-        config = self.config
-        scenario = {"nodes": len(config.names), "requests": sum(map(len, config.asks)), "channels": config.channels}
-        spec = config.spec
-        faults: dict[str, Any] = {"timers": spec.timers_by_node or self.budget.timers, "crashes": self.budget.crashes}
-        if spec.sides:
-            faults["partition"] = [list(side) for side in spec.sides]
-        if spec.prune is not None:
-            faults["prune"] = name_of(spec.prune)
-        if self.seed is not None:
-            faults |= {"mode": "random", "seed": self.seed}
-        counts = {"states": self.worlds, "completed_requests": len(config.observed.completed)}
-        if self.symmetry is not None:
-            scenario["symmetric"] = [list(group) for group in self.symmetry.groups]
-            counts["states_with_sampled_symmetry"] = self.symmetry.sampled
-        return CheckCoverage(properties, {**scenario, **faults, **bounds}, counts | seen)
+def _requests_in(spec: Specification) -> int:
+    return sum(map(len, (spec.ask or {}).values()))
 
-    def violation(self, rules: Rules, failure: Failure) -> Exploration:
-        """Build the result that reports a counterexample.
 
-        Raises :class:`PolicyError`, as a simulation does, if the protocol class fails while it starts.
-        """
-        if failure.kind == "failed" and not failure.steps:
-            raise PolicyError(failure.what)
-        config, spec, violation = self.config, self.config.spec, failure.what
-        result = Exploration(violation, tuple(describe_steps(rules, failure.steps)), self.worlds, False, violation)
-        violated = {"always": violated_invariant(failure.what), "failed": NO_EXCEPTION}.get(
-            failure.kind, spec.check_name
-        )
-        if failure.kind == "eventually" and spec.eventually is not None:
-            violated = name_of(spec.eventually)
-        properties = dict.fromkeys((violated, *SearchCoverage(config, rules).properties()))
-        result.spec, result.checked = spec, self._checked(tuple(properties), {})
-        result._setup, result.distinct_states = config, self.distinct_states
-        token = Token.of(config, rules, failure.steps, failure.what, failure.kind)
-        if config.start is None:
-            result._token = token
-            # The check of a complete history gives the best description.
-            if failure.kind == "check" or (
-                failure.kind == "waits" and isinstance(rules.clients.judge, DeliveryMonitor)
-            ):
-                result.found = result.sentence = result.replay().violation or violation
-        else:
-            result._later = token
-            result.continued = JournalContinuation(config.start, rules, failure, config.invariants, config.peek)
-            if failure.kind == "check" and isinstance(rules.clients.judge, RequestMonitor):
-                history = history_after(config.start, rules, failure.steps)
-                judged = judged_history(history, config.check, **spec.check_options)
-                result.found = result.sentence = judged.violation if judged.outcome == VIOLATED else violation
-        if first_draws := describe_first_draws(rules, failure.steps):
-            result.sentence += f". {first_draws}"
-        return result
+def _universal_subjects(spec: Specification) -> list[str]:
+    """Return the words for the properties that must hold in every execution."""
+    return [
+        *([_check_subject(spec)] if spec.check is not None else []),
+        *_subjects("invariant", "always", spec.always),
+        *_subjects("liveness property", "eventually", spec.eventually),
+    ]
+
+
+def _check_subject(spec: Specification) -> str:
+    return spec.check_name if spec.consistency is None else consistency_term(spec.consistency)
+
+
+def _subjects(noun: str, argument: str, given: Callable[..., object] | Sequence[Any] | None) -> list[str]:
+    return [_subject(noun, argument, name_of(function)) for function in functions_in(given)]
+
+
+def _subject(noun: str, argument: str, name: str) -> str:
+    return f"the function for {argument}=" if name == "<lambda>" else f"{noun} {name}"

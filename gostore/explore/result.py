@@ -1,84 +1,90 @@
-"""The result of model checking: a summary sentence and, for a violation, its steps and diagram."""
+"""The result of model checking: a verdict and, for a violation, its steps and diagram."""
 
 from __future__ import annotations
 
 import html
-from dataclasses import dataclass, field
-from typing import Any, Final, cast
+from dataclasses import dataclass
+from typing import Any, cast
 
 from gostore.check.specification import Specification
+from gostore.compat.renames import renamed_keywords, renamed_members
 from gostore.core.errors import BadRequest
-from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict, outcome_of
+from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict
 from gostore.explore.counterexample_token import Token
-from gostore.explore.diagnosis.recoverability import NO_MORE
 from gostore.explore.diagnosis.trace_events import JournalContinuation
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint, turning_point
+from gostore.explore.findings import FailureKind
 from gostore.explore.model.global_state import Budget
-from gostore.explore.replay.counterexample import CounterexampleReplay, perform
-from gostore.explore.replay.to_schedule import schedule_of
+from gostore.explore.replay.counterexample import CounterexampleReplay
 from gostore.explore.search_config import Setup
+from gostore.explore.trace import Trace
 from gostore.explore.witness import Witness
 from gostore.lazy_views import load_view
 
-_UNKNOWN: Final = object()
 
-
-@dataclass(slots=True, repr=False)
+@renamed_members(worlds="states")
+@dataclass(frozen=True, slots=True, repr=False, kw_only=True)
 class Exploration(Verdict):
     """The result of :func:`gostore.explore`. It is true only if ``outcome`` is ``"holds"``.
 
-    The outcome is ``"inconclusive"`` if the search was cut off or never evaluated a property; ``reason`` then says why.
-    ``checked`` lists the evaluated properties, the bounds and the counts. ``spec`` is what was searched.
+    ``summary`` is the verdict in one line. ``violation`` describes the violation, and ``reason`` says why the outcome
+    is ``"inconclusive"``. ``checked`` lists the evaluated properties, the bounds, the counts, and the approximations:
+    whatever the search has left out within its bounds. ``spec`` is what was searched.
 
-    ``found`` describes the violation, or is None. ``steps`` is the counterexample, with one string per step. ``worlds``
-    is the number of global states visited. ``complete`` says whether these are all the states within the bounds that
-    ``sentence`` names. ``witness`` is the execution that satisfies ``sometimes``, or None; without a violation,
-    :meth:`replay`, :meth:`play` and :meth:`space_time` show that one.
+    ``states`` is the number of global states visited. ``complete`` says whether these are all the states of the model
+    within the bounds. Without a violation, :meth:`replay`, :meth:`play` and :meth:`space_time` show the ``witness``.
     """
 
-    found: str | None
-    steps: tuple[str, ...]
-    worlds: int
-    complete: bool
-    sentence: str
-    wall_s: float = 0.0
-    never: str = ""
-    """A warning that the result may be vacuous, such as a request that no execution answers; otherwise ""."""
-    _token: Token | None = None
-    _setup: Setup | None = field(default=None)
-    _budget: Budget = NO_MORE
-    """The numbers of timers, crashes and duplicates that the search allowed."""
-    _replayed: CounterexampleReplay | None = None
-    _schedule: Any = _UNKNOWN
-    _later: Token | None = None
-    """The counterexample of a search with ``start``. Its steps are meaningful only from that starting state."""
-    continued: JournalContinuation | None = None
-    """For a search with ``start``, the counterexample as events that extend the journal of the starting run."""
-    spec: Specification = field(default_factory=Specification)
-    checked: CheckCoverage = field(default_factory=CheckCoverage)
-    reason: str = ""
-    stopped: str = ""
-    """The part of ``reason`` that says why the search was cut off, or ""."""
-    vacuous: str = ""
-    """The part of ``reason`` that says why a property was not evaluated even once, or ""."""
-    unidentified: str = ""
-    """Why a search that was cut off could not recognize some node states when they recurred, or ""."""
-    distinct_states: int = 0
+    outcome: CheckOutcome
+    summary: str
+    violation: str
+    reason: str
+    checked: CheckCoverage
+    spec: Specification
+    states: int
+    distinct_states: int
     """The number of distinct combinations of the nodes' states and the clients' state that the search has reached.
 
-    Unlike ``worlds``, it counts neither the messages in flight and the remaining budget, nor a state that two searches
+    Unlike ``states``, it counts neither the messages in flight and the remaining budget, nor a state that two searches
     have visited twice. With ``symmetric``, the states that differ only in the names of those nodes count as one.
     """
-    witness: Witness | None = None
-    _scope: str = ""
-    """For a complete search, the words that name its bounds and its size."""
-    _doubt: str = ""
-    """For a complete search, why a state that it has not reached may still be reachable within the bounds, or ""."""
+    complete: bool
+    wall_s: float
+    kind: FailureKind | None
+    """The kind of the violation, such as ``"invariant"`` or ``"deadlock"``, or None."""
+    trace: Trace | None
+    witnesses: tuple[Witness, ...]
+    """An execution for each predicate of ``sometimes`` that was reached."""
+    never: str
+    """Names a request that no execution answers; otherwise ""."""
+    stopped: str
+    """Why the search was cut off, or ""."""
+    vacuous: str
+    """The part of ``reason`` that says why a property was not evaluated even once, or ""."""
+    unidentified: str
+    """Why a search that was cut off could not recognize some node states when they recurred, or ""."""
+    _setup: Setup | None
+    _budget: Budget
 
     @property
-    def outcome(self) -> CheckOutcome:
-        """``"holds"``, ``"violated"`` or ``"inconclusive"``."""
-        return outcome_of(self.found is not None, self.reason)
+    def found(self) -> str | None:
+        """The ``violation``, or None."""
+        return self.violation or None
+
+    @property
+    def sentence(self) -> str:
+        """The ``violation``, or else the ``summary``."""
+        return self.violation or self.summary
+
+    @property
+    def steps(self) -> tuple[str, ...]:
+        """The counterexample, with one string per step."""
+        return self.trace.steps if self.trace else ()
+
+    @property
+    def witness(self) -> Witness | None:
+        """The execution that satisfies ``sometimes``, the first if there are several, or None."""
+        return next(iter(self.witnesses), None)
 
     @property
     def counterexample(self) -> Token | None:
@@ -86,46 +92,42 @@ class Exploration(Verdict):
 
         If the search began in a running simulation (``start=``), the steps apply only to that state.
         """
-        return self._token if self._token is not None else self._later
+        return self.trace.token if self.trace else None
+
+    @property
+    def continued(self) -> JournalContinuation | None:
+        """For a search with ``start``, the counterexample as events that extend the journal of the starting run."""
+        return self.trace.continued if self.trace else None
 
     @property
     def token(self) -> str | None:
-        """The replay token of the counterexample, for ``gs.replay(found.token, Turn)``, or None. It has no code."""
-        return None if self._token is None else str(self._token)
+        """The replay token of the counterexample, for ``gs.replay(result.token, Lock)``, or None. It has no code."""
+        return self.trace.token_text if self.trace else None
 
     @property
     def schedule(self) -> list[tuple[Any, ...]] | None:
-        """The counterexample as timed requests and faults, as in ``gs.lab("07").break_it(1, found.schedule)``.
+        """The counterexample as timed requests and faults, as in ``gs.lab("07").break_it(1, result.schedule)``.
 
         It is None if a schedule cannot express the counterexample. A schedule controls neither which timer expires nor
         whether a save survives a crash.
         """
-        if self._token is None or self._setup is None:
-            return None
-        if self._schedule is _UNKNOWN:
-            self._schedule = schedule_of(self._token, self._setup)
-        return cast(list[tuple[Any, ...]] | None, self._schedule)
+        return self.trace.schedule if self.trace else None
 
     def replay(self) -> CounterexampleReplay:
         """Replay the counterexample in a simulated cluster. Raises :class:`BadRequest` if there is none."""
-        if self.found is None and self.witness is not None:
-            return self.witness.replay()
-        if self._token is None or self._setup is None:
-            raise BadRequest(f"there is no failure to repeat: {self.sentence}")
-        if self._replayed is None:
-            self._replayed = perform(self._token, self._setup)
-        return self._replayed
+        return self._shown("replay").replayed
 
-    def turning_point(self, *, worlds_max: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
+    @renamed_keywords(worlds_max="max_states")
+    def turning_point(self, *, max_states: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
         """Return the step of the counterexample after which no message order could prevent the violation.
 
-        After ``worlds_max`` states or ``limit_s`` seconds, the analysis falls back to sampling random orders. Raises
+        After ``max_states`` states or ``limit_s`` seconds, the analysis falls back to sampling random orders. Raises
         :class:`BadRequest` if there is no counterexample, or if it is one of ``eventually``.
         """
-        if self._later is None or self._setup is None:
-            return self.replay().turning_point(worlds_max=worlds_max, limit_s=limit_s)
+        if self.trace is None or self.trace.continued is None:
+            return self.replay().turning_point(max_states=max_states, limit_s=limit_s)
         return turning_point(
-            self._later, self._setup, violation=self.found or "", worlds_max=worlds_max, limit_s=limit_s
+            self.trace.token, self.trace.setup, violation=self.violation, max_states=max_states, limit_s=limit_s
         )
 
     def situations(self) -> Any:
@@ -139,41 +141,38 @@ class Exploration(Verdict):
         return load_view("situations_of_search", "situations")(self._setup, self._budget)
 
     def play(self) -> Any:
-        """Open the counterexample in the interactive player, at its first step.
-
-        Raises :class:`BadRequest` if there is none.
-        """
-        if self.found is None and self.witness is not None:
-            return self.witness.play()
-        if self._token is None or self._setup is None:
-            raise BadRequest(f"there is no failure to play: {self.sentence}")
-        return load_view("open_failure", "play")(self._setup, self._token)
+        """Open the counterexample in the interactive player. Raises :class:`BadRequest` if there is none."""
+        return self._shown("play").play()
 
     def space_time(self, **options: Any) -> Any:
         """Draw the counterexample as a space-time diagram. Raises :class:`BadRequest` if there is none."""
-        if self.found is None and self.witness is not None:
+        if not self.violation and self.witness is not None:
             return self.witness.space_time(**options)
-        if self.continued is not None:
-            return self.continued.space_time(**{"title": self.sentence} | options)
-        return self.replay().space_time(**options)
+        title = {} if self.continued is None else {"title": self.violation}
+        return self._shown("draw").space_time(**title | options)
+
+    def _shown(self, verb: str) -> Trace:
+        """Return the counterexample or, without a violation, the witness."""
+        trace = self.witness.trace if self.witness and not self.violation else self.trace
+        if trace is None:
+            raise BadRequest(f"there is no counterexample to {verb}. {self.summary}")
+        return trace
 
     def __str__(self) -> str:
-        steps = self.witness.steps if self.found is None and self.witness is not None else self.steps
-        lines = [f"{number:3}. {step}" for number, step in enumerate(steps, 1)]
-        return "\n".join([self.sentence, *lines])
+        shown = self.witness.trace if self.witness and not self.violation else self.trace
+        return "\n".join([self.summary, *self.violation.splitlines()[1:], *(shown.lines() if shown else ())])
 
     __repr__ = __str__
 
     def _repr_html_(self) -> str:
-        text = f"<p><b>{html.escape(self.sentence)}</b></p>"
-        if self.found is None and self.witness is not None and self.witness.steps:
+        verdict = " ".join([self.summary, *self.violation.splitlines()[1:]])
+        text = f"<p><b>{html.escape(verdict)}</b></p>"
+        if not self.violation and self.witness is not None and self.witness.steps:
             return text + self.witness._repr_html_()
-        if self._token is not None and self._token.kind == "eventually" and self.steps:
-            return text + cast(str, self.space_time()._repr_html_())
-        if self._token is not None and self._token.kind != "eventually":
-            late = html.escape(self.turning_point().sentence)
-            return f"{text}<p>{late}.</p>{self.space_time()._repr_html_()}"
-        if self.continued is not None:
-            return text + cast(str, self.space_time()._repr_html_())
-        steps = "".join(f"<li>{html.escape(step)}</li>" for step in self.steps)
-        return f"{text}<ol>{steps}</ol>" if steps else text
+        if self.trace is None or (self.kind is FailureKind.LIVENESS and not self.steps):
+            return text
+        if self.trace.first_draws:
+            text += f"<p>{html.escape(self.trace.first_draws)}</p>"
+        if self.kind is not FailureKind.LIVENESS and self.continued is None:
+            text += f"<p>{html.escape(self.turning_point().sentence)}.</p>"
+        return text + cast(str, self.space_time()._repr_html_())

@@ -10,70 +10,61 @@ import math
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from gostore.check.deliveries import RELIABLE_BROADCAST
 from gostore.check.specification import Specification
+from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
 from gostore.explore.counterexample_token import budget_of
 from gostore.explore.diagnosis.shortening import shrink_counterexample
-from gostore.explore.limits import TIME_IS_OVER, taken_bytes, too_large
-from gostore.explore.model.broadcast_monitor import BroadcastMonitor
+from gostore.explore.findings import Counterexample, Findings
+from gostore.explore.limits import INTERRUPTED, SearchLimits
+from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Budget, Rules
-from gostore.explore.model.network import Network
-from gostore.explore.model.transitions import CallbackLimitReached
-from gostore.explore.progress import WATCHED_WORLDS, SearchProgress
+from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.properties import check_properties
-from gostore.explore.report import DOUBLES, INTERRUPTED, AnySearch, SearchReport
+from gostore.explore.report import build_result
 from gostore.explore.result import Exploration
-from gostore.explore.sampling.session import sample
+from gostore.explore.sampling.session import RANDOM_TIMERS, sample
 from gostore.explore.search.crash_stop import find_lost_broadcast
-from gostore.explore.search.deadlock import always_retries, cyclic_deliveries, early_messages, find_livelock
+from gostore.explore.search.deadlock import (
+    always_retries,
+    cyclic_deliveries,
+    early_messages,
+    find_livelock,
+    suspected_deadlock,
+)
 from gostore.explore.search.duplicating_search import DuplicatingSearch
 from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
 from gostore.explore.search.live_messages import LiveMessageSearch
 from gostore.explore.search.message_idempotence import is_duplicate_independent
 from gostore.explore.search.reference import ReferenceSearch
-from gostore.explore.search.selection import can_pack, safety_search, unpacked_search
+from gostore.explore.search.selection import AnySearch, can_pack, safety_search, unpacked_search
 from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.search.subsumption_search import Failure, Search
-from gostore.explore.search.turns import FIRST_WORLDS, GLANCE_WORLDS, SLICE_WORLDS, turns, worlds_saved
+from gostore.explore.search.turns import FIRST_WORLDS, GLANCE_WORLDS, turns, worlds_saved
+from gostore.explore.search.unbounded_state import growing_attribute
 from gostore.explore.search_config import Setup, setup_for
-from gostore.explore.symmetry.renaming import OutOfTime, Symmetry
+from gostore.explore.symmetry.renaming import Symmetry
+from gostore.explore.vacuity import SearchCoverage
 from gostore.system.gc_tuning import fewer_collections
-from gostore.usercode.runtime.resource_limits import MEMORY_BYTES_MAX, ResourceLimits, data_bytes, lift
-
-__all__ = ["FIRST_WORLDS", "GLANCE_WORLDS", "SLICE_WORLDS", "WATCHED_WORLDS", "search"]
+from gostore.usercode.runtime.resource_limits import ResourceLimits, lift
 
 SHORTER_MAX: Final = 4
 """The search for a shorter counterexample may visit this many times as many states as the original search."""
 
-STUCK_WORLDS_MAX: Final = 60_000
-"""The number of states that the search for deadlocks may visit even if less than that is left of ``worlds_max``."""
-
-CALLBACKS_EACH: Final = 10
-"""The number of callback executions allowed per state of ``worlds_max``. Typical searches need one or two.
-
-A protocol that keeps creating new messages has thousands in flight, and would be run on each in every state.
-"""
-CALLBACKS_MIN: Final = 10_000
-
-LOOK_WORLDS: Final = 1_000
-"""The maximum number of states searched between two checks of the time and memory limits."""
-
-LOOK_S: Final = 0.1
-"""The target interval between checks of the limits when states are slow to compute: a callback may take seconds."""
+STUCK_STATES_MAX: Final = 60_000
+"""The number of states that the search for deadlocks may visit even if less than that is left of ``max_states``."""
 
 MODES: Final = ("exhaustive", "random")
 
-SMALL_BYTES: Final = 1 << 26
-"""If the search has allocated less memory than this, a ``MemoryError`` in a callback is blamed on the protocol."""
 
-
+@renamed_keywords(worlds_max="max_states")
 def search(
-    protocol: Any, nodes: int | Sequence[str] = 3, *, start: Any, limit_s: float, worlds_max: int,
+    protocol: Any, nodes: int | Sequence[str] = 3, *, start: Any, limit_s: float, max_states: int,
     mode: str = "exhaustive", seed: int | str | None = None, restarts: bool = True, **fields: Any,
 ) -> Exploration:  # fmt: skip
     """Validate the limits and run the model checker. :func:`gostore.explore` documents the arguments.
@@ -83,12 +74,44 @@ def search(
     from a delay, so it matters only for the deliveries that reliable broadcast requires.
     """
     spec = protocol if isinstance(protocol, Specification) else Specification(protocol, nodes, **fields)
-    limit_s, worlds_max = from_numpy_scalar(limit_s), from_numpy_scalar(worlds_max)
+    limit_s, max_states, seed = map(from_numpy_scalar, (limit_s, max_states, seed))
+    _validate_limits(limit_s, max_states)
+    _validate_mode(spec, mode, seed, restarts=restarts)
+    started_s, is_random = time.monotonic(), mode == "random"
+    budget = Budget(RANDOM_TIMERS if is_random and spec.has_default_timers else spec.timer_budget, spec.crashes)
+    start = getattr(start, "cluster", start)  # a replay is accepted in place of its cluster
+
+    def limits_until(end_s: float) -> SearchLimits:
+        return SearchLimits(end_s, max_states, limit_s)
+
+    def search_safety(config: Setup, limits: SearchLimits) -> Findings:
+        return _SearchSession(config, budget, limits, restarts).run()
+
+    parts: list[Findings] = []
+    config = None
+    try:
+        config = setup_for(spec, start)
+        with ResourceLimits(len(spec.names)).applied(), fewer_collections():
+            if is_random:
+                parts = sample(config, budget, 0 if seed is None else seed, lambda: limits_until(started_s + limit_s))
+            else:
+                for part in check_properties(config, search_safety, started_s + limit_s, limits_until):
+                    parts.append(part)
+        return build_result(spec, config, budget, parts, time.monotonic() - started_s)
+    except KeyboardInterrupt:  # between two searches, or while a counterexample is confirmed
+        if not parts or parts[-1].violation is None:
+            parts.append(Findings().cut_off(INTERRUPTED))
+        return build_result(spec, config, budget, parts, time.monotonic() - started_s)
+
+
+def _validate_limits(limit_s: object, max_states: object) -> None:
     if isinstance(limit_s, bool) or not isinstance(limit_s, int | float) or not limit_s > 0:
         raise ConfigError(f"limit_s = {limit_s!r}: expected seconds, more than 0")
-    if type(worlds_max) is not int or worlds_max < 1:
-        raise ConfigError(f"worlds_max = {worlds_max!r}: expected a number of worlds, 1 or more")
-    seed = from_numpy_scalar(seed)
+    if type(max_states) is not int or max_states < 1:
+        raise ConfigError(f"max_states = {max_states!r}: expected a number of states, 1 or more")
+
+
+def _validate_mode(spec: Specification, mode: str, seed: object, *, restarts: bool) -> None:
     if mode not in MODES:
         raise ConfigError(f"mode = {mode!r}: expected {' or '.join(map(repr, MODES))}")
     if seed is not None and type(seed) not in (int, str):
@@ -105,97 +128,81 @@ def search(
             "mode = 'random' does not track when a message is lost, so it cannot check an invariant that reads the "
             "messages in flight; search exhaustively, or use cluster.always(...) in simulations"
         )
-    started_s = time.monotonic()
-    start = getattr(start, "cluster", start)  # a replay is accepted in place of its cluster
-    config = setup_for(spec, start)
-
-    def search_safety(config: Setup, end_s: float) -> Exploration:
-        budget = Budget(spec.timer_budget, spec.crashes)
-        return config.settled(_SearchSession(config, budget, end_s, worlds_max, restarts).run)
-
-    with ResourceLimits(len(spec.names)).applied(), fewer_collections():
-        if mode == "random":
-            result = sample(config, 0 if seed is None else seed, started_s + limit_s, worlds_max)
-        else:
-            result = check_properties(config, search_safety, started_s + limit_s, worlds_max)
-    if spec.symmetric_groups and result.found is None and (mode == "random" or spec.eventually is not None):
-        result.sentence += f" Symmetry was not used for {'random executions' if mode == 'random' else 'eventually'}."
-    result.wall_s = time.monotonic() - started_s
-    return result
-
-
-def _lacks_memory(search: AnySearch, memory: int) -> bool:
-    """Return whether a callback raised ``MemoryError`` because the search itself had used up the memory."""
-    failure = search.failure
-    if failure is None or failure.kind != "failed" or "MemoryError" not in failure.what:
-        return False
-    return taken_bytes(memory) > SMALL_BYTES
 
 
 @dataclass(slots=True)
 class _SearchSession:
-    """The state of one call of :func:`explore`: its configuration, limits and running searches."""
+    """The searches for a violation of safety, a deadlock or a missing delivery in one configuration."""
 
     config: Setup
     budget: Budget
-    end_s: float
-    worlds_max: int
+    limits: SearchLimits
     restarts: bool = True
     """Whether a node that has crashed restarts."""
-    worlds: int = 0
-    """The number of states visited by the searches that have already finished."""
     searches: list[AnySearch] = field(default_factory=list)
-    stopped: str = ""
-    """The reason why the search stopped before it was complete, or ""."""
-    repeats: bool = True
+    _finished_states: int = 0
+    """The number of states visited by the searches that have been replaced."""
+    _ended: AnySearch | None = None
+    """The first of the ``searches`` that has visited all its states or found a violation."""
+    _repeats: bool = True
     """Whether duplicated messages may change the protocol's behaviour."""
-    deadlocks_open: str = ""
-    """The reason why a deadlock could not be excluded, or ""."""
+    _open_ending: str = ""
+    """The limit that has kept the search from judging the ends of all executions, or ""."""
     _exact: ExactlyOnceSearch | None = None
     """The search that visits every state without duplicates and crashes, once it has begun."""
-    _memory: int = 0
-    """The bytes that the process used before the search."""
-    _line: SearchProgress = field(default_factory=SearchProgress)
-    _looked_s: float = 0.0
-    _look_worlds: int = 1
 
-    def run(self) -> Exploration:
-        """Run the searches, and return the result.
+    def run(self) -> Findings:
+        """Run the searches, and return their findings.
 
         If this raises :class:`~gostore.explore.model.object_states.HiddenStateFound`, the caller tracks more state and
-        calls it again.
+        begins a new session.
         """
-        self.worlds, self.stopped, self.repeats, self.deadlocks_open = 0, "", True, ""
-        self._memory = data_bytes() or 0
-        self.searches = self._begin()
+        found = None
+        with self.limits.applied():
+            self.searches = self._begin()
+            with self._bounded_callbacks():
+                found = self._search()
+        if not self.searches:
+            return Findings().cut_off(self.limits.stopped)
+        if found is None and self._exact is not None and self._exact.waits is not None:
+            found = self._exact, self._exact.waits  # a deadlock that was met before a limit stopped the search
+        if found is None:
+            return self._cut_off() if self.limits.stopped or self._open_ending else self._complete()
+        origin, failure = found
+        counterexample = (origin, failure) if isinstance(origin, Rules) else self._shortest(origin, failure)
+        return replace(self._findings(), counterexample=counterexample)
+
+    def _search(self) -> tuple[AnySearch | Rules, Failure] | None:
+        """Return a violation with the search that has found it, or with its rules if it needs no shortening."""
+        ended = self._ended = self._advance()
+        if ended.failure is not None:
+            return ended, ended.failure
+        rules = ended.rules
+        if not rules.clients.judge.judges_end:
+            return None
+        if rules.skipped_ending:
+            self._record_skipped_ending(rules)
+            return None
+        return self._deadlock(ended) or self._lost_broadcast(rules)
+
+    @contextmanager
+    def _bounded_callbacks(self) -> Iterator[None]:
+        """Apply the limits inside the transitions, where one state may take any number of callbacks."""
+        nodes, symmetry = self.searches[0].rules.nodes, self.searches[0].checker.symmetry
+        nodes.callbacks_max = self.limits.callbacks_max
+        if symmetry is not None:
+            symmetry.end_s = self.limits.end_s
         try:
-            ended = self._advance()
-            if ended is None:
-                return self._unfinished()
-            if ended.failure is not None:
-                return self._failure(ended, ended.failure)
-            if ended.rules.judges_end and (deadlock := self._deadlock(ended)) is not None:
-                return self._failure(*deadlock)
-            if not self.stopped and (lost := self._lost_broadcast(ended)) is not None:
-                return self._report().violation(*lost)
-            if self.stopped:
-                return self._unfinished()
+            yield
         finally:
-            self._line.clear()
-        if self.deadlocks_open:
-            return self._report().unfinished(self.deadlocks_open)
-        return self._report(ended).complete(ended.rules, repeats=self.repeats)
+            nodes.callbacks_max = math.inf
+            if symmetry is not None:
+                symmetry.end_s = math.inf
 
     @property
     def _safety_budget(self) -> Budget:
         """The fault budget of the search for safety violations, in which every crash is followed by a restart."""
         return self.budget if self.restarts else self.budget._replace(crashes=0)
-
-    def _unfinished(self) -> Exploration:
-        """Build the result of a search that was stopped. A deadlock that it has met on its way is a violation."""
-        if self._exact is not None and self._exact.waits is not None:
-            return self._failure(self._exact, self._exact.waits)
-        return self._report().unfinished(self.stopped)
 
     def _begin(self) -> list[AnySearch]:
         """Create one search for each applicable network model, with the one that is likely to finish first in front."""
@@ -206,7 +213,7 @@ class _SearchSession:
             symmetry = Symmetry(rules, groups, config.parts)
             rules = symmetry.rules
         checker = StateChecker(rules, config.invariants, symmetry)
-        rules.rescue.end_s, self._exact = self.end_s, None
+        rules.rescue.end_s = self.limits.end_s
         if checker.of_messages and rules.network.is_lossy:
             rules = rules.again(Network.ONCE, budget._replace(doubles=DOUBLES))
         if checker.of_messages or not can_pack(rules):
@@ -219,165 +226,25 @@ class _SearchSession:
             return [once]
         growing = DuplicatingSearch(rules.again(Network.GROWING, budget), checker=checker)
         # Timers resend the same messages. The ``once`` network tracks each copy, which multiplies its states.
-        repeats = budget.timers and any(state.timers for state in growing.rules.nodes.states)
+        repeats = budget.timers and rules.nodes.has_timers
         return [growing, once] if repeats else [once, growing]
 
-    def _deadlock(self, ended: AnySearch) -> tuple[AnySearch, Failure] | None:
-        """Look for a request that waits for ever, after the search ``ended`` has found no safety violation.
-
-        Return the counterexample with its search. Otherwise, return None, and set :attr:`stopped` or
-        :attr:`deadlocks_open` unless all deadlocks are excluded.
-        """
-        with self._within_limits():
-            search = self._exhaustive(ended)
-            if search is not None and (failure := search.failure or find_livelock(search)) is not None:
-                return search, failure
-            if (undecided := ended.rules.rescue.undecided) and not self.stopped and not self.deadlocks_open:
-                self.stopped = self._why_stop()
-                self.deadlocks_open = f"the nodes keep reaching new states in a possible deadlock ({undecided})"
-        return None
-
-    def _lost_broadcast(self, ended: AnySearch) -> tuple[Rules, Failure] | None:
-        """For reliable broadcast with crashes, look for a value that a node lacks because others have stopped.
-
-        Return the counterexample with its rules, or None as :meth:`_deadlock` does.
-        """
-        rules, crashes = ended.rules, self.budget.crashes
-        if not (crashes and rules.judges_end and isinstance(rules.clients.judge, BroadcastMonitor)):
-            return None
-        calm = rules.again(rules.network.counted, Budget(self.budget.timers))
-        search = ExactlyOnceSearch(calm) if can_pack(calm) else unpacked_search(calm)
-        with self._within_limits():
-            while self._visit(search, self.worlds_max) and search.complete:
-                if isinstance(search, ExactlyOnceSearch) and (early := early_messages(search)):
-                    search = ExactlyOnceSearch(calm, consumed=search.consumed | early)
-                    continue
-                failure, undecided = find_lost_broadcast(search, crashes, self.end_s)
-                if undecided:
-                    self.deadlocks_open = f"the nodes keep reaching new states after a crash ({undecided})"
-                return None if failure is None else (calm.again(calm.network, self.budget), failure)
-        self.deadlocks_open = f"the search for values that a crash loses needs more than {self.worlds_max:,} worlds"
-        return None
-
-    def _exhaustive(self, ended: AnySearch) -> ExactlyOnceSearch | ReferenceSearch | None:
-        """Return a search that has found a deadlock or has visited every state without loss, duplicates and crashes.
-
-        Return None if the protocol needs no such search, or if a limit stops it.
-        """
-        if isinstance(ended, ReferenceSearch):
-            return ended
-        rules = ended.rules.again(ended.rules.network.counted, Budget(self.budget.timers))
-        search = self._exact or ExactlyOnceSearch(rules, checker=ended.checker.without_invariant())
-        search.stop_at_deadlock()
-        if search.failure is None and not search.complete and always_retries(ended):
-            return None
-        most = max(search.worlds + self.worlds_max - self._searched(), min(STUCK_WORLDS_MAX, self.worlds_max))
-        too_many = f"the search for requests that wait for ever needs more than {most:,} worlds"
-        if search.failure is None and not search.complete and not cyclic_deliveries(rules.nodes):
-            reduced = LiveMessageSearch(rules, ended.checker.without_invariant())
-            if not self._visit(reduced, most):
-                return None
-            if reduced.failure is None:
-                self.deadlocks_open = self.deadlocks_open if reduced.complete else too_many
-                return None
-        while self._visit(search, most):
-            if search.failure is None and not search.complete:
-                self.deadlocks_open = too_many
-                break
-            if search.failure is not None or not (early := early_messages(search)):
+    def _advance(self) -> AnySearch:
+        """Advance the searches in turn, and return the first to finish."""
+        max_states = self.limits.max_states
+        for index, most in turns(self.searches, max_states):
+            search = self.searches[index]
+            self.limits.advance(search, search.worlds + min(most, max_states - self._searched()))
+            if search.failure is not None or (search.complete and self._is_enough(search)):
                 return search
-            # The ignored messages are finite in number, and each round consumes more of them.
-            search = ExactlyOnceSearch(
-                rules, consumed=search.consumed | early, checker=ended.checker.without_invariant()
-            )
-            search.stop_at_deadlock()
-        return None
-
-    def _advance(self) -> AnySearch | None:
-        """Advance the searches in turn, and return the first to finish, or None if a limit stops them all."""
-        with self._within_limits():
-            for index, most in turns(self.searches, self.worlds_max):
-                search = self.searches[index]
-                if not self._visit(search, search.worlds + min(most, self.worlds_max - self._searched())):
-                    break
-                if search.failure is not None or (search.complete and self._is_enough(search)):
-                    return search
-                if self._searched() >= min(FIRST_WORLDS, self.worlds_max) and not self._glance_for_deadlock():
-                    break
-                if self._searched() >= self.worlds_max:
-                    self.stopped = f"there are more than {self.worlds_max:,} worlds"
-                    break
-        return None
-
-    def _glance_for_deadlock(self) -> bool:
-        """Run a short first part of the search for deadlocks; return False if time or memory runs out.
-
-        A short deadlock is then found even if the search with crashes is too large to finish.
-        """
-        rules = self.searches[0].rules
-        if self._exact is not None or not can_pack(rules) or not rules.judges_end:
-            return True
-        checker = self.searches[0].checker.without_invariant()
-        self._exact = ExactlyOnceSearch(rules.again(rules.network.counted, Budget(self.budget.timers)), checker=checker)
-        return self._visit(self._exact, min(GLANCE_WORLDS, self.worlds_max))
-
-    def _visit(self, search: AnySearch, end: int) -> bool:
-        """Advance ``search`` until it has ``end`` states or ends. Return False if time or memory runs out first."""
-        while search.worlds < end and not search.complete and search.failure is None:
-            search.advance(min(self._look_worlds, end - search.worlds))
-            if _lacks_memory(search, self._memory):
-                raise MemoryError
-            if (stopped := self._why_stop()) and search.failure is None and not search.complete:
-                self.stopped = stopped
-                return False
-            self._line.update(search, self._searched() + (0 if search in self.searches else search.worlds), self.end_s)
-        return True
-
-    @contextmanager
-    def _within_limits(self) -> Iterator[None]:
-        """Limit the number of protocol callbacks that the searches may run in this block.
-
-        Reaching that limit, an interrupt or a lack of memory ends the block, and :attr:`stopped` then holds the reason.
-        """
-        nodes = self.searches[0].rules.nodes
-        nodes.callbacks_max = max(CALLBACKS_EACH * self.worlds_max, CALLBACKS_MIN)
-        symmetry = self.searches[0].checker.symmetry
-        if symmetry is not None:
-            symmetry.end_s = self.end_s
-        try:
-            yield
-        except OutOfTime:
-            self.stopped = TIME_IS_OVER
-        except CallbackLimitReached:
-            self.stopped = f"it has called the class more than {nodes.callbacks:,} times"
-        except KeyboardInterrupt:
-            self.stopped = INTERRUPTED
-        except MemoryError:  # memory ran out between two checks of the limits
-            lift()
-            self.stopped = too_large(taken_bytes(self._memory))
-        finally:
-            nodes.callbacks_max = math.inf
-            if symmetry is not None:
-                symmetry.end_s = math.inf
+            if self._searched() >= min(FIRST_WORLDS, max_states):
+                self._glance_for_deadlock()
+            self.limits.check_states(self._searched())
+        raise AssertionError("the turns never end")
 
     def _searched(self) -> int:
-        """Return the total number of states visited so far."""
-        return self.worlds + sum(search.worlds for search in self.searches)
-
-    def _why_stop(self) -> str:
-        """Return the reason to stop if the time or memory limit is exceeded, or "" if the search may continue."""
-        if self._is_late():
-            return TIME_IS_OVER
-        if (taken := taken_bytes(self._memory)) > MEMORY_BYTES_MAX:
-            return too_large(taken)
-        return ""
-
-    def _is_late(self) -> bool:
-        """Return whether the time limit has passed, and adapt the number of states searched until the next check."""
-        now_s = time.monotonic()
-        took_s, self._looked_s = now_s - self._looked_s, now_s
-        self._look_worlds = min(LOOK_WORLDS, max(1, int(self._look_worlds * min(2.0, LOOK_S / max(took_s, 1e-9)))))
-        return now_s > self.end_s
+        """Return the number of states that the searches for safety have visited."""
+        return self._finished_states + sum(search.worlds for search in self.searches)
 
     def _is_enough(self, search: AnySearch) -> bool:
         """Return whether a completed search is conclusive; if not, replace it with one that allows a duplicate.
@@ -391,44 +258,199 @@ class _SearchSession:
             search.failure = search.waits
             return True
         if is_duplicate_independent(rules):
-            self.repeats = False
+            self._repeats = False
             return True
-        self.worlds += search.worlds
+        self._finished_states += search.worlds
         again = rules.again(Network.ONCE, self._safety_budget._replace(doubles=DOUBLES))
         self.searches[self.searches.index(search)] = Search(again, checker=search.checker)
         return False
 
-    def _report(self, ended: AnySearch | None = None) -> SearchReport:
-        """Return the builder of the result. ``ended`` is the search that has visited all its states, if any."""
-        checker = self.searches[0].checker
-        if checker.symmetry is not None:
-            checker.symmetry.is_verifying = False
-        states = max(search.states for search in ([ended] if ended else self.searches))
-        return SearchReport(self.config, self.budget, self.searches, self._searched(), states, checker.reduction())
+    # the ends of executions
 
-    def _failure(self, search: AnySearch, failure: Failure) -> Exploration:
-        """Shorten a counterexample and build the result that reports it."""
-        if failure.kind == "failed" and not failure.steps:
-            return self._report().violation(search.rules, failure)
-        shortest = self._shortest(search, failure)
-        return self._report().violation(*shortest)
+    def _glance_for_deadlock(self) -> None:
+        """Run a short first part of the search for deadlocks.
 
-    def _shortest(self, search: AnySearch, failure: Failure) -> tuple[Rules, Failure]:
+        A short deadlock is then found even if the search with crashes is too large to finish.
+        """
+        rules = self.searches[0].rules
+        if self._exact is None and can_pack(rules) and rules.judges_end:
+            checker = self.searches[0].checker.without_invariant()
+            self._exact = ExactlyOnceSearch(self._without_faults(rules), checker=checker)
+            self.limits.advance(self._exact, min(GLANCE_WORLDS, self.limits.max_states))
+
+    def _without_faults(self, rules: Rules) -> Rules:
+        return rules.again(rules.network.counted, Budget(self.budget.timers))
+
+    def _deadlock(self, ended: AnySearch) -> tuple[AnySearch, Failure] | None:
+        """Look for a request that waits for ever, after the search ``ended`` has found no safety violation."""
+        search = self._exhaustive(ended)
+        if search is not None and (failure := search.failure or find_livelock(search)) is not None:
+            return search, failure
+        if (undecided := ended.rules.rescue.undecided) and not self._open_ending:
+            self.limits.check_resources()
+            self._open_ending = (
+                f"a suspected deadlock could not be confirmed, because the nodes' states keep changing ({undecided})"
+            )
+        return None
+
+    def _exhaustive(self, ended: AnySearch) -> ExactlyOnceSearch | ReferenceSearch | None:
+        """Return a search that has found a deadlock or has visited every state without loss, duplicates and crashes.
+
+        Return None if the protocol needs no such search, or if it is too large.
+        """
+        if isinstance(ended, ReferenceSearch):
+            return ended
+        rules, checker = self._without_faults(ended.rules), ended.checker.without_invariant
+        search = self._exact or ExactlyOnceSearch(rules, checker=checker())
+        search.stop_at_deadlock()
+        is_open = search.failure is None and not search.complete
+        if is_open and always_retries(ended):
+            return None
+        most = self._ending_states_max(search.worlds)
+        if is_open and not cyclic_deliveries(rules.nodes):
+            reduced = LiveMessageSearch(rules, checker())
+            if not self._finish(reduced, most) or reduced.failure is None:
+                return None
+        while self._finish(search, most):
+            if search.failure is not None or not (early := early_messages(search)):
+                return search
+            # The ignored messages are finite in number, and each round consumes more of them.
+            search = ExactlyOnceSearch(rules, consumed=search.consumed | early, checker=checker())
+            search.stop_at_deadlock()
+        return None
+
+    def _ending_states_max(self, visited: int) -> int:
+        max_states = self.limits.max_states
+        return max(visited + max_states - self._searched(), min(STUCK_STATES_MAX, max_states))
+
+    def _finish(self, search: AnySearch, most: int, check: str = "the deadlock check") -> bool:
+        """Advance a search for the ends of executions, and return whether it has ended within ``most`` states."""
+        self.limits.advance(search, most)
+        if search.failure is None and not search.complete:
+            self._open_ending = f"{check} reached its limit of {most:,} states; raise max_states"
+            return False
+        return True
+
+    def _lost_broadcast(self, rules: Rules) -> Counterexample | None:
+        """With crashes, look for a value that a node lacks because others have stopped."""
+        if not (self.budget.crashes and rules.clients.judge.judges_crash_stop):
+            return None
+        calm = self._without_faults(rules)
+        search = ExactlyOnceSearch(calm) if can_pack(calm) else unpacked_search(calm)
+        while self._finish(search, self.limits.max_states, "the check of agreement under crashes"):
+            if isinstance(search, ExactlyOnceSearch) and (early := early_messages(search)):
+                search = ExactlyOnceSearch(calm, consumed=search.consumed | early)
+                continue
+            failure, undecided = find_lost_broadcast(search, self.budget.crashes, self.limits.end_s)
+            if undecided:
+                self._open_ending = f"the nodes' states keep changing after a crash ({undecided})"
+            return None if failure is None else (calm.again(calm.network, self.budget), failure)
+        return None
+
+    def _record_skipped_ending(self, rules: Rules) -> None:
+        """Record that the ends of executions are not judged, unless no request can be waiting in one."""
+        record, cause = self.config.observed.approximations, rules.skipped_ending
+        if not rules.clients.judge.judges_requests:
+            record.add(Cause.ENDING, f"it was not checked whether every node delivers every value, because {cause}")
+            return
+        search = unpacked_search(self._without_faults(rules))
+        if self._finish(search, self._ending_states_max(0)) and (waiting := suspected_deadlock(search)):
+            record.add(
+                Cause.ENDING,
+                f"deadlock freedom was not decided, because {cause}, and in some execution {waiting}; "
+                "pass deadlock=False to check safety alone",
+            )
+
+    # findings
+
+    def _findings(self) -> Findings:
+        """Return what the searches have covered so far."""
+        first = self.searches[0]
+        if first.checker.symmetry is not None:
+            first.checker.symmetry.is_verifying = False
+        is_complete = self._ended is not None and self._ended.complete
+        findings = Findings(
+            SearchCoverage(self.config, first.rules).properties(),
+            self._searched(),
+            max(search.states for search in ([self._ended] if self._ended and is_complete else self.searches)),
+            seen={"completed_requests": len(self.config.observed.completed)},
+            uses_timers=first.rules.nodes.has_timers,
+            approximations=tuple(self.config.observed.approximations),
+        )
+        if (symmetry := first.checker.reduction()) is None:
+            return findings
+        return replace(
+            findings,
+            bounds={"symmetric": [list(group) for group in symmetry.groups]},
+            seen={**findings.seen, "states_with_sampled_symmetry": symmetry.sampled},
+        )
+
+    def _symmetry_remark(self) -> str:
+        return str(self.searches[0].checker.reduction() or "")
+
+    def _complete(self) -> Findings:
+        """Return the findings of a search that has visited every state without finding a violation."""
+        assert self._ended is not None, "a search has ended"
+        rules = self._ended.rules
+        coverage, findings = SearchCoverage(self.config, rules), self._findings()
+        if vacuity := coverage.vacuity():
+            findings = findings.with_approximation(Cause.VACUOUS, vacuity)
+        else:
+            findings = findings.with_approximation(Cause.UNEVALUATED, coverage.unused_operation())
+            if not rules.skipped_ending:
+                gap = rules.clients.judge.gap(crashes=self.budget.crashes > 0)
+                findings = findings.with_approximation(Cause.ENDING, gap)
+        warning = coverage.unanswered() if findings.approximations else coverage.warning()
+        if not any(warning in text for _, text in findings.approximations) and warning:
+            findings = findings.with_remark(f"Note: {warning}.")
+        return replace(
+            findings.with_remark(self._symmetry_remark()),
+            covered=rules.network if self._repeats else Network.GROWING,
+            unanswered="" if findings.uses_timers else coverage.unanswered(),  # more timers might bring a reply
+        )
+
+    def _cut_off(self) -> Findings:
+        """Return the findings of a search that a limit has stopped."""
+        lift()  # it may have stopped for lack of memory
+        rules, stopped = self.searches[0].rules, self.limits.stopped
+        level, findings = max(search.level for search in self.searches), self._findings()
+        if stopped:
+            findings = findings.cut_off(stopped)
+        else:
+            findings = replace(findings, stopped=self._open_ending).with_approximation(Cause.LIMIT, self._open_ending)
+        findings = replace(
+            findings.with_approximation(Cause.VACUOUS, SearchCoverage(self.config, rules).vacuity()),
+            seen={**findings.seen, "complete_fault_levels": level},
+            unidentified=rules.nodes.unidentified,
+        )
+        if level > 0:
+            some = f"with at most {level - 1} timeouts or crashes in total"
+            faults = some if level > 1 else "without timeouts and crashes"
+            findings = findings.with_remark(f"All executions {faults} were checked.")
+        if findings.unidentified:
+            findings = findings.with_remark(f"Equal states were searched repeatedly, because {findings.unidentified}.")
+        findings = findings.with_remark(self._symmetry_remark())
+        if stopped == INTERRUPTED or self.config.peek is not None:
+            return findings
+        self.searches.clear()  # free memory for the long random execution
+        self._ended = self._exact = None
+        growing = growing_attribute(self.config.rules(rules.network, self.budget._replace(crashes=0)))
+        return findings.with_remark(growing and f"The state space may be infinite: {growing}.")
+
+    def _shortest(self, search: AnySearch, failure: Failure) -> Counterexample:
         """Return the shortest counterexample that a bounded breadth-first search finds, with its rules.
 
         That search allows no more timers and crashes than ``failure`` uses.
         """
+        if not failure.steps:
+            return search.rules, failure
         failure = shrink_counterexample(search.rules, failure, self.config.invariants)
         budget = Budget(*map(min, budget_of(failure.steps), search.rules.budget))
         rules = search.rules.again(search.rules.network, budget)
-        below = len(failure.steps)
-        checker = self.searches[0].checker
-        again = safety_search(rules, below=below, checker=checker)
-        most = SHORTER_MAX * (max(search.worlds, worlds_saved(self.searches, search, self.worlds_max)) + GLANCE_WORLDS)
-        try:
-            while again.failure is None and not again.complete and again.worlds < most:
-                again.advance(SLICE_WORLDS)
-        except KeyboardInterrupt:
-            pass
+        again = safety_search(rules, below=len(failure.steps), checker=self.searches[0].checker)
+        saved = worlds_saved(self.searches, search, self.limits.max_states)
+        with self.limits.applied():
+            self.limits.advance(again, SHORTER_MAX * (max(search.worlds, saved) + GLANCE_WORLDS))
         better = again.failure
-        return (rules, better) if better is not None and len(better.steps) < below else (search.rules, failure)
+        is_shorter = better is not None and len(better.steps) < len(failure.steps)
+        return (rules, better) if better and is_shorter else (search.rules, failure)

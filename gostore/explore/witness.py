@@ -6,53 +6,44 @@ import html
 from dataclasses import dataclass
 from typing import Any, cast
 
-from gostore.core.errors import BadRequest
-from gostore.explore.counterexample_token import Token
-from gostore.explore.diagnosis.trace_events import JournalContinuation
-from gostore.explore.replay.counterexample import CounterexampleReplay, perform
-from gostore.explore.search_config import Setup
-from gostore.lazy_views import load_view
+from gostore.explore.replay.counterexample import CounterexampleReplay
+from gostore.explore.trace import Trace
 
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Witness:
     """An execution that reaches a state in which the predicate ``sometimes`` is true.
 
-    ``steps`` has one string per step. In a notebook, it shows its space-time diagram.
+    In a notebook, it shows its space-time diagram.
     """
 
     sentence: str
-    steps: tuple[str, ...]
-    _token: Token
-    _setup: Setup
-    _continued: JournalContinuation | None = None
-    """For a search with ``start``, the steps as events that extend the journal of the starting run."""
+    trace: Trace
+
+    @property
+    def steps(self) -> tuple[str, ...]:
+        """One string per step."""
+        return self.trace.steps
 
     @property
     def token(self) -> str | None:
         """The replay token, for ``gs.replay(token, spec)`` and ``gs.play``; None for a search with ``start``."""
-        return str(self._token) if self._continued is None else None
+        return self.trace.token_text
 
     def replay(self) -> CounterexampleReplay:
         """Replay the steps in a simulated cluster. Raises :class:`BadRequest` for a search with ``start``."""
-        self._require_token()
-        return perform(self._token, self._setup)
+        return self.trace.replayed
 
     def play(self) -> Any:
         """Open the steps in the interactive player. Raises :class:`BadRequest` for a search with ``start``."""
-        self._require_token()
-        return load_view("open_failure", "play")(self._setup, self._token)
+        return self.trace.play()
 
     def space_time(self, **options: Any) -> Any:
         """Draw the steps as a space-time diagram. ``options`` are passed to :func:`gostore.viz.space_time`."""
-        return (self._continued or self.replay()).space_time(**{"title": self.sentence} | options)
-
-    def _require_token(self) -> None:
-        if self._continued is not None:
-            raise BadRequest("this witness begins in the middle of a run (start=): use its steps or space_time()")
+        return self.trace.space_time(**{"title": self.sentence} | options)
 
     def __str__(self) -> str:
-        return "\n".join([self.sentence, *(f"{number:3}. {step}" for number, step in enumerate(self.steps, 1))])
+        return "\n".join([self.sentence, *self.trace.lines()])
 
     __repr__ = __str__
 

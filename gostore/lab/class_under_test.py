@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from gostore.check.history import Outcome
 from gostore.check.specification import Specification
+from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import GoStoreError
 from gostore.core.plural import plural
 from gostore.core.policy_slots import PolicySource
@@ -304,11 +305,12 @@ class ProtocolSubject(Subject):
         """Return the student's protocol class in the form that real node processes can run."""
         return source_for_nodes(self.source)
 
+    @renamed_keywords(worlds_max="max_states")
     def explore(
-        self, spec: Specification | int = 3, /, *, worlds_max: int, answers: bool = True, start: Any = None,
+        self, spec: Specification | int = 3, /, *, max_states: int, answers: bool = True, start: Any = None,
         mode: str = "exhaustive", seed: int | str | None = None, restarts: bool = True, **fields: Any,
     ) -> None:  # fmt: skip
-        """Model-check the student's class like :func:`gostore.explore`, visiting at most ``worlds_max`` global states.
+        """Model-check the student's class like :func:`gostore.explore`, visiting at most ``max_states`` global states.
 
         ``spec`` is a :class:`Specification` without a class, or the number of nodes. ``fields`` replace fields of the
         specification, such as ``ask`` and ``check``. ``mode="random"`` and ``seed`` select the random mode. With
@@ -319,14 +321,14 @@ class ProtocolSubject(Subject):
         the check then earns no points; :mod:`gostore.lab.model_checking` has the rules.
         """
         spec = spec if isinstance(spec, Specification) else Specification(nodes=spec)
-        self._search(spec.replace(**fields), start, worlds_max, answers, mode=mode, seed=seed, restarts=restarts)
+        self._search(spec.replace(**fields), start, max_states, answers, mode=mode, seed=seed, restarts=restarts)
 
-    def _search(self, spec: Specification, start: Any, worlds_max: int, answers: bool, **options: Any) -> None:
+    def _search(self, spec: Specification, start: Any, max_states: int, answers: bool, **options: Any) -> None:
         from gostore.lab.model_checking import model_check
 
         if self.widen is not None:
-            spec, worlds_max = self.widen(spec, worlds_max)
-        model_check(self, spec, start, worlds_max, answers, **options)
+            spec, max_states = self.widen(spec, max_states)
+        model_check(self, spec, start, max_states, answers, **options)
 
     def simulate_scenario(self, spec: Specification, seed: int) -> Any:
         """Simulate the student's class with a specification's nodes, other classes and channels; return the cluster."""

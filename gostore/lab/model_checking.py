@@ -5,6 +5,7 @@ A search earns its points only if it has judged the class:
 * A complete search without a violation earns them.
 * A search that stops at the lab's limit has judged a bounded part. It earns them, and the result says how far it got.
 * If this version of Python hides the state of suspended callbacks, a short search earns them, and the result says why.
+* What the model leaves out for any class (see :data:`EXCUSED`) costs no points either, and the result names it.
 * A violation that a simulation reproduces fails the check.
 * A class that cannot be model-checked, a counterexample that cannot be replayed and a vacuous search earn nothing. The
   check goes on nevertheless, because a violation that it finds later is more useful to the student.
@@ -21,12 +22,13 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied
-from gostore.core.errors import BadRequest, GoStoreError, PolicyError
+from gostore.core.errors import GoStoreError, PolicyError
 from gostore.core.plural import plural
 from gostore.explore.diagnosis.turning_point import TurningPoint
+from gostore.explore.findings import FailureKind
+from gostore.explore.limits import INTERRUPTED
 from gostore.explore.model import frame_state
-from gostore.explore.model.monitors import WAITS
-from gostore.explore.report import INTERRUPTED
+from gostore.explore.model.approximations import Approximation, Approximations, Cause
 from gostore.explore.result import Exploration
 from gostore.explore.run import search
 from gostore.explore.search_config import parse_client_requests
@@ -45,6 +47,9 @@ FUTURES_MAX: Final = 5_000
 UNMERGED_STATES_MAX: Final = 1_000
 """The limit of a search on a Python that hides the state of suspended callbacks. There, every step runs a callback."""
 
+EXCUSED: Final = (Cause.ENDING, Cause.RANDOMNESS, Cause.CLOCK, Cause.SET_ORDER)
+"""The approximations that a correct class may cause: it may read its clock, draw numbers and iterate over sets."""
+
 NOT_SEARCHABLE: Final = "Replace that value with plain data, such as numbers, lists and instances of your own classes."
 
 NOT_REPLAYABLE: Final = "Does your class keep state outside its attributes, such as in a default argument or a module?"
@@ -59,7 +64,7 @@ NEEDS_PEEK: Final = (
 
 
 def model_check(
-    subject: ProtocolSubject, spec: Specification, start: Any, worlds_max: int, answers: bool, **options: Any
+    subject: ProtocolSubject, spec: Specification, start: Any, max_states: int, answers: bool, **options: Any
 ) -> None:
     """Model-check the student's class, and record the coverage and any loss of points on the submission ``subject``.
 
@@ -72,9 +77,9 @@ def model_check(
         with_class = spec.replace(protocol=subject.program())
         with subject.on_one_cpu():
             run = partial(search, with_class, start=start, limit_s=UNLIMITED_S, **options)
-            result = None if frame_state.is_readable() else run(worlds_max=min(worlds_max, UNMERGED_STATES_MAX))
+            result = None if frame_state.is_readable() else run(max_states=min(max_states, UNMERGED_STATES_MAX))
             if result is None or not result.unidentified:
-                result = run(worlds_max=worlds_max)
+                result = run(max_states=max_states)
     except PolicyError as error:
         # Random runs restart the nodes that they crash.
         _refuse_class(
@@ -83,13 +88,13 @@ def model_check(
         return
     if result.stopped == INTERRUPTED:  # the search returns what it has seen, but a grade must not rest on that
         raise KeyboardInterrupt
-    subject.evidence += _evidence_of(result, worlds_max)
-    if result.found is not None:
-        if result.counterexample is None:  # no execution reaches a state that satisfies ``sometimes``
-            raise Wrong(result.sentence)
-        if result.continued is not None:
-            raise _continued_failure(result, start)
-        _replay_failure(subject, spec, result)
+    subject.evidence += _evidence_of(result, max_states)
+    if result.kind is FailureKind.UNREACHABLE:
+        raise Wrong(result.summary.removeprefix("Violated: "))
+    if result.violation:
+        raise _continued_failure(result, start) if result.continued else _replayed_failure(subject, spec, result)
+    if mismatch := _approximations(result, Cause.NOT_REPRODUCED):
+        subject.withhold_points(mismatch, NOT_REPLAYABLE)
         return
     if answers and result.never:
         raise Wrong(result.never, hint=UNANSWERED)
@@ -99,22 +104,33 @@ def model_check(
         subject.withhold_points(f"{NOT_JUDGED}: {gap}", UNANSWERED)
 
 
-def _evidence_of(result: Exploration, worlds_max: int) -> CheckEvidence:
+def _approximations(result: Exploration, *causes: Cause) -> str:
+    """Return what the search has left out for one of these causes, or ""."""
+    return Approximations(Approximation(Cause(cause), text) for cause, text in result.checked.approximations).text(
+        *causes
+    )
+
+
+def _evidence_of(result: Exploration, max_states: int) -> CheckEvidence:
     checked = result.checked
-    bounds = {**checked.bounds, "worlds_max": worlds_max, "states": result.worlds, "outcome": result.outcome}
-    evidence = CheckEvidence(checked.properties, (bounds,), {"searches": 1, "states": result.worlds})
+    bounds = {
+        **checked.bounds,
+        "max_states": max_states,
+        "worlds_max": max_states,
+        "states": result.states,
+        "outcome": result.outcome,
+    }
+    excused = tuple(text for cause, text in checked.approximations if cause in EXCUSED)
+    evidence = CheckEvidence(checked.properties, (bounds,), {"searches": 1, "states": result.states}, gaps=excused)
     if not result.stopped:
         return evidence
-    if result.worlds >= worlds_max:
-        return replace(evidence, cut_off=(CutOffSearch(result.worlds, checked.seen.get("complete_fault_levels", 0)),))
-    return replace(evidence, gaps=(f"a search stopped after {result.worlds:,} states: {result.stopped}",))
+    if result.states >= max_states:
+        return replace(evidence, cut_off=(CutOffSearch(result.states, checked.seen.get("complete_fault_levels", 0)),))
+    return replace(evidence, gaps=(f"a search stopped after {result.states:,} states: {result.stopped}", *excused))
 
 
 def _account_for_gaps(subject: ProtocolSubject, spec: Specification, result: Exploration) -> None:
-    """Withhold the points of a search that found no violation because the student's class never exercised the property.
-
-    An incomplete evaluation of agreement is only recorded as a gap, and costs no points.
-    """
+    """Withhold the points of a search that found no violation because the class never exercised the property."""
     if result.unidentified and not frame_state.is_readable():
         gap = f"a search was cut short at no cost in points: a suspended callback {frame_state.UnreadableFrame()}"
         subject.evidence += CheckEvidence(gaps=(gap,))
@@ -122,19 +138,9 @@ def _account_for_gaps(subject: ProtocolSubject, spec: Specification, result: Exp
     if result.unidentified:  # the search has spent its limit on repetitions
         subject.withhold_points(f"{NOT_JUDGED}: {result.unidentified}", NOT_SEARCHABLE)
         return
-    gap = result.vacuous or ("" if result.stopped else result.reason)
-    if not gap:
-        return
-    if not result.vacuous and spec.check == "agreement" and spec.peek is None:
-        # Whether all nodes catch up lies beyond the lab's bounds, even for a correct class.
-        subject.evidence += CheckEvidence(gaps=(gap,))
-    else:
-        hint = (
-            TOO_MANY_STATES
-            if result.stopped
-            else f"{UNANSWERED} The search lets {plural(spec.timer_budget, 'timer')} expire."
-        )
-        subject.withhold_points(f"{NOT_JUDGED}: {gap}", hint)
+    if gap := result.vacuous or ("" if result.stopped else _approximations(result, Cause.UNEVALUATED, Cause.UNDECIDED)):
+        too_few = f"{UNANSWERED} The search lets {plural(spec.timer_budget, 'timer')} expire."
+        subject.withhold_points(f"{NOT_JUDGED}: {gap}", TOO_MANY_STATES if result.stopped else too_few)
 
 
 def _refuse_class(subject: ProtocolSubject, spec: Specification, error: PolicyError, start: Any, answers: bool) -> None:
@@ -157,43 +163,32 @@ def _continued_failure(result: Exploration, start: Any) -> Wrong:
     for event in continued.events:
         start.events.append(event)
     start.events.states = continued.states
-    if _is_of_liveness(result):
-        return Wrong(str(result.found), time_s=max([start.sim.now, *(one.time_s for one in continued.events)]))
-    point = result.turning_point(worlds_max=FUTURES_MAX, limit_s=UNLIMITED_S)
+    if result.kind is FailureKind.LIVENESS:
+        return Wrong(result.violation, time_s=max([start.sim.now, *(one.time_s for one in continued.events)]))
+    point = result.turning_point(max_states=FUTURES_MAX, limit_s=UNLIMITED_S)
     return Wrong(
-        f"{result.found}, {plural(len(result.steps), 'step')} later", time_s=continued.about[-1].time_s,
+        f"{result.violation}, {plural(len(result.steps), 'step')} later", time_s=continued.about[-1].time_s,
         about=continued.about, late=_describe_point(point), too_late=continued.event_of(point.step),
     )  # fmt: skip
 
 
-def _replay_failure(subject: ProtocolSubject, spec: Specification, result: Exploration) -> None:
-    """Raise a counterexample as :class:`Wrong` if a simulation reproduces it. Otherwise, withhold the points."""
-    text = f"{result.found}, after {plural(len(result.steps), 'step')}"
-    try:
-        replay = result.replay()
-    except BadRequest:  # the class took other steps than in the search
-        replay = None
-    if replay is None or not replay.violation:
-        subject.withhold_points(f"the search found a failure that a replay does not reproduce ({text})", NOT_REPLAYABLE)
-        return
+def _replayed_failure(subject: ProtocolSubject, spec: Specification, result: Exploration) -> Wrong:
+    """Return a counterexample as a check's failure, and keep its simulation for the diagram."""
+    text, replay = f"{result.violation}, after {plural(len(result.steps), 'step')}", result.replay()
     subject.searched = spec, str(result.token)
     subject.clusters.append(replay.cluster)
-    if _is_of_liveness(result):
-        raise Wrong(str(result.found), time_s=replay.cluster.sim.now)
-    point = replay.turning_point(worlds_max=FUTURES_MAX, limit_s=UNLIMITED_S)
+    if result.kind is FailureKind.LIVENESS:
+        return Wrong(result.violation, time_s=replay.cluster.sim.now)
+    point = replay.turning_point(max_states=FUTURES_MAX, limit_s=UNLIMITED_S)
     about = replay.about
     if not about and isinstance(spec.check, Replied):  # a function names no facts, but it failed at the latest reply
         answered = [operation for operation in replay.cluster.history if operation.known]
         about = tuple(sorted(answered, key=lambda operation: operation.returned_s or 0.0)[-1:])
-    raise Wrong(
-        text, time_s=replay.cluster.sim.now, hint=UNANSWERED if WAITS in text else "", about=about,
+    hint = UNANSWERED if result.kind is FailureKind.DEADLOCK else ""
+    return Wrong(
+        text, time_s=replay.cluster.sim.now, hint=hint, about=about,
         late=_describe_point(point), too_late=replay.event_of(point.step),
     )  # fmt: skip
-
-
-def _is_of_liveness(result: Exploration) -> bool:
-    """Return whether the counterexample violates ``eventually``, so that it has no turning point."""
-    return result.counterexample is not None and result.counterexample.kind == "eventually"
 
 
 def _describe_point(point: TurningPoint) -> str:

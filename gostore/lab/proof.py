@@ -47,7 +47,7 @@ class Proof:
 
     ``solutions`` maps each solution's name to whether it got a full score, and ``failures`` describes what went wrong.
     ``checks`` has the results of each solution's checks. ``bounds`` says, for each check that has caught planted bugs
-    by model checking, which ``worlds_max`` is enough for that.
+    by model checking, which ``max_states`` is enough for that.
     """
 
     lab: str

@@ -1,8 +1,8 @@
 """Suggest bounds with which the model-checking runs of a lab catch its planted bugs.
 
-A search that is too small misses a bug in one of two ways. It stops at ``worlds_max`` before it reaches the violation,
+A search that is too small misses a bug in one of two ways. It stops at ``max_states`` before it reaches the violation,
 or it completes because the violation needs a timeout or a crash beyond its fault budget. :func:`find_wider_bounds`
-tries larger values of both, and :func:`describe_sufficient_limits` says how far an author can lower ``worlds_max``.
+tries larger values of both, and :func:`describe_sufficient_limits` says how far an author can lower ``max_states``.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from gostore.lab.results import CheckResult, quiet
 from gostore.lab.submissions import Submission, extract_class_source
 
 STATES_MAX: Final = 200_000
-"""The ``worlds_max`` of the trial searches, unless four times the lab's own limit is more."""
+"""The ``max_states`` of the trial searches, unless four times the lab's own limit is more."""
 
 MORE_FAULTS: Final = ((0, 0), (1, 0), (0, 1), (2, 0), (1, 1), (0, 2), (2, 1))
 """The additional timer expiries and crashes that are tried, in this order."""
@@ -42,13 +42,13 @@ class Widening:
     timers: int
     crashes: int
 
-    def __call__(self, spec: Specification, worlds_max: int) -> tuple[Specification, int]:
+    def __call__(self, spec: Specification, max_states: int) -> tuple[Specification, int]:
         changes: dict[str, Any] = {"crashes": spec.crashes + self.crashes} if self.crashes else {}
         if self.timers and isinstance(spec.timers, Mapping):
             changes["timers"] = {node: most + self.timers for node, most in spec.timers.items()}
         elif self.timers:
             changes["timers"] = spec.timer_budget + self.timers
-        return spec.replace(**changes), max(STATES_MAX, 4 * worlds_max)
+        return spec.replace(**changes), max(STATES_MAX, 4 * max_states)
 
 
 def searches_of(result: CheckResult) -> list[Mapping[str, Any]]:
@@ -57,7 +57,7 @@ def searches_of(result: CheckResult) -> list[Mapping[str, Any]]:
 
 
 def limit_for(states: int) -> int:
-    """Return a round ``worlds_max`` with headroom for a search that needs ``states`` states."""
+    """Return a round ``max_states`` with headroom for a search that needs ``states`` states."""
     wanted = max(HEADROOM * states, 1_000)
     step = 10 ** int(math.log10(wanted))
     return int(math.ceil(wanted / step) * step)
@@ -75,7 +75,7 @@ def find_wider_bounds(lab: Lab, check: Check, buggy: str, correct: Submission, s
             continue
         number, search = found
         changed = [f"{name}={search[name]!r}" for name, more in (("timers", timers), ("crashes", crashes)) if more]
-        bounds = ", ".join([*changed, f"worlds_max={limit_for(search['states']):_}"])
+        bounds = ", ".join([*changed, f"max_states={limit_for(search['states']):_}"])
         return f"search {number} of {check.name} finds it after {search['states']:,} states; use {bounds}"
     timers, crashes = (max(more) for more in zip(*MORE_FAULTS, strict=True))
     return (
@@ -103,7 +103,7 @@ def _violating_search(
 
 
 def describe_sufficient_limits(caught: Iterable[CheckResult]) -> Iterator[str]:
-    """Yield, for each check whose searches have caught planted bugs, the ``worlds_max`` that is enough for that."""
+    """Yield, for each check whose searches have caught planted bugs, the ``max_states`` that is enough for that."""
     by_check: dict[str, list[Mapping[str, Any]]] = {}
     for result in caught:
         violating = [search for search in searches_of(result) if search["outcome"] == VIOLATED]
@@ -113,5 +113,5 @@ def describe_sufficient_limits(caught: Iterable[CheckResult]) -> Iterator[str]:
         hardest = max(searches, key=lambda search: int(search["states"]))
         yield (
             f"{name}: its searches find {plural(len(searches), 'planted bug')} within {hardest['states']:,} states; "
-            f"worlds_max={limit_for(hardest['states']):_} is enough for that (now {hardest['worlds_max']:_})"
+            f"max_states={limit_for(hardest['states']):_} is enough for that (now {hardest['max_states']:_})"
         )

@@ -17,9 +17,10 @@ from gostore.core.plural import plural
 from gostore.explore.counterexample_token import Token
 from gostore.explore.limits import SearchLimits
 from gostore.explore.model.global_state import Budget
+from gostore.explore.report import build_result
 from gostore.explore.result import Exploration
 from gostore.explore.run import search
-from gostore.explore.sampling.session import RandomSession
+from gostore.explore.sampling.session import sample
 from gostore.explore.search_config import Setup
 from gostore.play.property_status import has_property
 
@@ -61,10 +62,10 @@ def find_violation(found: Setup, budget: Budget, limit_s: float, *, is_partial: 
     found = replace(found, spec=found.spec.without("sometimes"))
     whole = found.spec.with_timers(budget.timers).replace(crashes=min(budget.crashes, BUDGET_MAX))
     part = _small_part(whole)
-    result = search(part, start=found.start, limit_s=(1 - RANDOM_SHARE) * limit_s, worlds_max=PART_WORLDS)
+    result = search(part, start=found.start, limit_s=(1 - RANDOM_SHARE) * limit_s, max_states=PART_WORLDS)
     covers_game = result.complete and part is whole
     if result.complete and not covers_game and (left_s := exhaustive_end_s - time.monotonic()) > 0:
-        wider = search(whole, start=found.start, limit_s=left_s, worlds_max=WHOLE_WORLDS)
+        wider = search(whole, start=found.start, limit_s=left_s, max_states=WHOLE_WORLDS)
         if wider.complete or wider.found is not None:
             result, covers_game = wider, wider.complete
     if result.found is not None:
@@ -103,14 +104,14 @@ def _describe(result: Exploration, spec: Specification, is_partial: bool) -> str
     The sentence claims less if ``spec`` has no property, or if it covers only some of the requirements
     (``is_partial``).
     """
-    states = plural(result.worlds, "state")
+    states = plural(result.states, "state")
     if not has_property(spec):
         return f"The class raised no exception in {states}."
     if is_partial and result:
         return f"What the game checks holds in {states}."
-    return result.sentence
+    return result.summary
 
 
 def random_search(found: Setup, budget: Budget, steps_max: int, end_s: float = math.inf) -> Exploration:
     """Play random executions of a game, of ``steps_max`` steps in all, until one has a violation or ``end_s``."""
-    return found.settled(lambda: RandomSession(found, budget, 0, SearchLimits(end_s, steps_max)).run())
+    return build_result(found.spec, found, budget, sample(found, budget, 0, lambda: SearchLimits(end_s, steps_max)))

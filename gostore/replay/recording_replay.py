@@ -15,6 +15,7 @@ from gostore.check.history import Operation
 from gostore.check.inconclusive_reasons import why_nodes_failed
 from gostore.check.predicates import name_of
 from gostore.check.specification import Specification, specification_of
+from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest, Corrupt
 from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint
@@ -153,13 +154,14 @@ class RecordingReplay(ReplayResult):
             raise BadRequest(f"at({step!r}): this recording has the steps 1 to {len(self.steps):,}")
         return RecordingReplay(self.recording, self._programs, self.spec, step, self.steps)
 
-    def turning_point(self, *, worlds_max: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
+    @renamed_keywords(worlds_max="max_states")
+    def turning_point(self, *, max_states: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
         """Return the step of the run after which no message order could prevent the violation.
 
-        After ``worlds_max`` states or ``limit_s`` seconds, the analysis falls back to sampling random orders. Raises
+        After ``max_states`` states or ``limit_s`` seconds, the analysis falls back to sampling random orders. Raises
         :class:`BadRequest` if there is no violation, or if the model checker cannot start from the states of this run.
         """
-        return turning_point_of(self, worlds_max, limit_s)
+        return turning_point_of(self, max_states, limit_s)
 
     def space_time(self, **options: Any) -> Any:
         """Draw the run as a space-time diagram. For a violation, the diagram shows the events that led to it."""

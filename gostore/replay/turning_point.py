@@ -46,9 +46,9 @@ Earlier steps are bisected, because examining a step needs a separate replay.
 class RecordedTurningPointSearch:
     """Searches a replayed recording for its turning point: the step after which the violation was unavoidable."""
 
-    def __init__(self, repeated: RecordingReplay, worlds_max: int, limit_s: float) -> None:
+    def __init__(self, repeated: RecordingReplay, max_states: int, limit_s: float) -> None:
         self._repeated = repeated
-        self._worlds_max, self._end_s = worlds_max, time.monotonic() + limit_s
+        self._max_states, self._end_s = max_states, time.monotonic() + limit_s
         self.complete = True
 
     def first_lost(self, moments: Sequence[int]) -> int:
@@ -87,7 +87,7 @@ class RecordedTurningPointSearch:
         def look() -> bool:
             rules = config.rules(Network.of(config.channels), Budget())
             world = rules.first()
-            futures = RecoverabilitySearch(rules, config.invariants, False, self._worlds_max, self._end_s)
+            futures = RecoverabilitySearch(rules, config.invariants, False, self._max_states, self._end_s)
 
             def is_lost(state: GlobalState) -> bool:
                 proven = futures.is_lost(state)
@@ -163,7 +163,7 @@ def _step_of(rules: Rules, world: GlobalState, given: RecordedStep) -> Step | No
     return None
 
 
-def turning_point_of(repeated: RecordingReplay, worlds_max: int, limit_s: float) -> TurningPoint:
+def turning_point_of(repeated: RecordingReplay, max_states: int, limit_s: float) -> TurningPoint:
     """Return the step of a replayed recording after which its violation was unavoidable (the turning point).
 
     Raises :class:`BadRequest` if the run has no violation, or if the model checker cannot examine the steps before it.
@@ -175,7 +175,7 @@ def turning_point_of(repeated: RecordingReplay, worlds_max: int, limit_s: float)
     last = violating_step(repeated)
     steps, membership = repeated.steps, repeated.cluster.membership
     earliest = min(last, max(membership.first_step[name] for name in membership.founders))
-    moments = RecordedTurningPointSearch(repeated, worlds_max, limit_s)
+    moments = RecordedTurningPointSearch(repeated, max_states, limit_s)
     step = lost = moments.first_lost(
         [*(n for n in range(earliest, last) if not {n, n + 1} <= membership.changes), last]
     )

@@ -28,7 +28,7 @@ def searched(protocol: PolicySource, search: Options) -> Any:
 
     ``others`` may be a function of the class.
     """
-    options = {"nodes": 3, "worlds_max": WORLDS_MAX, "limit_s": 600, **search}
+    options = {"nodes": 3, "max_states": WORLDS_MAX, "limit_s": 600, **search}
     begin: Begin | None = options.pop("begin", None)
     seed = options.pop("seed", 1)
     if callable(options.get("others")):
@@ -459,8 +459,8 @@ def registers() -> Iterator[Options]:
     yield {"ask": {"n1": [WRITE, READ]}, "crashes": 1}
     yield {"ask": {"n1": [("write", "x", 5), READ]}, "begin": written_elsewhere}
     yield {"ask": {"n1": [("write", "x", 5), READ]}, "begin": written_late}
-    yield {"ask": {"n1": [READ, READ]}, "begin": written_together, "worlds_max": 20_000}
-    yield {"ask": {"n1": [READ, READ]}, "begin": written_at_one_node, "seed": 2, "worlds_max": 20_000}
+    yield {"ask": {"n1": [READ, READ]}, "begin": written_together, "max_states": 20_000}
+    yield {"ask": {"n1": [READ, READ]}, "begin": written_at_one_node, "seed": 2, "max_states": 20_000}
 
 
 SEARCHES: dict[str, list[Options]] = {
@@ -469,15 +469,15 @@ SEARCHES: dict[str, list[Options]] = {
         for texts in (["a", "b"], ["a", "a", "b"])
     ],
     "04": [
-        {"always": each_once, "peek": "heard", "worlds_max": 5_000, **options}
+        {"always": each_once, "peek": "heard", "max_states": 5_000, **options}
         for options in (
             {"ask": {"n1": [("tell", "a")], "n2": [("tell", "b")]}},
             {"ask": {"n1": [("tell", "a"), ("tell", "b")]}, "timers": 3},
         )
     ],
-    "05": [{"always": names_once, "peek": "alive", "timers": 3, "crashes": 1, "worlds_max": 20_000}],
+    "05": [{"always": names_once, "peek": "alive", "timers": 3, "crashes": 1, "max_states": 20_000}],
     "06": [
-        {"check": Books, "channels": "fifo", "worlds_max": 25_000, **options}
+        {"check": Books, "channels": "fifo", "max_states": 25_000, **options}
         for options in (
             {"ask": {"n1": [PAY, "picture"]}},
             {"ask": {"n1": ["picture", PAY, "picture"]}},
@@ -485,13 +485,13 @@ SEARCHES: dict[str, list[Options]] = {
             {"ask": {"n1": [PAY], "n3": ["picture"]}, "timers": 3},
             {"ask": {"n1": [PAY], "n3": ["picture"], "n3/2": ["picture"]}},
             {"ask": {"n1": [PAY], "n2": ["picture"], "n3": ["picture"]}},
-            {"ask": {"n1": [PAY, "picture"]}, "nodes": 4, "worlds_max": 50_000},
+            {"ask": {"n1": [PAY, "picture"]}, "nodes": 4, "max_states": 50_000},
         )
     ],
     "07": [
         {"ask": {"n1": VISIT * 2, "n2": VISIT * 2}, "check": "lock"},
         {"ask": {"n1": VISIT, "n2": VISIT, "n3": VISIT}, "check": "lock"},
-        {"nodes": 5, "ask": {"n1": VISIT, "n2": VISIT}, "check": "lock", "worlds_max": 20_000},
+        {"nodes": 5, "ask": {"n1": VISIT, "n2": VISIT}, "check": "lock", "max_states": 20_000},
     ],
     "09": [{"check": "register", "timers": 0, **options} for options in registers()],
     "11": [
@@ -504,7 +504,7 @@ SEARCHES: dict[str, list[Options]] = {
     ],
     "12": [{"always": one_name, "peek": "leader", "timers": 2, "crashes": 1}],
     "13": [
-        {"begin": begin, "always": one_log, "worlds_max": 20_000}
+        {"begin": begin, "always": one_log, "max_states": 20_000}
         for begin in (
             a_leader, a_leader_that_fails, a_leader_that_is_slow, one_lags, the_old_leader_returns, figure_8,
             a_leader_that_was_cut_off,
@@ -515,15 +515,15 @@ SEARCHES: dict[str, list[Options]] = {
         for options in (
             {"check": honest({}), "others": {"n3": SILENT, "n4": sends(say("yes"), say("no"), *votes("n4", "yes", "n4"),
                                                                        *votes("n4", "no", "n4"), to=TWO)},
-             "worlds_max": 20_000},
+             "max_states": 20_000},
             {"check": honest({}), "others": {"n3": SILENT, "n4": sends(say("no", "n1"), *votes("n1", "no", *TWO, "n4"),
                                                                        to=TWO)},
-             "worlds_max": 20_000},
+             "max_states": 20_000},
             {"check": honest({"n2": "yes"}), "others": {
                 "n2": sends(say("yes", "n2"), *votes("n2", "yes", "n2"), to=["n1"]),
                 "n3": sends(*votes("n2", "yes", "n3"), to=["n1"]),
                 "n4": sends(*votes("n2", "yes", "n4"), to=["n1"]),
-            }, "worlds_max": 20_000},
+            }, "max_states": 20_000},
         )
     ],
 }  # fmt: skip

@@ -203,7 +203,7 @@ class Endless:
 
 
 def test_an_endless_search_names_the_attribute_that_grows():
-    found = gs.explore(Endless, 2, worlds_max=20_000)
+    found = gs.explore(Endless, 2, max_states=20_000)
     assert not found
     assert found.found is None
     assert not found.complete
@@ -245,7 +245,7 @@ class Inner:
 def test_what_grows_is_named_wherever_it_is(work, named):
     source = prepare(Grows).source
     changed = source.source.replace("        return message\n", f"        {work}\n        return message\n")
-    assert named in gs.explore(replace(source, source=changed), 2, worlds_max=1_000).sentence
+    assert named in gs.explore(replace(source, source=changed), 2, max_states=1_000).sentence
 
 
 def test_an_interrupt_returns_what_is_known():
@@ -258,7 +258,7 @@ def test_an_interrupt_returns_what_is_known():
 
     found = gs.explore(Endless, 2, always=interrupts)
     assert not found.complete
-    assert found.worlds >= 100
+    assert found.states >= 100
     assert "it was interrupted" in found.sentence
 
 
@@ -514,7 +514,7 @@ def test_slow_callbacks_do_not_hide_that_the_time_is_over(monkeypatch):
     monkeypatch.setattr("gostore.explore.run.time", SimpleNamespace(monotonic=itertools.count().__next__))
     found = gs.explore(Chatter, 3, ask={"n1": ["go"]}, limit_s=20)
     assert "the time is over" in found.sentence
-    assert found.worlds < 100
+    assert found.states < 100
 
 
 class Chatter:

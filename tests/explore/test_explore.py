@@ -9,7 +9,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError
-from gostore.explore import run
+from gostore.explore import limits
 from gostore.usercode.runtime import resource_limits
 from tests.support.references import reference
 
@@ -78,11 +78,11 @@ class Hoarder:
 def test_a_search_without_memory_ends_with_what_it_knows(monkeypatch, room):
     """Memory ends before the search looks at it, or when it looks."""
     monkeypatch.setattr(resource_limits, "MEMORY_BYTES_MAX", 1 << 27)
-    monkeypatch.setattr(run, "MEMORY_BYTES_MAX", room)
+    monkeypatch.setattr(limits, "MEMORY_BYTES_MAX", room)
     found = gs.explore(Hoarder, 3, ask={"n1": [("say", "a")], "n2": [("say", "b")]}, check="once", limit_s=300)
     assert "but it takes more than" in found.sentence
     assert found.found is None
-    assert found.worlds > 1000
+    assert found.states > 1000
 
 
 class Rising:
@@ -113,13 +113,13 @@ def test_a_search_whose_messages_are_always_new_keeps_its_bound(begun):
             3,
             always=lambda nodes: None,
             timers=2,
-            worlds_max=2_000,
+            max_states=2_000,
             limit_s=1e9,
             start=cluster if begun else None,
         )
     assert not found.complete
     assert "more than" in found.sentence
-    assert found.worlds <= 2_100
+    assert found.states <= 2_100
 
 
 def test_an_external_program_is_refused_with_a_remedy() -> None:

@@ -64,7 +64,7 @@ def test_a_result_that_holds_says_what_it_checked():
     assert result.checked.properties == ("register", "anything_goes", "no exception")
     bounds = {"nodes": 1, "requests": 2, "channels": "lossy", "timers": 1, "crashes": 0, "duplicates": "unlimited"}
     assert result.checked.bounds == bounds
-    assert result.checked.seen == {"states": result.worlds, "completed_requests": 2}
+    assert result.checked.seen == {"states": result.states, "completed_requests": 2}
 
 
 def test_named_nodes_initial_and_kinds_reach_the_monitor_and_the_replay():
@@ -153,10 +153,10 @@ def test_a_search_without_a_property_looks_for_exceptions():
 
 def test_a_search_that_is_cut_off_is_inconclusive():
     ask = {f"n{number}": [("write", 1), "read"] * 3 for number in (1, 2, 3)}
-    result = gs.explore(Cell, 3, ask=ask, always=anything_goes, worlds_max=20)
+    result = gs.explore(Cell, 3, ask=ask, always=anything_goes, max_states=20)
     assert (result.outcome, result.complete, result.vacuous) == ("inconclusive", False, "")
     assert result.reason == result.stopped == "there are more than 20 worlds"
-    assert "no node delivers" in gs.explore(Cell, 3, ask=ask, check="once", worlds_max=20).vacuous
+    assert "no node delivers" in gs.explore(Cell, 3, ask=ask, check="once", max_states=20).vacuous
 
 
 @pytest.mark.parametrize("nothing", [None, "", [], True])

@@ -199,7 +199,7 @@ def test_a_simulation_shows_each_failure_that_is_found(table, budget, asked, cha
 
     found = gs.explore(
         protocol, 2, ask={"n1": ["go", "go"]} if asked else None, always=never, timers=budget.timers,
-        crashes=budget.crashes, channels=channels, worlds_max=WORLDS_MAX,
+        crashes=budget.crashes, channels=channels, max_states=WORLDS_MAX,
     )  # fmt: skip
     if found.found is not None:
         assert gs.replay(found.token, protocol, always=never).violation == found.found

@@ -16,7 +16,7 @@ SPEC = Instance(TWO_PHASE, 3).specification()
 LINE = r"[\d,]+ worlds so far, \d+ queued, at most \d+ s more"
 
 
-@pytest.mark.parametrize("threshold", ["WATCHED_WORLDS", "WATCHED_S"])
+@pytest.mark.parametrize("threshold", ["WATCHED_STATES", "WATCHED_S"])
 def test_a_terminal_shows_a_large_or_slow_search(monkeypatch, capsys, threshold):
     monkeypatch.setattr(progress, threshold, 0)
     gs.explore(SPEC)
@@ -42,7 +42,7 @@ def test_a_notebook_updates_one_output_and_empties_it(monkeypatch):
         def update(self, html):
             shown.append(html.data)
 
-    monkeypatch.setattr(progress, "WATCHED_WORLDS", 0)
+    monkeypatch.setattr(progress, "WATCHED_STATES", 0)
     monkeypatch.setattr(progress_line, "is_notebook", lambda: True)
     monkeypatch.setattr("IPython.display.display", Output)
     gs.explore(SPEC)

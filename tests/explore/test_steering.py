@@ -33,7 +33,7 @@ def has_candidate(nodes):
 )  # fmt: skip
 @pytest.mark.parametrize(("mode", "outcome"), [("exhaustive", "holds"), ("random", "inconclusive")])
 def test_the_steering_hides_a_violation_and_is_named(steering, words, bounds, mode, outcome):
-    result = gs.explore(Election, 3, always=no_leader, mode=mode, worlds_max=2_000, **steering)
+    result = gs.explore(Election, 3, always=no_leader, mode=mode, max_states=2_000, **steering)
     assert result.outcome == outcome
     assert words in result.sentence
     assert result.checked.bounds.items() >= bounds.items()
@@ -105,7 +105,7 @@ def grade(protocol, nodes=2, **fields):
     """Search a class in the sandbox, and return why the points are withheld, or None."""
     subject = ProtocolSubject(policy_source(protocol))
     try:
-        subject.explore(nodes, worlds_max=3_000, **fields)
+        subject.explore(nodes, max_states=3_000, **fields)
         return subject.withheld
     finally:
         subject.close()

@@ -256,7 +256,7 @@ class Opaque:
 
 
 def test_a_search_that_cannot_identify_a_frame_says_so():
-    result = gs.explore(Opaque, 2, ask={"n1": ["go"], "n2": ["go"]}, always=lambda nodes: None, worlds_max=5)
+    result = gs.explore(Opaque, 2, ask={"n1": ["go"], "n2": ["go"]}, always=lambda nodes: None, max_states=5)
     assert result.outcome == "inconclusive"
     assert "Opaque.on_request holds a memoryview, which cannot be compared" in result.sentence
 

@@ -69,7 +69,7 @@ def lines_run(course: FailureTrace, place: int) -> set[int]:
 def shows(result: Any, point: Any, changed: set[int]) -> bool:
     """Whether the step runs a line of the mistake, or gets a message that one has sent, or names what was forgotten."""
     step = point.step
-    token, found = result._token, result._setup
+    token, found = result.counterexample, result.trace.setup
 
     def look() -> bool:
         course = FailureTrace.of(found.rules(Network.of(token.channels), Budget(), token.answers), token.steps)

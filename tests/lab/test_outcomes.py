@@ -31,8 +31,8 @@ def searched(store, rng):
     BODY
 """
 
-COMPLETE = "store.explore(SPECIFICATION, worlds_max=10_000)"
-CUT_OFF = "store.explore(SPECIFICATION, worlds_max=30)"
+COMPLETE = "store.explore(SPECIFICATION, max_states=10_000)"
+CUT_OFF = "store.explore(SPECIFICATION, max_states=30)"
 
 STORE = """
 class Store:
@@ -102,13 +102,13 @@ def test_a_complete_search_holds_and_records_what_it_covered(tmp_path: Path) -> 
     assert (bool(result), result.outcome, result.reason, result.points, result.told) == (True, "holds", "", 3, [])
     assert {"searched", "register"} <= set(result.checked.properties)
     [bounds] = result.checked.bounds["searches"]
-    assert (bounds["nodes"], bounds["timers"], bounds["worlds_max"]) == (2, 1, 10_000)
+    assert (bounds["nodes"], bounds["timers"], bounds["max_states"]) == (2, 1, 10_000)
     assert result.checked.seen["searches"] == result.checked.seen["seeds"] == 1
     assert result.checked.seen["states"] > 30
 
 
 def test_a_violation_stays_one_after_a_search_that_was_cut_off(tmp_path: Path) -> None:
-    result = result_of(tmp_path, f"store.explore(SPECIFICATION, worlds_max=5); {COMPLETE}", STALE)
+    result = result_of(tmp_path, f"store.explore(SPECIFICATION, max_states=5); {COMPLETE}", STALE)
     assert (bool(result), result.outcome, result.reason, result.points) == (False, "violated", "", 0)
     assert result.has_run_to_show
 
@@ -120,14 +120,14 @@ def test_a_search_that_is_cut_off_keeps_its_points_and_says_how_far_it_got(tmp_p
 
 
 def test_a_search_that_stops_before_its_limit_says_why(tmp_path: Path) -> None:
-    result = result_of(tmp_path, "store.explore(SPECIFICATION, worlds_max=10_000, answers=False)", WITHOUT_READS)
+    result = result_of(tmp_path, "store.explore(SPECIFICATION, max_states=10_000, answers=False)", WITHOUT_READS)
     assert (result.outcome, result.points) == ("inconclusive", 3)
     assert "possible deadlock" in result.reason
 
 
 def test_a_search_takes_named_nodes_an_initial_value_and_kinds(tmp_path: Path) -> None:
     fields = (
-        "ask={'a': [('look', 'x')], 'b': [('look', 'x')]}, check='register', kinds={'look': 'read'}, worlds_max=999"
+        "ask={'a': [('look', 'x')], 'b': [('look', 'x')]}, check='register', kinds={'look': 'read'}, max_states=999"
     )
     seven = STORE.replace("me, None, None", "me, 7, None")
     lab = lab_with(tmp_path, f"store.explore(nodes=['a', 'b'], initial=7, {fields})")
@@ -152,7 +152,7 @@ def test_a_cut_off_search_earns_points_only_if_it_can_identify_a_generator(
 
 
 def test_a_search_from_a_simulation_must_judge_the_class_too(tmp_path: Path) -> None:
-    body = "with store.simulate(2, 1) as cluster: store.explore(SPECIFICATION, start=cluster, worlds_max=999)"
+    body = "with store.simulate(2, 1) as cluster: store.explore(SPECIFICATION, start=cluster, max_states=999)"
     result = result_of(tmp_path, body, UNCOPYABLE)
     assert (result.outcome, result.points) == ("inconclusive", 0)
 
@@ -180,11 +180,11 @@ def test_a_failure_that_no_replay_reproduces_earns_nothing(tmp_path: Path, monke
 @pytest.mark.parametrize(
     ("body", "source", "reason"),
     [
-        ("store.explore(SPECIFICATION, worlds_max=1)", STORE, "never evaluated"),
-        ("store.explore(2, ask=ASK, worlds_max=999)", STORE, "no property"),
-        ("store.explore(2, ask=ASK, always=lambda nodes: None, worlds_max=999)", STORE, "needs peek"),
+        ("store.explore(SPECIFICATION, max_states=1)", STORE, "never evaluated"),
+        ("store.explore(2, ask=ASK, max_states=999)", STORE, "no property"),
+        ("store.explore(2, ask=ASK, always=lambda nodes: None, max_states=999)", STORE, "needs peek"),
         (
-            "store.explore(2, ask=ASK, always=lambda answers: None, peek='size', worlds_max=999)",
+            "store.explore(2, ask=ASK, always=lambda answers: None, peek='size', max_states=999)",
             STORE.replace('if request.kind == "write"', 'if request.args[0] and request.kind == "write"'),
             "raises an exception",
         ),

@@ -45,7 +45,7 @@ class Unique:
 def unique(ticket, rng):
     ticket.explore(2, ask={{"n1": ["take"] * 4, "n2": ["take"] * 2}}, check=Unique, **{bounds})
 """
-BOUNDS = {"timers": 0, "crashes": 0, "worlds_max": 5_000}
+BOUNDS = {"timers": 0, "crashes": 0, "max_states": 5_000}
 
 
 def proved(folder, change, bounds):
@@ -66,7 +66,7 @@ def proved(folder, change, bounds):
     [
         (("me.saved or 0", "0"), {}, {"crashes": 1}),
         (("name):\n        pass", "name):\n        self.last = 0"), {}, {"timers": 1}),
-        (("self.last += 1", "self.last = self.last % 3 + 1"), {"worlds_max": 6}, {}),
+        (("self.last += 1", "self.last = self.last % 3 + 1"), {"max_states": 6}, {}),
     ],
     ids=["crash", "timer", "states"],
 )
@@ -75,7 +75,7 @@ def test_the_suggested_bounds_catch_the_bug(tmp_path, change, first, wider):
     assert not missed.fine
     [line] = [line for line in report(missed) if "; use " in line]
     suggested = {name: int(value) for name, value in re.findall(r"(\w+)=([\d_]+)", line)}
-    assert suggested == wider | {"worlds_max": 1_000}
+    assert suggested == wider | {"max_states": 1_000}
     caught = proved(tmp_path, change, BOUNDS | suggested)
     assert caught.fine
     assert re.fullmatch(r"unique: its searches find 1 planted bug within \d+ states; .*=1_000 .*", caught.bounds[0])

@@ -166,7 +166,7 @@ def test_a_lab_without_a_specification_plays_its_search(echo: Path) -> None:
 
 @check(points=1, hint="")
 def in_any_order(echo, rng):
-    echo.explore(2, ask={"n2": [("say", "hi")]}, check=Echoes, worlds_max=100, answers=False)
+    echo.explore(2, ask={"n2": [("say", "hi")]}, check=Echoes, max_states=100, answers=False)
 """
     checks.write_text(checks.read_text().replace("SPECIFICATION =", "SCENARIO =") + search)
     player = game_of(echo)

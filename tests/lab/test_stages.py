@@ -59,7 +59,7 @@ class Relays:
 
 
 def search(source: str, **options) -> None:
-    scenario = {"ask": {"n1": [("broadcast", "a")]}, "check": "reliable-broadcast", "crashes": 1, "worlds_max": 1_000}
+    scenario = {"ask": {"n1": [("broadcast", "a")]}, "check": "reliable-broadcast", "crashes": 1, "max_states": 1_000}
     with closing(ProtocolSubject(PolicySource("Relays", source), trusted=True)) as subject:
         subject.explore(3, **scenario | options)
         assert subject.withheld is None

@@ -49,13 +49,13 @@ class RecoverabilitySearch:
 
     In such a continuation every message arrives exactly once, and no new request, timer expiry or crash occurs. If
     ``answers`` is true, a request that never gets a reply counts as a violation. The limit on visited states
-    (``worlds_max``) and the deadline (``end_s``) apply to all queries together.
+    (``max_states``) and the deadline (``end_s``) apply to all queries together.
     """
 
     rules: Rules
     invariants: Invariants
     answers: bool
-    worlds_max: int
+    max_states: int
     end_s: float
     worlds: int = 0
     """The number of states visited so far."""
@@ -137,8 +137,8 @@ class RecoverabilitySearch:
     def is_over(self) -> bool:
         """Return whether the limit on states or time has been reached."""
         if self.worlds % LOOK_EACH == 0 and time.monotonic() > self.end_s:
-            self.worlds = self.worlds_max
-        return self.worlds >= self.worlds_max
+            self.worlds = self.max_states
+        return self.worlds >= self.max_states
 
     def breaks(self, world: GlobalState) -> bool:
         """Run one random fault-free execution from the global state ``world``; return whether it has a violation."""

@@ -214,7 +214,7 @@ def turning_point(
     *,
     violation: str = "",
     picture: Callable[[], Any] | None = None,
-    worlds_max: int = WORLDS_MAX,
+    max_states: int = WORLDS_MAX,
     limit_s: float = LIMIT_S,
 ) -> TurningPoint:
     """Return the step after which the violation in the replay token ``token`` was unavoidable (its turning point).
@@ -236,7 +236,7 @@ def turning_point(
         rules = found.rules(Network.of(token.channels), Budget(), token.answers)
         course = FailureTrace.of(rules, token.steps)
         answers = not any(map(is_power_cut, course.steps))
-        search = _TurningPointSearch(course, RecoverabilitySearch(rules, found.invariants, answers, worlds_max, end_s))
+        search = _TurningPointSearch(course, RecoverabilitySearch(rules, found.invariants, answers, max_states, end_s))
         index = search.place()
         if token.kind == "waits" and index >= 0 and _is_asked_in_vain(course, index):
             index = len(course.steps) - 1

@@ -20,12 +20,11 @@ from gostore.explore.liveness.counterexample import build_counterexample
 from gostore.explore.liveness.cycle_search import CycleSearch
 from gostore.explore.liveness.fair_model import FairModel, FairState
 from gostore.explore.model.global_state import GlobalState, Rules
-from gostore.explore.model.network import Network
+from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.model.transitions import CallbackLimitReached
-from gostore.explore.report import DOUBLES, AnySearch
 from gostore.explore.search.deadlock import cyclic_deliveries
 from gostore.explore.search.duplicating_search import DuplicatingSearch
-from gostore.explore.search.selection import unpacked_search
+from gostore.explore.search.selection import AnySearch, unpacked_search
 from gostore.explore.search.subsumption_search import Failure, Search
 from gostore.explore.search.turns import Race
 
@@ -94,12 +93,12 @@ class LivenessSearch:
             return build_counterexample(self.cycles, [], root, self._name)
         self.has_passed_start = True
         looks, end = list(CIRCULATION_WORLDS), math.inf
-        while not self.covered and self._limits.worlds < end:
+        while not self.covered and self._limits.states < end:
             for search in self.searches:
                 if search in self._checked and not self.covered and (found := self._take_turn(search, looks)):
                     return found
             if self.cycles.undecided:
-                end = min(end, self._limits.worlds + UNDECIDED_WORLDS)
+                end = min(end, self._limits.states + UNDECIDED_WORLDS)
         return None
 
     def _take_turn(self, search: AnySearch, looks: list[int]) -> tuple[Rules, Failure] | None:

@@ -7,7 +7,7 @@ Two nodes *conflict* if each has delivered a value that the other has not. In co
 and it can be detected in every state. In a broadcast with two senders, it is normal and disappears when the messages
 arrive. The first conflict tells the two apart: the execution is continued without further faults. If the conflict
 lasts, it is a violation, and so is every other one. If it disappears, the search starts again and tolerates conflicts;
-:mod:`gostore.explore.vacuity` then decides whether the executions that ended are enough for a verdict.
+:meth:`AgreementMonitor.gap` then decides whether the executions that ended are enough for a verdict.
 """
 
 from __future__ import annotations
@@ -17,7 +17,6 @@ from collections.abc import Callable
 from typing import Final
 
 from gostore.core.errors import ConfigError
-from gostore.explore.model.clients import Clients
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.monitors import AgreementMonitor
 from gostore.explore.model.observations import AssumptionRevised
@@ -31,17 +30,6 @@ CONTINUATION_STEPS: Final = 1_000
 
 TIMER_EVERY: Final = 20
 """A timer may overtake messages only in every so many steps, so that timeouts neither starve nor prevent progress."""
-
-
-class _TolerantClients(Clients):
-    """A view of the model's clients whose property monitor accepts conflicting deliveries at different nodes.
-
-    It shares the state numbers of the :class:`Clients` that it wraps.
-    """
-
-    def __init__(self, clients: Clients, monitor: AgreementMonitor) -> None:
-        vars(self).update(vars(clients))
-        self.judge, self._told = monitor.tolerant(), {}
 
 
 class AgreementRules(Rules):
@@ -83,7 +71,7 @@ class AgreementRules(Rules):
             raise
 
     def _tolerant(self, network: str, budget: Budget) -> Rules:
-        clients = _TolerantClients(self.clients, self._monitor)
+        clients = self.clients.with_monitor(self._monitor.tolerant())
         return Rules(
             self.nodes, clients, network, budget, self._peek, self._start, Steering(groups=self.steering.groups)
         )

@@ -30,6 +30,8 @@ class Cause(StrEnum):
     """A property was never evaluated on anything that could violate it."""
     UNEVALUATED = "unevaluated"
     """A part of a property was skipped, or the whole property in some states or executions."""
+    ENDING = "ending"
+    """It was not checked, at the end of every execution, whether a reply or a delivery is missing."""
     UNDECIDED = "undecided"
     """A suspected deadlock or cycle was neither confirmed nor excluded."""
     RANDOMNESS = "randomness"
@@ -66,8 +68,9 @@ class Approximations:
             self.add(cause, text)
 
     def text(self, *causes: Cause) -> str:
-        """Return the entries with one of these causes, or all entries, as one text."""
-        return "; ".join(dict.fromkeys(text for cause, text in self if not causes or cause in causes))
+        """Return the entries with one of these causes, or all entries, as one text without repetitions."""
+        texts = dict.fromkeys(text for cause, text in self if not causes or cause in causes)
+        return "; ".join(text for text in texts if not any(text != other and text in other for other in texts))
 
     def __iter__(self) -> Iterator[Approximation]:
         return (Approximation(cause, text) for cause, texts in self._texts.items() for text in texts)

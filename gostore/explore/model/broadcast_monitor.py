@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+import copy
+from collections.abc import Collection, Mapping
 from typing import Any, Final
 
 from gostore.check.broadcasts import BroadcastRun, Restart, Submission
 from gostore.check.deliveries import CAUSAL_ORDER, FIFO, RELIABLE_BROADCAST
+from gostore.explore.model.approximations import Cause
 from gostore.explore.model.monitors import DeliveredValue, DeliveryMonitor, PlannedRequest, Rejection
 from gostore.explore.model.observations import Observations
 from gostore.protocol.values import unpack
@@ -40,10 +42,12 @@ class BroadcastMonitor(DeliveryMonitor):
         self.asks = {number: ask for number, ask in asks.items() if ask.args and ask.kind not in (kinds or ())}
         """The requests that are broadcasts or proposals."""
         self.first = ((),) * len(names)
-        self.judges_end = check == RELIABLE_BROADCAST
+        self.judges_end = self.judges_crash_stop = check == RELIABLE_BROADCAST
+        self._stopped: tuple[int, ...] = ()
+        """The nodes that have crashed for ever."""
         self._is_ordered = check in (FIFO, CAUSAL_ORDER)
         self._violations: dict[Logs, str] = {}
-        self._missing: dict[tuple[Logs, tuple[int, ...]], str] = {}
+        self._missing: dict[Logs, str] = {}
 
     def asked(self, known: Any, request: int) -> Any:
         if request not in self.asks:
@@ -51,7 +55,7 @@ class BroadcastMonitor(DeliveryMonitor):
         known = self._added(known, self.asks[request].node, ("request", request))
         # The first request can show that an earlier delivery was invented. The next reply or delivery reports that.
         if isinstance(violation := self._judged_logs(known), Rejection):
-            self.observed.undecided = self.observed.undecided or f"{violation}, before any request had arrived"
+            self.observed.approximations.add(Cause.UNEVALUATED, f"{violation}, before any request had arrived")
         return known
 
     def replied(self, known: Any, request: int, ok: bool, data: bytes, waiting: tuple[int, ...]) -> Any:
@@ -97,27 +101,26 @@ class BroadcastMonitor(DeliveryMonitor):
             violation = run.violation(self.name)
             self._violations[known] = violation.text if violation else ""
             if run.deliveries and not violation:
-                observed.undecided = observed.undecided or run.doubt(self.name)
+                observed.approximations.add(Cause.UNEVALUATED, run.doubt(self.name))
                 observed.related |= bool(run.ordered_pairs(self.name) if self._is_ordered else run.submissions)
         return Rejection(text) if (text := self._violations[known]) else known
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
-        """Describe a broadcast value that a node has not delivered at the end of a crash-free execution, or ""."""
-        return self.missing(known, ()) if self.judges_end else ""
-
-    def missing(self, known: Logs, crashed: Sequence[int]) -> str:
-        """Describe a value that a correct node lacks if the nodes ``crashed`` stop for ever, or return ""."""
-        key = known, tuple(crashed)
-        if key not in self._missing:
+        """Describe a broadcast value that a correct node has not delivered at the end of an execution, or return ""."""
+        if self.judges_end and known not in self._missing:
             correct = [
-                name for node, name in enumerate(self._names) if node not in crashed and _CRASH not in known[node]
+                name for node, name in enumerate(self._names) if node not in self._stopped and _CRASH not in known[node]
             ]
             violation = self._run(known).missing(correct)
-            self._missing[key] = violation.text if violation else ""
-        return self._missing[key]
+            self._missing[known] = violation.text if violation else ""
+        return self._missing.get(known, "")
 
-    def warning(self) -> str:
-        """Return what the executions so far have not put to the test, or ""."""
+    def after_crash_stop(self, crashed: tuple[int, ...]) -> BroadcastMonitor:
+        monitor = copy.copy(self)
+        monitor._stopped, monitor._missing = crashed, {}
+        return monitor
+
+    def scope(self) -> str:
         if self.judges_end:
             return "a missing delivery was looked for only where no message between running nodes is lost"
         if self.observed.related:

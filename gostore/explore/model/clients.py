@@ -82,6 +82,12 @@ class Clients:
         self._at_end: dict[int, str] = {}
         self.first = self._number(ClientState((0,) * len(asks), before.lost, before.known))
 
+    def with_monitor(self, judge: PropertyMonitor) -> Clients:
+        """Return a view of these clients, with the same state numbers, whose property monitor is ``judge``."""
+        view = Clients(self.asks, judge, self._before)
+        view.fronts, view._numbers, view.first = self.fronts, self._numbers, self.first
+        return view
+
     def _number(self, front: ClientState) -> int:
         number = self._numbers.get(front)
         if number is None:
@@ -175,8 +181,15 @@ class Clients:
         Return a description of the violation, such as a request that waits for ever, or "". The check is skipped if a
         message was lost or a node crashed before the search began.
         """
-        if not self._before.calm:
-            return ""
+        return self.unmet(number) if self._before.calm else ""
+
+    @property
+    def is_calm(self) -> bool:
+        """Whether no message was lost and no node crashed before the search began."""
+        return self._before.calm
+
+    def unmet(self, number: int) -> str:
+        """Describe the reply or delivery that is missing if an execution ends in the client state ``number``, or ""."""
         if number not in self._at_end:
             front = self.fronts[number]
             waiting = tuple(request for request in self.waiting(number) if request not in front.lost)

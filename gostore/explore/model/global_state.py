@@ -149,6 +149,15 @@ class Rules:
         return self.clients.judge.judges_end and self.steering.groups is None
 
     @property
+    def skipped_ending(self) -> str:
+        """Why the ends of executions are not judged although the property does that, or ""."""
+        if not self.clients.judge.judges_end:
+            return ""
+        if self.steering.groups is not None:
+            return "the partition loses messages"
+        return "" if self.clients.is_calm else "a message was lost or a node crashed before start="
+
+    @property
     def has_pruned(self) -> bool:
         """Whether the steering has pruned any state so far."""
         return any(self._pruned.values())
@@ -561,7 +570,9 @@ class Rules:
         if any(other.told != outcome.told for other in outcome.others):
             observed.approximations.add(Cause.RANDOMNESS, f"the reply to peek={self._peek!r} depends on a random draw")
         if outcome.failed is not None and not observed.peek_error:
-            observed.peek_error = self.explain(self.nodes.states[state].node, outcome.failed).partition("\n")[0]
+            error = self.explain(self.nodes.states[state].node, outcome.failed).partition("\n")[0]
+            observed.peek_error = f"peek={self._peek!r} raises an exception ({error})"
+            observed.approximations.add(Cause.UNEVALUATED, observed.peek_error)
         answer = next(
             (
                 unpack(data, self.clients.judge.classes)

@@ -22,6 +22,7 @@ from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.user_properties import Replied, as_calls
 from gostore.core.errors import ConfigError
 from gostore.core.verdict import VIOLATED
+from gostore.explore.model.approximations import Cause
 from gostore.explore.model.monitors import PlannedRequest, Rejection, RequestMonitor, describe_waiting
 from gostore.explore.model.observations import Observations
 from gostore.protocol.values import unpack
@@ -113,7 +114,7 @@ class HistoryMonitor(RequestMonitor):
         if isinstance(result, Consistency) and result.outcome == VIOLATED:
             result = judge_consistency(history, check, self._consistency, initial=initial)
         answer = answer_for(history, result, False, STEPS_MAX)
-        self.observed.undecided = self.observed.undecided or answer.reason
+        self.observed.approximations.add(Cause.UNEVALUATED, answer.reason)
         return answer.violation if answer.outcome == VIOLATED else ""
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:

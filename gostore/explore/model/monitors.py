@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import combinations
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from gostore.check.builtin_models import Lock
 from gostore.check.custom_model import CustomModel
@@ -29,9 +29,6 @@ from gostore.core.errors import BadRequest
 from gostore.explore.model.observations import AssumptionRevised, DeliveryState, Observations
 from gostore.protocol.value_classes import NO_CLASSES, ClassTable
 from gostore.protocol.values import short, unpack
-
-WAITS: Final = "waits for the answer to"
-"""The phrase that a violation message uses for a request that never gets a reply."""
 
 
 class PlannedRequest(NamedTuple):
@@ -60,6 +57,12 @@ class PropertyMonitor:
     first: Any = None
     judges_end = False
     """Whether :meth:`at_end` can report a violation."""
+    judges_crash_stop = False
+    """Whether the ends of executions in which nodes stay down are judged too; see :meth:`after_crash_stop`."""
+    judges_requests = False
+    """Whether the property is about replies rather than deliveries."""
+    operations: Mapping[int, Operation] = {}
+    """The requests as operations of the model, by number, without those that ``kinds`` omits."""
     classes: ClassTable = NO_CLASSES
     """The user's classes of typed values, in which a model or a check receives replies and deliveries."""
 
@@ -94,17 +97,35 @@ class PropertyMonitor:
         """
         return ""
 
+    def after_crash_stop(self, crashed: tuple[int, ...]) -> PropertyMonitor:
+        """Return the monitor that judges the ends of executions in which the nodes ``crashed`` stay down."""
+        return self
+
+    def vacuity(self) -> str:
+        """Return why the executions so far cannot have violated the property, or ""."""
+        return ""
+
+    def gap(self, *, crashes: bool) -> str:
+        """Return which ends of executions a complete search, with or without ``crashes``, has not judged; or ""."""
+        return ""
+
+    def scope(self) -> str:
+        """Return a clause that says what a verdict on this property does not include, or ""."""
+        return ""
+
 
 class RequestMonitor(PropertyMonitor):
     """The base class of the monitors that judge requests and their replies."""
 
-    operations: Mapping[int, Operation]
-    """The requests as operations of the model, by number, without those that ``kinds`` omits."""
+    judges_requests = True
+
+    def vacuity(self) -> str:
+        return "" if self.observed.completed & self.operations.keys() else "no request is an operation of the model"
 
 
 def describe_waiting(ask: PlannedRequest) -> str:
     """Describe the violation that the request ``ask`` never gets a reply."""
-    return f"{ask.client} {WAITS} {ask.kind}, and nothing is under way that could bring it"
+    return f"the request `{ask.kind}` of {ask.client} can never be answered"
 
 
 class PartialLinearization(NamedTuple):
@@ -181,8 +202,8 @@ class LinearizabilityMonitor(RequestMonitor):
                 possible.add(tuple(by_key.items()))
         if not possible:
             ask = self._asks[request]
-            answer = short(unpack(data)) if ok else "refused"
-            return Rejection(f"the answer to {ask.client}'s {ask.kind}, {answer}, fits no order of the requests")
+            answer = f"the result {short(unpack(data))}" if ok else "the rejection"
+            return Rejection(f"no order of the operations explains {answer} of {ask.client}'s {ask.kind}")
         return frozenset(possible)
 
     def _is_uncertain_holder(self, release: Call, others: tuple[int, ...]) -> bool:
@@ -299,6 +320,9 @@ class DeliveryMonitor(PropertyMonitor):
         violation = self._violation(updated)
         return Rejection(violation) if violation else updated
 
+    def vacuity(self) -> str:
+        return "" if self.observed.delivered else "no node delivers anything"
+
     def _violation(self, known: DeliveryState) -> str:
         """Describe a violation that no later delivery can undo, or return ""."""
         return self._judge(known)
@@ -377,7 +401,37 @@ class AgreementMonitor(DeliveryMonitor):
             self._at_end[known] = violation.text if violation else ""
         return self._at_end[known]
 
-    def unexcused_nodes(self) -> list[str]:
+    def scope(self) -> str:
+        scope = "only executions without loss and crashes were checked for a node that misses a value"
+        silent = [name for node, name in enumerate(self._names) if node not in self.observed.learners]
+        return f"nodes that never deliver are exempt ({', '.join(silent)}), and {scope}" if silent else scope
+
+    def gap(self, *, crashes: bool) -> str:
+        """Return why the search could not fully evaluate agreement, or "".
+
+        Agreement is judged at the end of a fault-free execution. There is a gap if no such execution ends, or if the
+        nodes' deliveries differ in an execution whose end the search has not judged.
+        """
+        observed = self.observed
+        if len(observed.learners) == 1 < len(self._names):
+            return f"only {self._names[min(observed.learners)]} ever delivers, so no two nodes were compared"
+        if silent := self._unexcused_nodes():
+            return (
+                f"{silent[0]} delivers in no execution, although other nodes do; if it need not deliver, "
+                "use check='consensus' or your own check of deliveries"
+            )
+        if crashes and (difference := self._open_difference(())):
+            return f"in some states {difference}; agreement is not checked in executions with a crash"
+        if difference := self._open_difference(observed.quiescent):
+            return f"in some states {difference}, and no such execution has an end at which agreement can be evaluated"
+        if not observed.quiescent:
+            return (
+                "no execution ends without loss and crashes, so it was not evaluated whether every node delivers; "
+                "check='consensus' does not require that"
+            )
+        return ""
+
+    def _unexcused_nodes(self) -> list[str]:
         """Return the nodes that deliver in no execution, unless the protocol decides among competing values.
 
         In consensus, such nodes are acceptors. In a broadcast, they are correct nodes that miss every message.
@@ -388,7 +442,7 @@ class AgreementMonitor(DeliveryMonitor):
         names = enumerate(self._names)
         return [name for node, name in names if node not in self.observed.learners and name not in self.late_nodes]
 
-    def open_difference(self, ends: Collection[DeliveryState]) -> str:
+    def _open_difference(self, ends: Collection[DeliveryState]) -> str:
         """Describe a difference between delivering nodes that none of the final states ``ends`` resolves; else ""."""
         agreed = {frozenset(_value_sets(end).items()) for end in ends if not self._judge(end)}
         for known in sorted(self.observed.deliveries):

@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 from enum import StrEnum
+from typing import Final
+
+DOUBLES: Final = 1
+"""The number of duplicates that a search of the ``once`` network allows. The ``growing`` one allows any number."""
 
 
 class Network(StrEnum):

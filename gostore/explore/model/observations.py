@@ -34,13 +34,11 @@ class Observations:
     peek_answered: bool = False
     """Whether a node has answered the request ``peek`` with a value other than None."""
     peek_error: str = ""
-    """The first exception that the request ``peek`` has caused, or ""."""
+    """A clause about the first exception that the request ``peek`` has caused, or ""."""
     delivered: bool = False
     """Whether any node has delivered a value."""
     related: bool = False
     """Whether a delivery had to follow another one (FIFO and causal order), or was compared with proposals."""
-    undecided: str = ""
-    """The first reason why the property could not be evaluated on an execution, or ""."""
     deliveries: set[DeliveryState] = field(default_factory=set)
     """The states that the check of agreement has reached."""
     quiescent: set[DeliveryState] = field(default_factory=set)

@@ -297,6 +297,11 @@ class NodeTransitions:
         """Whether a callback has called ``me.now()``, so that the clock is part of each node's state."""
         return self._parts.clock
 
+    @property
+    def has_timers(self) -> bool:
+        """Whether a timer is set in any state seen so far."""
+        return any(state.timers for state in self.states)
+
     def is_random(self) -> bool:
         """Return whether any callback has drawn a random number other than a unique ID."""
         return self._is_random

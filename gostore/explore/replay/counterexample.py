@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, Final, cast
 
 from gostore.check.specification import specification_of
+from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.verdict import CheckCoverage
@@ -100,10 +101,11 @@ class CounterexampleReplay(ReplayResult):
         """Whether there is a violation to explain. A paused replay, or that of an interactive game, may have none."""
         return bool(self.violation or (self.token.what and self.step == len(self.token.steps)))
 
-    def turning_point(self, *, worlds_max: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
+    @renamed_keywords(worlds_max="max_states")
+    def turning_point(self, *, max_states: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
         """Return the step of the counterexample after which no message order could prevent the violation.
 
-        After ``worlds_max`` states or ``limit_s`` seconds, the analysis falls back to sampling random orders. Raises
+        After ``max_states`` states or ``limit_s`` seconds, the analysis falls back to sampling random orders. Raises
         :class:`BadRequest` if there is no violation.
         """
         if not self._is_failure:
@@ -112,7 +114,7 @@ class CounterexampleReplay(ReplayResult):
             director = self._director
             self._turning = turning_point(
                 replace(self.token, steps=self.token.steps[: self.step]), director.found,
-                violation=self.violation, picture=self.space_time, worlds_max=worlds_max, limit_s=limit_s,
+                violation=self.violation, picture=self.space_time, max_states=max_states, limit_s=limit_s,
             )  # fmt: skip
         return self._turning
 

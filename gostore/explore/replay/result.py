@@ -61,7 +61,7 @@ class ReplayResult(Verdict, ABC):
         return self.space_time(**options)
 
     @abstractmethod
-    def turning_point(self, *, worlds_max: int = ..., limit_s: float = ...) -> TurningPoint:
+    def turning_point(self, *, max_states: int = ..., limit_s: float = ...) -> TurningPoint:
         """Return the step after which no message order could prevent the violation.
 
         Raises :class:`BadRequest` if there is no violation, or if the analysis does not apply to this run.

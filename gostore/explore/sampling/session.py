@@ -3,38 +3,37 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from random import Random
 from typing import Final
 
-from gostore.check.predicates import satisfies, subject_of
+from gostore.check.predicates import Predicate, functions_in, name_of, satisfies, subject_of
+from gostore.core.plural import plural
+from gostore.explore.confirmation import confirm, confirm_witness
 from gostore.explore.diagnosis.shortening import shorten
+from gostore.explore.findings import Counterexample, Findings
 from gostore.explore.limits import SearchLimits
 from gostore.explore.liveness.counterexample import build_counterexample
 from gostore.explore.liveness.cycle_search import CycleSearch
 from gostore.explore.liveness.fair_model import FairModel
+from gostore.explore.model.approximations import Approximation, Cause
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.network import Network
-from gostore.explore.properties import negation_of, witness_of
-from gostore.explore.report import SearchReport
-from gostore.explore.result import Exploration
+from gostore.explore.properties import NewLimits, describe_undecided, with_predicate
 from gostore.explore.sampling.execution import Execution
 from gostore.explore.sampling.random_search import STEPS_MAX, RandomSearch
 from gostore.explore.search.state_checker import violation_in, violation_of_nodes
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search_config import Setup
-from gostore.explore.witness import Witness
+from gostore.explore.vacuity import SearchCoverage
 
-TIMERS: Final = 200
+RANDOM_TIMERS: Final = 200
 """The timer budget if the user gives none. A failover behind heartbeats takes dozens of expiries."""
 
-Counterexample = tuple[Rules, Failure]
 
-
-def sample(config: Setup, seed: int | str, end_s: float, worlds_max: int) -> Exploration:
-    """Check the properties of ``config`` on random executions. The result is violated or inconclusive."""
-    spec = config.spec
-    budget = Budget(TIMERS if spec.has_default_timers else spec.timer_budget, spec.crashes)
-    return config.settled(lambda: RandomSession(config, budget, seed, SearchLimits(end_s, worlds_max)).run())
+def sample(config: Setup, budget: Budget, seed: int | str, limits: NewLimits) -> list[Findings]:
+    """Check the properties of ``config`` on random executions. Return the witnesses, and then the other findings."""
+    return config.settled(lambda: RandomSession(config, budget, seed, limits()).run())
 
 
 class RandomSession:
@@ -44,36 +43,57 @@ class RandomSession:
         self._config, self._budget, self._seed, self._limits = config, budget, seed, limits
         self._rng = Random(seed)
         self._search: RandomSearch | None = None
-        self._cycles: CycleSearch | None = None
-        self._is_seeking = config.spec.sometimes is not None
-        """Whether a state that satisfies ``sometimes`` is still to be found."""
-        self._reached: tuple[Rules, list[Step]] | None = None
+        self._cycles: dict[Predicate, CycleSearch] = {}
+        """The search for violations of each predicate of ``eventually``."""
+        self._sought: list[Predicate] = list(functions_in(config.spec.sometimes))
+        """The predicates of ``sometimes`` for which no state has been found yet."""
+        self._reached: dict[Predicate, list[Step]] = {}
+        self._stalled: Predicate | None = None
 
-    @property
-    def executions(self) -> int:
-        """The number of executions so far."""
-        return self._search.executions if self._search else 0
-
-    def run(self) -> Exploration:
-        """Run executions until one is wrong, a limit is reached, or the only property has its witness."""
-        spec, found = self._config.spec, None
-        only_seeks = self._is_seeking and spec.check is None and spec.always is None and spec.eventually is None
+    def run(self) -> list[Findings]:
+        """Run executions until one is wrong, a limit is reached, or the only properties have their witnesses."""
+        config, spec, found = self._config, self._config.spec, None
+        only_seeks = bool(self._sought) and spec.check is None and spec.always is None and spec.eventually is None
         with self._limits.applied():
             found = self._begin()
-            while found is None and (self._is_seeking or not only_seeks):
+            while found is None and (self._sought or not only_seeks):
                 found = self._sample()
-        report, witness = self._report(self._config), self._witness()
-        if found is None:
-            undecided = self._cycles.undecided if self._cycles else ""
-            result = report.sampled(self.executions, self._limits.stopped, witness, undecided)
-        else:
-            result = report.violation(*found)
-        result.witness = witness
-        return result
+        violated = config if self._stalled is None else with_predicate(config, "eventually", self._stalled)
+        findings = confirm(violated, replace(self._findings(), counterexample=found))
+        return [*(self._witness(*reached) for reached in self._reached.items()), findings]
 
-    def _report(self, config: Setup) -> SearchReport:
-        rules = [self._search.rules] if self._search else []
-        return SearchReport(config, self._budget, [], self._limits.worlds, random_rules=rules, seed=self._seed)
+    def _findings(self) -> Findings:
+        config, spec, search, stopped = self._config, self._config.spec, self._search, self._limits.stopped
+        coverage = SearchCoverage(config, search.rules) if search else None
+        executions, steps = search.executions if search else 0, self._limits.states
+        predicates = map(name_of, (*functions_in(spec.sometimes), *functions_in(spec.eventually)))
+        findings = Findings(
+            (*predicates, *(coverage.properties() if coverage else ())),
+            steps,
+            bounds={"mode": "random", "seed": self._seed},
+            seen={
+                "completed_requests": len(config.observed.completed),
+                "executions": executions,
+                "complete_fault_levels": 0,
+            },
+            uses_timers=search is not None and search.rules.nodes.has_timers,
+            stopped=stopped,
+            remarks=("Symmetry was not used for random executions.",) if spec.symmetric_groups else (),
+        )
+        size = f"{plural(executions, 'random execution')} (seed {self._seed!r}, {plural(steps, 'step')})"
+        gaps = [
+            (Cause.SAMPLING, f"no violation in {size}, which cannot show that a property holds"),
+            (Cause.VACUOUS, coverage.vacuity() if coverage and stopped else ""),
+            *((Cause.VACUOUS, f"{subject_of('sometimes', one)} is true in no state") for one in self._sought),
+            *(
+                (Cause.UNDECIDED, describe_undecided(one, cycles.undecided))
+                for one, cycles in self._cycles.items()
+                if cycles.undecided
+            ),
+            # These executions draw afresh, so they do not depend on the enumerated branches.
+            *(entry for entry in config.observed.approximations if entry.cause is not Cause.RANDOMNESS),
+        ]
+        return replace(findings, approximations=tuple(Approximation(*gap) for gap in gaps if gap[1]))
 
     def _sample(self) -> Counterexample | None:
         """Run one execution, and return its counterexample if it has one."""
@@ -84,7 +104,7 @@ class RandomSession:
         if found is None:
             self._limits.count(search.worlds - before)
         else:
-            self._limits.worlds += search.worlds - before
+            self._limits.states += search.worlds - before
         return found
 
     def _begin(self) -> Counterexample | None:
@@ -95,23 +115,22 @@ class RandomSession:
         rules.rescue.end_s = self._limits.end_s
 
         def is_target(nodes: tuple[int, ...]) -> bool:
-            return self._is_unsafe(rules, nodes) or (self._is_seeking and self._is_sought(rules, nodes))
+            return self._is_unsafe(rules, nodes) or any(self._satisfies(one, rules, nodes) for one in self._sought)
 
         try:
             reads_nodes = spec.always is not None or spec.sometimes is not None
             self._search = RandomSearch(rules, self._rng, is_target if reads_nodes else None)
         except ViolationFound as error:
             return rules, Failure(str(error), error.kind, [])
-        if spec.eventually is not None:
-            self._cycles = CycleSearch(FairModel(rules, spec.eventually), self._limits.count, shallow=True)
+        for goal in functions_in(spec.eventually):
+            self._cycles[goal] = CycleSearch(FairModel(rules, goal), self._limits.count, shallow=True)
         return None
 
     def _is_unsafe(self, rules: Rules, nodes: tuple[int, ...]) -> bool:
         return bool(violation_of_nodes(rules, self._config.invariants, nodes))
 
-    def _is_sought(self, rules: Rules, nodes: tuple[int, ...]) -> bool:
-        predicate, names = self._config.spec.sometimes, self._config.names
-        assert predicate is not None
+    def _satisfies(self, predicate: Predicate, rules: Rules, nodes: tuple[int, ...]) -> bool:
+        names = self._config.names
         return not rules.is_restarting(nodes) and satisfies("sometimes", predicate, rules.apps(nodes), names)
 
     def _violation(self, rules: Rules, execution: Execution) -> Counterexample | None:
@@ -121,7 +140,9 @@ class RandomSession:
         if execution.is_at_target:
             if self._is_unsafe(rules, tuple(execution.nodes)):
                 return self._shortened(rules, execution.steps, lambda world: self._is_unsafe(rules, world.nodes))
-            self._is_seeking, self._reached = False, (rules, execution.steps)
+            reached = [one for one in self._sought if self._satisfies(one, rules, tuple(execution.nodes))]
+            self._reached |= dict.fromkeys(reached, execution.steps)
+            self._sought = [one for one in self._sought if one not in reached]
         elif execution.is_calm and not execution.in_flight and rules.judges_end:
             world = GlobalState(tuple(execution.nodes), execution.clients, _no_messages(rules), rules.budget)
             if rules.is_stuck(world):
@@ -147,24 +168,21 @@ class RandomSession:
 
         These searches together get as many states as the executions.
         """
-        cycles, predicate = self._cycles, self._config.spec.eventually
-        if cycles is None or predicate is None or cycles.worlds > search.worlds:
-            return None
-        is_kept = not cycles.model.rules.network.is_lossy or self._rng.random() < 0.25
-        root = cycles.model.state(execution.nodes, execution.clients, execution.in_flight if is_kept else ())
-        if cycles.counterexample(root) is None:
-            return None
-        return build_counterexample(cycles, execution.steps, root, subject_of("eventually", predicate))
+        for goal, cycles in self._cycles.items():
+            if cycles.worlds > search.worlds:
+                continue
+            is_kept = not cycles.model.rules.network.is_lossy or self._rng.random() < 0.25
+            root = cycles.model.state(execution.nodes, execution.clients, execution.in_flight if is_kept else ())
+            if cycles.counterexample(root) is not None:
+                self._stalled = goal
+                return build_counterexample(cycles, execution.steps, root, subject_of("eventually", goal))
+        return None
 
-    def _witness(self) -> Witness | None:
-        if self._reached is None or (predicate := self._config.spec.sometimes) is None:
-            return None
-        first, steps = self._reached
-        rules, failure = self._shortened(first, steps, lambda world: self._is_sought(first, world.nodes))
-        refutation = self._report(negation_of(self._config, predicate)).violation(
-            rules, Failure("", "always", failure.steps)
-        )
-        return witness_of(self._config, refutation)
+    def _witness(self, predicate: Predicate, steps: list[Step]) -> Findings:
+        assert self._search is not None, "an execution has reached the state"
+        rules = self._search.rules
+        shortened = self._shortened(rules, steps, lambda world: self._satisfies(predicate, rules, world.nodes))
+        return confirm_witness(with_predicate(self._config, "sometimes", predicate), Findings(), *shortened)
 
 
 def _no_messages(rules: Rules) -> object:

@@ -11,8 +11,6 @@ from collections.abc import Iterable
 from itertools import combinations
 from typing import Final
 
-from gostore.explore.model.broadcast_monitor import BroadcastMonitor
-from gostore.explore.model.clients import Clients
 from gostore.explore.model.global_state import GlobalState, Rules, Step
 from gostore.explore.model.network import Network
 from gostore.explore.model.rescue import RescueSearch
@@ -22,18 +20,6 @@ from gostore.explore.search.subsumption_search import Failure
 
 DRAIN_STEPS_MAX: Final = 30
 """The most messages between survivors that a counterexample delivers after the crash, to show that they do not help."""
-
-
-class _SurvivingClients(Clients):
-    """A view of the model's clients for which an execution may end once the nodes that have not ``crashed`` agree."""
-
-    def __init__(self, clients: Clients, crashed: tuple[int, ...]) -> None:
-        vars(self).update(vars(clients))
-        self._crashed = crashed
-
-    def at_end(self, number: int) -> str:
-        assert isinstance(self.judge, BroadcastMonitor), "only reliable broadcast is checked in this model"
-        return self.judge.missing(self.fronts[number].known, self._crashed) if self._before.calm else ""
 
 
 def find_lost_broadcast(
@@ -46,7 +32,7 @@ def find_lost_broadcast(
     rules, undecided = search.rules, ""
     messages = rules.nodes.messages
     for crashed in (nodes for size in range(1, crashes + 1) for nodes in combinations(range(rules.count), size)):
-        clients = _SurvivingClients(rules.clients, crashed)
+        clients = rules.clients.with_monitor(rules.clients.judge.after_crash_stop(crashed))
         rescue = RescueSearch(rules.nodes, clients, is_fifo=rules.network is Network.FIFO, stopped=crashed)
         rescue.end_s = end_s
         for world in search.visited():

@@ -98,6 +98,21 @@ def cyclic_deliveries(nodes: NodeTransitions) -> set[Delivery]:
     return {key[:2] for key, outcome in cyclic.items() if outcome.sent}
 
 
+def suspected_deadlock(search: ReferenceSearch) -> str:
+    """Describe a request that may wait for ever in a state of the completed ``search``, or return "".
+
+    This is for executions that have lost messages, in which a protocol need not answer. It proves no deadlock.
+    """
+    rules = search.rules
+    may_circulate = bool(cyclic_deliveries(rules.nodes))
+    for world in search.visited():
+        is_quiet = rules.is_at_rest(world) and (may_circulate or not rules.in_flight(world))
+        waiting = rules.clients.unmet(world.clients) if is_quiet and not rules.is_pruned(world.nodes) else ""
+        if waiting and not rules.rescue.retries(world.nodes, world.clients):
+            return waiting
+    return ""
+
+
 def find_livelock(search: ExactlyOnceSearch | ReferenceSearch) -> Failure | None:
     """Look among the states of a completed search for one in which a request waits while messages circulate."""
     rules = search.rules

@@ -11,6 +11,8 @@ from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.search.subsumption_search import Search
 
+AnySearch = Search | ReferenceSearch
+
 
 def can_pack(rules: Rules) -> bool:
     """Return whether :class:`Search` and its subclasses apply, which know neither queues nor nodes that stay down."""

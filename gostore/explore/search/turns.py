@@ -34,10 +34,10 @@ GLANCE_WORLDS: Final = 10_000
 _AnySearch = Search | ReferenceSearch
 
 
-def turns(searches: Sequence[_AnySearch], worlds_max: int) -> Iterator[tuple[int, int]]:
+def turns(searches: Sequence[_AnySearch], max_states: int) -> Iterator[tuple[int, int]]:
     """Yield (index of a search, states to visit) for ever. The caller may replace a search between two turns."""
     last, race = len(searches) - 1, Race(SLICE_WORLDS)
-    if worlds_max < SMALL_LIMIT and searches[0].checker.symmetry is None:
+    if max_states < SMALL_LIMIT and searches[0].checker.symmetry is None:
         # Crashes multiply the states of the first search, whereas the one with unlimited duplicates may end at once.
         if isinstance(searches[last], DuplicatingSearch) and searches[0].rules.budget.crashes:
             yield last, SLICE_WORLDS
@@ -48,12 +48,12 @@ def turns(searches: Sequence[_AnySearch], worlds_max: int) -> Iterator[tuple[int
             yield index, race.turn_of(searches[index], searches[last - index])
 
 
-def worlds_saved(searches: Sequence[_AnySearch], winner: _AnySearch, worlds_max: int) -> int:
+def worlds_saved(searches: Sequence[_AnySearch], winner: _AnySearch, max_states: int) -> int:
     """Return :data:`FIRST_WORLDS` if the second search has won an early turn, and otherwise 0.
 
     The small size of such a search says little about that of a breadth-first search for the shortest counterexample.
     """
-    is_early = worlds_max >= SMALL_LIMIT and winner in searches[1:] and searches[0].worlds < FIRST_WORLDS
+    is_early = max_states >= SMALL_LIMIT and winner in searches[1:] and searches[0].worlds < FIRST_WORLDS
     return FIRST_WORLDS if is_early else 0
 
 

@@ -50,7 +50,10 @@ def growing_attribute(rules: Rules) -> str:
             middle = {key: size for key, (size, _) in _sizes(rules.apps(world.nodes)).items()}
             messages = len(rules.nodes.messages)
     candidates = [
-        (size / max(middle[key], 1.0), f"{key[1]} grows, on {key[0]} to {size_text} in {STEPS} steps")
+        (
+            size / max(middle[key], 1.0),
+            f"the attribute `{key[1]}` keeps growing: on {key[0]} it reached {size_text} after {STEPS} steps",
+        )
         for key, (size, size_text) in _sizes(rules.apps(world.nodes)).items()
         if key in middle and size >= SIZE and size > FACTOR * middle[key]
     ]

@@ -68,7 +68,7 @@ class ProgramSubject(ProtocolSubject):
             raise GraderUnavailable(f"{SUPERVISOR_EXITED}. {NO_GRADE}")
         return super().trouble()
 
-    def _search(self, spec: Specification, start: Any, worlds_max: int, answers: bool, **options: Any) -> None:
+    def _search(self, spec: Specification, start: Any, max_states: int, answers: bool, **options: Any) -> None:
         """Run the requests with random message orders instead of model checking. Raises :class:`Wrong` on a failure.
 
         The random runs earn the points, because no change to the program would make a search possible. Raises

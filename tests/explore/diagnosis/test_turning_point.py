@@ -97,8 +97,8 @@ def quiet_end(game: Game, rng: random.Random) -> bool:
 def test_a_player_cannot_save_it_any_more_after_this_step_and_could_before():
     found = turns((FIRST, "self.want is not None and (self.want[0] < at[0] or self.request is None)"))
     step = found.turning_point().step
-    game = make_player(found._setup).game
-    game.load(found._token.steps)
+    game = make_player(found.trace.setup).game
+    game.load(found.counterexample.steps)
     ways = [position.number for position in game.path()]
     ends = {}
     for place in (step - 1, step):
@@ -121,7 +121,7 @@ def test_the_diagram_shows_it_and_the_result_says_it():
 
 
 def test_random_orders_decide_where_there_are_too_many():
-    point = turns((FIRST, "False")).turning_point(worlds_max=5)
+    point = turns((FIRST, "False")).turning_point(max_states=5)
     assert (point.step, point.complete) == (7, False)
     assert "400 random ones were tried, and all of them fail" in str(point)
     assert 0.98 < point.low < 1

@@ -71,7 +71,7 @@ class Comparison:
         table = self.table
         return gs.explore(
             self.protocol, table.nodes, ask=table.routed_ask, check=table.check, always=always, timers=table.timers,
-            crashes=table.crashes, channels=table.channels, worlds_max=WORLDS_MAX, limit_s=600,
+            crashes=table.crashes, channels=table.channels, max_states=WORLDS_MAX, limit_s=600,
         )  # fmt: skip
 
     def adopt_duplicates(self, result) -> None:

@@ -73,7 +73,7 @@ class SymmetricComparison(Comparison):
         table = self.table
         return gs.explore(
             self.protocol, table.nodes, ask=table.ask, check=table.check, always=always, timers=table.timers,
-            crashes=table.crashes, channels=table.channels, symmetric=self.clones, worlds_max=WORLDS_MAX, limit_s=600,
+            crashes=table.crashes, channels=table.channels, symmetric=self.clones, max_states=WORLDS_MAX, limit_s=600,
         )  # fmt: skip
 
     def renamings(self, view: tuple) -> set[tuple]:

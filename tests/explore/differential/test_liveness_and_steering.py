@@ -58,7 +58,7 @@ class Case:
         return {view for view in views if self.table.channels != "lossy" or len(view) == self.table.nodes}
 
     def explore(self, **fields):
-        return gs.explore(self.spec, **{"worlds_max": 20 * STATES_MAX, "limit_s": 600} | fields)
+        return gs.explore(self.spec, **{"max_states": 20 * STATES_MAX, "limit_s": 600} | fields)
 
     def distance(self, view: tuple, duplicates: int, timers: int) -> float:
         """Return the fewest steps to ``view`` with so many timer expiries and without a crash."""
@@ -86,7 +86,7 @@ def compare_steering(case: Case) -> str:
         raise TooManyStates
     assert seen == case.views(duplicates_of(result))
     sampled: set[tuple] = set()
-    result = case.explore(always=lambda nodes: sampled.add(view_of(nodes)), mode="random", worlds_max=500)
+    result = case.explore(always=lambda nodes: sampled.add(view_of(nodes)), mode="random", max_states=500)
     assert result.outcome == "inconclusive"
     assert sampled <= case.views(UNLIMITED)
     return "all sampled" if sampled >= seen else "some sampled"
@@ -110,7 +110,7 @@ def compare_sometimes(case: Case) -> str:
     if not case.table.crashes and case.steering["timers"] is None:
         timers = sum("expires" in step for step in steps)
         assert case.distance(view, UNLIMITED, timers) <= len(steps) <= case.distance(view, 0, timers)
-    for found in (result, case.explore(sometimes=is_reached, mode="random", worlds_max=2_000)):
+    for found in (result, case.explore(sometimes=is_reached, mode="random", max_states=2_000)):
         assert found.witness is None or gs.replay(found.witness.token, case.spec, sometimes=is_reached).same
     return result.outcome
 
@@ -126,7 +126,7 @@ def compare_eventually(case: Case) -> str:
         return graph.is_violated(case.states(duplicates), 3 * STATES_MAX)
 
     result = case.explore(eventually=is_good)
-    sampled = case.explore(eventually=is_good, mode="random", worlds_max=300)
+    sampled = case.explore(eventually=is_good, mode="random", max_states=300)
     assert sampled.outcome != "holds"
     for found in (result, sampled):
         if found.found:

@@ -120,7 +120,7 @@ def test_what_the_bounds_cannot_decide_is_inconclusive(protocol, nodes, predicat
 
 
 def test_a_search_that_is_cut_off_is_inconclusive():
-    result = gs.explore(Election, 3, eventually=has_leader, crashes=2, worlds_max=1_000)
+    result = gs.explore(Election, 3, eventually=has_leader, crashes=2, max_states=1_000)
     assert (result.outcome, result.stopped) == ("inconclusive", "there are more than 1,000 worlds")
     assert 'mode="random"' in result.sentence
 

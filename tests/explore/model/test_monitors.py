@@ -12,7 +12,7 @@ from gostore.check.history import History
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.models import REFUSED
 from gostore.check.request_mapping import MODEL
-from gostore.explore.model.monitors import WAITS, PlannedRequest, Rejection, make_monitor
+from gostore.explore.model.monitors import PlannedRequest, Rejection, make_monitor
 from gostore.protocol.values import pack
 
 
@@ -101,5 +101,7 @@ def test_a_request_waits_for_ever_if_every_linearization_lets_some_request_compl
     asks = {number: PlannedRequest(client, 0, "enter", ()) for number, client in enumerate("abc")}
     monitor = make_monitor("lock", asks, ["n1"])
     # The refusal leaves open whether a, b or nobody holds the lock. In each case, one of them is owed a reply.
-    assert WAITS in monitor.at_end(monitor.replied(monitor.first, 2, True, pack(False), (0, 1, 2)), (0, 1))
+    assert "can never be answered" in monitor.at_end(
+        monitor.replied(monitor.first, 2, True, pack(False), (0, 1, 2)), (0, 1)
+    )
     assert monitor.at_end(monitor.replied(monitor.first, 2, True, pack(True), (0, 1, 2)), (0, 1)) == ""

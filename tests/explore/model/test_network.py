@@ -60,7 +60,7 @@ def test_reliable_channels_deliver_each_message_once_in_any_order():
     assert lists == {order[:length] for order in orders for length in range(4)}
     assert (result.outcome, result.checked.bounds["duplicates"]) == ("holds", 0)
     assert {simulated("reliable", seed, crash=False) for seed in range(40)} == orders
-    assert received("reliable", mode="random", worlds_max=2_000)[0] == lists
+    assert received("reliable", mode="random", max_states=2_000)[0] == lists
 
 
 def test_a_protocol_without_retransmission_is_live_on_reliable_channels():
@@ -74,10 +74,10 @@ def test_a_protocol_without_retransmission_is_live_on_reliable_channels():
 def test_a_crashed_sender_loses_only_the_end_of_a_fifo_channel(mode):
     outcomes = {(3,), (1, 3), (1, 2, 3)}
     assert {simulated("fifo", seed, crash=True) for seed in range(20)} == outcomes
-    lists, _ = received("fifo", crashes=1, mode=mode, worlds_max=20_000)
+    lists, _ = received("fifo", crashes=1, mode=mode, max_states=20_000)
     assert outcomes <= lists
     assert (2, 3) not in lists
-    assert (2, 3) in received("reliable", crashes=1, mode=mode, worlds_max=20_000)[0]
+    assert (2, 3) in received("reliable", crashes=1, mode=mode, max_states=20_000)[0]
 
 
 @pytest.mark.parametrize("channels", ["fifo", "reliable"])
@@ -131,5 +131,5 @@ class Fanout:
 def test_timers_of_zero_seconds_use_no_budget(options, timers):
     seen = set()
     spec = gs.Specification(Fanout, 4, ask={"n1": ["go"]}, always=lambda nodes: seen.add(nodes["n1"].done))
-    gs.explore(spec, timers=timers, worlds_max=500, **options)
+    gs.explore(spec, timers=timers, max_states=500, **options)
     assert seen == {0, 1, 2, 3}

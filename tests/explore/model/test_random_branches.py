@@ -97,8 +97,8 @@ def test_a_draw_that_is_not_enumerated_makes_the_result_inconclusive(kind):
 
 
 def test_the_random_mode_draws_afresh():
-    assert len(values_of("stored float", mode="random", worlds_max=400)[1]) > 20
-    assert values_of("sample", mode="random", worlds_max=400)[1] == {*itertools.permutations([1, 2, 3], 2)}
+    assert len(values_of("stored float", mode="random", max_states=400)[1]) > 20
+    assert values_of("sample", mode="random", max_states=400)[1] == {*itertools.permutations([1, 2, 3], 2)}
 
 
 class Coins:

@@ -31,7 +31,7 @@ def test_a_schedule_exposes_a_planted_node():
     found = gs.explore(careless, 3, ask={"n1": VISIT, "n2": VISIT}, check="lock")
     player = found.play()
     assert player.schedule is None, "nothing is wrong at the start"
-    player.game.load(found._token.steps)
+    player.game.load(found.counterexample.steps)
     assert player.schedule == found.schedule
     assert lab.break_it(1, found.schedule)
 

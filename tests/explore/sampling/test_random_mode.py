@@ -79,7 +79,7 @@ TWO_LEADERS_STEPS = 17
     ("spec", "steps"), [(STALE_READ, MISSES + 3), (TWO_LEADERS, TWO_LEADERS_STEPS)], ids=["stale", "leaders"]
 )
 def test_a_deep_bug_is_found_shortened_and_replayed(spec, steps, seed):
-    result = gs.explore(spec, mode="random", seed=seed, worlds_max=400_000, limit_s=600)
+    result = gs.explore(spec, mode="random", seed=seed, max_states=400_000, limit_s=600)
     assert result.outcome == "violated", result
     assert len(result.steps) <= steps, result
     assert (result.checked.bounds["mode"], result.checked.bounds["seed"]) == ("random", seed)
@@ -88,15 +88,15 @@ def test_a_deep_bug_is_found_shortened_and_replayed(spec, steps, seed):
 
 
 def test_a_correct_protocol_is_inconclusive():
-    result = gs.explore(STALE_READ.replace(protocol=Failover), mode="random", worlds_max=5_000)
+    result = gs.explore(STALE_READ.replace(protocol=Failover), mode="random", max_states=5_000)
     assert (result.outcome, result.complete, result.exit_status) == ("inconclusive", False, 3)
     assert "cannot show that a property holds" in result.reason
     assert result.checked.bounds["timers"] == 200
-    assert gs.explore(OneShot, 2, always=lambda nodes: None, mode="random", worlds_max=500).outcome == "inconclusive"
+    assert gs.explore(OneShot, 2, always=lambda nodes: None, mode="random", max_states=500).outcome == "inconclusive"
 
 
 def test_a_given_timer_budget_is_kept():
-    assert gs.explore(STALE_READ, mode="random", timers=MISSES - 1, worlds_max=10_000).outcome == "inconclusive"
+    assert gs.explore(STALE_READ, mode="random", timers=MISSES - 1, max_states=10_000).outcome == "inconclusive"
     assert gs.explore(STALE_READ, mode="random", timers={"n1": MISSES}).outcome == "violated"
 
 
@@ -148,7 +148,7 @@ def test_it_continues_a_simulation():
 
 
 def test_an_exhaustive_search_at_its_limit_suggests_it():
-    assert 'try mode="random"' in gs.explore(TWO_LEADERS, worlds_max=100).sentence
+    assert 'try mode="random"' in gs.explore(TWO_LEADERS, max_states=100).sentence
 
 
 @pytest.mark.parametrize(

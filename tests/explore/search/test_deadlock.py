@@ -230,8 +230,8 @@ def test_a_possible_deadlock_with_ever_new_states_is_inconclusive(monkeypatch):
 def test_a_deadlock_search_that_is_cut_off_is_inconclusive(monkeypatch):
     complete = gs.explore(Relays, 4, crashes=1, **READ)
     assert complete
-    monkeypatch.setattr(run, "STUCK_WORLDS_MAX", 10)
-    found = gs.explore(Relays, 4, crashes=1, worlds_max=complete.worlds + 1, **READ)
+    monkeypatch.setattr(run, "STUCK_STATES_MAX", 10)
+    found = gs.explore(Relays, 4, crashes=1, max_states=complete.states + 1, **READ)
     assert found.outcome == "inconclusive"
     assert found.reason == "the search for requests that wait for ever needs more than 10 worlds"
 
@@ -253,6 +253,6 @@ class AnswersOnlyInOrder(DropsEarlyQuery):
 @pytest.mark.parametrize("crashes", [0, 1])
 def test_a_deadlock_is_reported_although_the_search_is_cut_off(crashes):
     found = gs.explore(
-        AnswersOnlyInOrder, 2, ask={"n1": ["read"] * 20}, check="register", crashes=crashes, worlds_max=12
+        AnswersOnlyInOrder, 2, ask={"n1": ["read"] * 20}, check="register", crashes=crashes, max_states=12
     )
     assert_waits(found, AnswersOnlyInOrder)

@@ -22,25 +22,25 @@ class Tally:
 def test_the_search_that_is_behind_takes_a_small_share():
     result = gs.explore(Instance(TWO_PHASE, 5).specification())
     assert result.distinct_states == 8_832
-    assert result.worlds <= 1.5 * 8_832
+    assert result.states <= 1.5 * 8_832
 
 
 def test_a_small_limit_is_left_to_the_first_search():
     spec = Instance(TWO_PHASE, 4).specification()
-    limited = gs.explore(spec, worlds_max=50_000)
+    limited = gs.explore(spec, max_states=50_000)
     assert limited.outcome == "holds"
-    assert gs.explore(spec, worlds_max=limited.worlds + 1).outcome == "holds"
+    assert gs.explore(spec, max_states=limited.worlds + 1).outcome == "holds"
 
 
 def test_a_search_that_cannot_end_is_not_favoured(monkeypatch):
     monkeypatch.setattr(turns, "SLICE_WORLDS", 30)
     spec = gs.Specification(Tally, 3, always=lambda nodes: None)
-    alone, raced = gs.explore(spec, worlds_max=50_000), gs.explore(spec)
+    alone, raced = gs.explore(spec, max_states=50_000), gs.explore(spec)
     assert alone.outcome == raced.outcome == "holds"
     assert 30 < alone.worlds < raced.worlds <= 2.5 * alone.worlds
 
 
 def test_late_replies_do_not_exhaust_the_search_for_deadlocks():
     result = gs.explore(Instance("ABD", 3).specification(), ask={"n1": [("write", 1), "read"], "n2": [("write", 2)]},
-                        worlds_max=200_000)  # fmt: skip
+                        max_states=200_000)  # fmt: skip
     assert result.outcome == "holds", result

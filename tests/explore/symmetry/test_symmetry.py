@@ -99,7 +99,7 @@ SCENARIOS = {
 @pytest.mark.parametrize("name", a_third_of(SCENARIOS))
 def test_the_reduction_keeps_the_verdict_and_the_length_of_the_counterexample(name):
     spec, nodes, outcome = SCENARIOS[name]
-    full, reduced = (gs.explore(spec, symmetric=given, worlds_max=200_000) for given in (None, nodes))
+    full, reduced = (gs.explore(spec, symmetric=given, max_states=200_000) for given in (None, nodes))
     assert reduced.outcome == full.outcome == (outcome or full.outcome)
     assert len(reduced.steps) == len(full.steps)
     if reduced.found:
@@ -182,7 +182,7 @@ def test_a_witness_has_real_names_and_the_same_length():
 
 
 def test_a_search_that_ignores_the_symmetry_says_so():
-    result = gs.explore(ELECTION, symmetric=ALL, mode="random", worlds_max=100)
+    result = gs.explore(ELECTION, symmetric=ALL, mode="random", max_states=100)
     assert result.sentence.endswith("Symmetry was not used for random executions.")
 
 

@@ -1,0 +1,133 @@
+"""Confirms what a search has found in its model: a counterexample or a witness counts only if it replays.
+
+A search from the initial state is replayed in a simulated cluster. One from a running simulation (``start=``) cannot
+be, so its steps are executed again on a new model, which shares no memoized state with the search.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from gostore.check.api import check as check_history
+from gostore.check.predicates import name_of, subject_of, violated_invariant
+from gostore.core.errors import BadRequest, PolicyError
+from gostore.core.plural import plural
+from gostore.explore.counterexample_token import Token
+from gostore.explore.diagnosis.step_text import describe_first_draws, describe_steps
+from gostore.explore.diagnosis.trace_events import JournalContinuation
+from gostore.explore.findings import FailureKind, Findings, Violation
+from gostore.explore.inherited_history import history_after
+from gostore.explore.model.approximations import Cause
+from gostore.explore.model.global_state import Rules, ViolationFound
+from gostore.explore.search.state_checker import violation_in
+from gostore.explore.search.subsumption_search import Failure
+from gostore.explore.search_config import Setup
+from gostore.explore.trace import Trace
+from gostore.explore.vacuity import NO_EXCEPTION
+from gostore.explore.walk import Walk
+from gostore.explore.witness import Witness
+
+_KINDS: Final = {
+    "check": FailureKind.CHECK,
+    "always": FailureKind.INVARIANT,
+    "failed": FailureKind.EXCEPTION,
+    "eventually": FailureKind.LIVENESS,
+}
+
+
+def confirm(config: Setup, findings: Findings) -> Findings:
+    """Return ``findings`` with their counterexample as a violation of ``config``, or else as an approximation.
+
+    Raises :class:`PolicyError`, as a simulation does, if the protocol class fails while it starts.
+    """
+    if findings.counterexample is None:
+        return findings
+    (rules, failure), findings = findings.counterexample, replace(findings, counterexample=None, covered=None)
+    if failure.kind == "failed" and not failure.steps:
+        raise PolicyError(failure.what)
+    trace = _trace_of(config, rules, failure)
+    kind = _KINDS.get(failure.kind) or (
+        FailureKind.DEADLOCK if rules.clients.judge.judges_requests else FailureKind.MISSING_DELIVERY
+    )
+    text = _replayed_violation(trace) if config.start is None else _repeated_violation(trace, rules, failure)
+    if not text:
+        return findings.with_approximation(Cause.NOT_REPRODUCED, _describe_mismatch(failure.what, trace))
+    # The check of a complete history gives the best description.
+    is_of_history = kind in (FailureKind.CHECK, FailureKind.MISSING_DELIVERY)
+    name = _violated_property(config, kind, failure)
+    return replace(findings, violation=Violation(kind, name, text if is_of_history else failure.what, trace))
+
+
+def confirm_witness(config: Setup, findings: Findings, rules: Rules, failure: Failure) -> Findings:
+    """Return ``findings`` with the steps of ``failure`` as the witness of ``sometimes``, if they replay."""
+    assert callable(config.spec.sometimes), "the configuration has one predicate"
+    trace = _trace_of(config, rules, Failure("", "sometimes", failure.steps))
+    when = f"after {plural(len(trace.steps), 'step')}" if trace.steps else "in the initial state"
+    claim = f"{subject_of('sometimes', config.spec.sometimes)} is true {when}"
+    if config.start is None and not (_replayed_violation(trace) or _is_replayed(trace)):
+        return findings.with_approximation(Cause.NOT_REPRODUCED, _describe_mismatch(claim, trace))
+    return replace(findings, witness=Witness(f"Reached: {claim}.", trace))
+
+
+def _trace_of(config: Setup, rules: Rules, failure: Failure) -> Trace:
+    token = Token.of(config, rules, failure.steps, str(failure.what), failure.kind)
+    steps, first_draws = tuple(describe_steps(rules, failure.steps)), describe_first_draws(rules, failure.steps)
+    if config.start is None:
+        return Trace(token, config, steps, first_draws)
+    continued = JournalContinuation(config.start, rules, failure, config.invariants, config.peek)
+    return Trace(token, config, steps, first_draws, continued)
+
+
+def _replayed_violation(trace: Trace) -> str:
+    """Return the violation that a simulation of the steps has, or ""."""
+    try:
+        return trace.replayed.violation
+    except BadRequest:  # the class took other steps than in the search
+        return ""
+
+
+def _is_replayed(trace: Trace) -> bool:
+    try:
+        return trace.replayed.same
+    except BadRequest:
+        return False
+
+
+def _repeated_violation(trace: Trace, rules: Rules, failure: Failure) -> str:
+    """Return the violation that the steps of a search with ``start`` have on a new model, or ""."""
+    config = trace.setup
+
+    def is_repeated() -> bool:
+        walk = Walk(config.rules(rules.network, rules.budget))
+        try:
+            for step in trace.token.steps:
+                walk.take(walk.step_of(step))
+        except ViolationFound:
+            return True
+        except BadRequest:
+            return False
+        if failure.kind == "always":
+            return bool(violation_in(walk.rules, config.invariants, walk.world))
+        return failure.kind in ("waits", "eventually")
+
+    if failure.steps and not config.settled(is_repeated):
+        return ""
+    if failure.kind == "check" and rules.clients.judge.judges_requests and config.start is not None:
+        history = history_after(config.start, rules, failure.steps)
+        return check_history(history, config.spec.check, **config.spec.check_options).violation or failure.what
+    return failure.what
+
+
+def _violated_property(config: Setup, kind: FailureKind, failure: Failure) -> str:
+    spec = config.spec
+    if kind is FailureKind.LIVENESS and callable(spec.eventually):
+        return name_of(spec.eventually)
+    if kind is FailureKind.INVARIANT:
+        return violated_invariant(failure.what) or spec.invariant_name
+    return NO_EXCEPTION if kind is FailureKind.EXCEPTION else spec.check_name
+
+
+def _describe_mismatch(claim: str, trace: Trace) -> str:
+    first_line, steps = claim.partition("\n")[0], plural(len(trace.steps), "step")
+    return f"the search found an execution of {steps} that a replay does not reproduce ({first_line})"

@@ -1,0 +1,64 @@
+"""An execution that a search has found, a counterexample or a witness, and the ways to look at it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+from gostore.core.errors import BadRequest
+from gostore.explore.counterexample_token import Token
+from gostore.explore.diagnosis.trace_events import JournalContinuation
+from gostore.explore.replay.counterexample import CounterexampleReplay, perform
+from gostore.explore.replay.to_schedule import schedule_of
+from gostore.explore.search_config import Setup
+from gostore.lazy_views import load_view
+
+
+@dataclass(frozen=True)
+class Trace:
+    """The execution ``token`` of the search ``setup``. ``steps`` describes each of its steps.
+
+    ``first_draws`` is a sentence about the random draws of the initial state, or "". If the search began in a running
+    simulation (``start=``), the steps apply only to that state, and ``continued`` has them as events of that run.
+    """
+
+    token: Token
+    setup: Setup
+    steps: tuple[str, ...]
+    first_draws: str = ""
+    continued: JournalContinuation | None = None
+
+    @property
+    def token_text(self) -> str | None:
+        """The replay token, or None if the search began in a running simulation."""
+        return str(self.token) if self.continued is None else None
+
+    @cached_property
+    def replayed(self) -> CounterexampleReplay:
+        """The steps, replayed in a simulated cluster. Raises :class:`BadRequest` for a search with ``start``."""
+        self._require_token()
+        return perform(self.token, self.setup)
+
+    @cached_property
+    def schedule(self) -> list[tuple[Any, ...]] | None:
+        """The steps as timed requests and faults, or None if a schedule cannot express them."""
+        return schedule_of(self.token, self.setup) if self.continued is None else None
+
+    def play(self) -> Any:
+        """Open the steps in the interactive player. Raises :class:`BadRequest` for a search with ``start``."""
+        self._require_token()
+        return load_view("open_failure", "play")(self.setup, self.token)
+
+    def space_time(self, **options: Any) -> Any:
+        """Draw the steps as a space-time diagram."""
+        return (self.continued or self.replayed).space_time(**options)
+
+    def lines(self) -> list[str]:
+        """Return the numbered steps as lines of text."""
+        numbered = [f"{number:3}. {step}" for number, step in enumerate(self.steps, 1)]
+        return [self.first_draws, *numbered] if self.first_draws else numbered
+
+    def _require_token(self) -> None:
+        if self.continued is not None:
+            raise BadRequest("these steps begin in the middle of a run (start=): use steps or space_time()")
