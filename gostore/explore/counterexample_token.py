@@ -20,6 +20,7 @@ from gostore.core import replay_token
 from gostore.core.errors import BadRequest
 from gostore.core.replay_token import TokenKind
 from gostore.explore.model.clients import request_entry
+from gostore.explore.model.fixed_random import BRANCHING, SAMPLING
 from gostore.explore.model.global_state import Budget, Rules, Step
 from gostore.explore.model.monitors import PlannedRequest
 from gostore.explore.model.network import Network
@@ -70,8 +71,9 @@ class Token:
         ``what`` and ``kind`` describe its violation, or are "".
         """
         classes = {name: hash_of(program) for name, program in zip(config.names, config.programs, strict=True)}
+        answers = BRANCHING if rules.nodes.answers.kind == SAMPLING else rules.nodes.answers.kind
         return cls(
-            len(config.names), config.channels, rules.network, rules.nodes.answers.kind, config.asks,
+            len(config.names), config.channels, rules.network, answers, config.asks,
             config.check if isinstance(config.check, str) else None, encode_steps(rules, steps), what, kind, classes,
             TokenProperties.of(config.spec),
         )  # fmt: skip

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any, Final
 
 from gostore.check.predicates import functions_in, name_of, subject_of
@@ -25,6 +25,13 @@ _NETWORKS: Final = {
     Network.RELIABLE: "messages arrive exactly once, in any order",
     Network.FIFO: "messages arrive in order",
 }
+
+_SUBJECTS: Final = {
+    "always": ("invariant", "the invariant"),
+    "sometimes": ("reachability of", "reachability"),
+    "eventually": ("liveness property", "the liveness property"),
+}
+"""The words before the name of a user's function, and those for a lambda."""
 
 _DUPLICATES: Final = {Network.GROWING: "unlimited", Network.ONCE: DOUBLES, Network.RELIABLE: 0, Network.FIFO: 0}
 
@@ -79,7 +86,7 @@ class _Report:
         spec, parts = self._spec, self._parts
         if (violation := parts[-1].violation) is not None:
             return f"{self._violated(violation)} {violation.hint}".rstrip()
-        reachable = _subjects("reachability of", "sometimes", spec.sometimes)
+        reachable = _subjects(spec, "sometimes")
         if reason := self._record.text():
             sentences = [verdict_line(INCONCLUSIVE, [*_universal_subjects(spec), *reachable], reason)]
             sentences.append(f"Bounds: {self._scope()}.")
@@ -98,14 +105,16 @@ class _Report:
     def _violated(self, violation: Violation) -> str:
         kind, name, text = violation[:3]
         if kind is FailureKind.UNREACHABLE:
-            subject = _subject("reachability of", "sometimes", name)
+            subject = _subject("sometimes", name)
             return verdict_line(VIOLATED, subject, f"{text} ({self._scope()})")
         subjects = {
-            FailureKind.INVARIANT: _subject("invariant", "always", name),
-            FailureKind.LIVENESS: _subject("liveness property", "eventually", name),
+            FailureKind.INVARIANT: _subject("always", name),
+            FailureKind.LIVENESS: _subject("eventually", name),
             FailureKind.EXCEPTION: "absence of exceptions",
             FailureKind.DEADLOCK: "deadlock freedom",
         }
+        if kind is FailureKind.DEADLOCK:
+            text = text[0].upper() + text[1:]
         return verdict_line(VIOLATED, subjects.get(kind) or _check_subject(self._spec), text)
 
     def _size(self, *, is_exhaustive: bool) -> str:
@@ -174,8 +183,8 @@ def _universal_subjects(spec: Specification) -> list[str]:
     """Return the words for the properties that must hold in every execution."""
     return [
         *([_check_subject(spec)] if spec.check is not None else []),
-        *_subjects("invariant", "always", spec.always),
-        *_subjects("liveness property", "eventually", spec.eventually),
+        *_subjects(spec, "always"),
+        *_subjects(spec, "eventually"),
     ]
 
 
@@ -183,9 +192,11 @@ def _check_subject(spec: Specification) -> str:
     return spec.check_name if spec.consistency is None else consistency_term(spec.consistency)
 
 
-def _subjects(noun: str, argument: str, given: Callable[..., object] | Sequence[Any] | None) -> list[str]:
-    return [_subject(noun, argument, name_of(function)) for function in functions_in(given)]
+def _subjects(spec: Specification, argument: str) -> list[str]:
+    return [_subject(argument, name_of(function)) for function in functions_in(getattr(spec, argument))]
 
 
-def _subject(noun: str, argument: str, name: str) -> str:
-    return f"the function for {argument}=" if name == "<lambda>" else f"{noun} {name}"
+def _subject(argument: str, name: str) -> str:
+    """Return the words for the function ``name`` that the user has passed as ``argument``."""
+    named, unnamed = _SUBJECTS[argument]
+    return unnamed if name == "<lambda>" else f"{named} {name}"

@@ -13,6 +13,7 @@ from gostore.explore.replay.counterexample import CounterexampleReplay, perform
 from gostore.explore.replay.to_schedule import schedule_of
 from gostore.explore.search_config import Setup
 from gostore.lazy_views import load_view
+from gostore.usercode.runtime.error_reports import quiet
 
 
 @dataclass(frozen=True)
@@ -38,7 +39,8 @@ class Trace:
     def replayed(self) -> CounterexampleReplay:
         """The steps, replayed in a simulated cluster. Raises :class:`BadRequest` for a search with ``start``."""
         self._require_token()
-        return perform(self.token, self.setup)
+        with quiet():
+            return perform(self.token, self.setup)
 
     @cached_property
     def schedule(self) -> list[tuple[Any, ...]] | None:

@@ -22,9 +22,9 @@ from gostore.lab.errors import GraderError
 from gostore.lab.grading.grader import run_check
 from gostore.lab.known_bugs import SOLUTIONS, solutions_of
 from gostore.lab.labs import Lab
-from gostore.lab.results import quiet
 from gostore.lab.submissions import extract_class_source
 from gostore.system.files.output_files import write_output
+from gostore.usercode.runtime.error_reports import quiet
 from gostore.usercode.syntax_trees import parse, structure_of
 
 FILE: Final = "mutants.json"

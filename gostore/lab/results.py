@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-import logging
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Final
 
 from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome, Verdict, outcome_of
-from gostore.usercode.runtime.error_reports import collecting
 
 NOT_RUN: Final = "No check has run yet. Fix this first."
 """The hint that every check shows when a submission cannot be graded at all."""
@@ -105,15 +101,3 @@ class Grade:
         """The reason why no check could run, or an empty string if any check ran."""
         ran = any(result.hint != NOT_RUN for result in self.checks)
         return "" if ran or not self.checks else self.checks[0].message
-
-
-@contextmanager
-def quiet() -> Iterator[None]:
-    """Suppress the logging of protocol errors in this block, because a submission's errors belong in its report."""
-    log = logging.getLogger("gostore.protocol")
-    before, log.disabled = log.disabled, True
-    try:
-        with collecting():
-            yield
-    finally:
-        log.disabled = before

@@ -22,8 +22,9 @@ from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.errors import GraderError
 from gostore.lab.grading.grader import run_check
 from gostore.lab.labs import Lab
-from gostore.lab.results import CheckResult, quiet
+from gostore.lab.results import CheckResult
 from gostore.lab.submissions import Submission, extract_class_source
+from gostore.usercode.runtime.error_reports import quiet
 
 STATES_MAX: Final = 200_000
 """The ``max_states`` of the trial searches, unless four times the lab's own limit is more."""

@@ -207,7 +207,7 @@ def test_an_endless_search_names_the_attribute_that_grows():
     assert not found
     assert found.found is None
     assert not found.complete
-    assert "Endless.heard grows" in found.sentence
+    assert "`Endless.heard` keeps growing" in found.sentence
 
 
 class Grows:
@@ -237,8 +237,8 @@ class Inner:
 @pytest.mark.parametrize(
     ("work", "named"),
     [
-        ("self.inner.count += 1", "Grows.inner.count grows"),
-        ("self.text += 'x'", "Grows.text grows"),
+        ("self.inner.count += 1", "`Grows.inner.count` keeps growing"),
+        ("self.text += 'x'", "`Grows.text` keeps growing"),
         ("message['n'] += 1", "its messages are always new ones, such as ping"),
     ],
 )
@@ -259,7 +259,7 @@ def test_an_interrupt_returns_what_is_known():
     found = gs.explore(Endless, 2, always=interrupts)
     assert not found.complete
     assert found.states >= 100
-    assert "it was interrupted" in found.sentence
+    assert "the search was interrupted" in found.sentence
 
 
 class Breaks:
@@ -321,7 +321,7 @@ def test_ordered_channels_exclude_what_overtaking_needs():
 def test_a_lost_turn_is_a_request_without_an_answer():
     forgets = reference("07_mutual_exclusion", "Turn", ("for peer, at in self.waiting:", "for peer, at in []:"))
     found = gs.explore(forgets, 3, ask={"n1": VISIT, "n2": VISIT}, check="lock")
-    assert "waits for the answer to enter" in found.found
+    assert "can never be answered" in found.found
 
 
 def test_a_search_from_a_moment_of_a_simulation():
@@ -391,7 +391,7 @@ def test_a_request_may_wait_for_ever_after_an_earlier_loss():
         with pytest.raises(Timeout):
             cluster.ask_sync("n1", "enter", timeout_s=1)
         cluster.run(cluster.faults.heal())
-        assert "no order answers n3's request enter" in gs.explore(turn, 3, **asks).sentence
+        assert "the request `enter` of client n3 is never answered" in gs.explore(turn, 3, **asks).sentence
 
 
 class Counts:
@@ -469,7 +469,7 @@ def test_messages_without_an_effect_are_mentioned():
 
     found = gs.explore(Deaf, 2, ask={"n1": ["go"]}, always=lambda nodes: None)
     assert found
-    assert "no message changes anything" in found.sentence
+    assert "no message has any effect" in found.sentence
 
 
 def test_wrong_arguments():
@@ -501,7 +501,7 @@ def test_the_command(tmp_path):
     found = json.loads(result.stdout)
     assert result.exit_code == 1
     assert list(found) == [
-        "found", "steps", "worlds", "complete", "token", "wall_s", "distinct_states", "witness",
+        "found", "steps", "states", "worlds", "complete", "token", "wall_s", "distinct_states", "witness",
         "outcome", "reason", "checked",
     ]  # fmt: skip
     assert found["found"] == "n1 and n2 both hold the lock"
@@ -513,7 +513,7 @@ def test_slow_callbacks_do_not_hide_that_the_time_is_over(monkeypatch):
     """Between two looks at the clock a second passes, as if each callback worked for long."""
     monkeypatch.setattr("gostore.explore.run.time", SimpleNamespace(monotonic=itertools.count().__next__))
     found = gs.explore(Chatter, 3, ask={"n1": ["go"]}, limit_s=20)
-    assert "the time is over" in found.sentence
+    assert "the search reached limit_s=" in found.sentence
     assert found.states < 100
 
 

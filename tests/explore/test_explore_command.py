@@ -42,7 +42,7 @@ def explore(tmp_path):
 @pytest.mark.parametrize(
     ("options", "status", "text"),
     [
-        ("--ask n1:enter,leave --check lock", 0, "No order of messages breaks it"),
+        ("--ask n1:enter,leave --check lock", 0, "Holds: mutual exclusion"),
         ("--ask n1:enter,leave --ask n1:enter,leave --check lock", 1, "n1 and n1/2 both hold the lock"),
         ("--ask n1:read --ask n1:read --ask n1/2:read --check register --initial 7", 0, "3 requests"),
         ("--ask n1:read --check register --initial 8", 1, "read 7"),

@@ -121,7 +121,7 @@ def test_the_search_treats_every_place_like_an_attribute(place):
         assert (expected.found is None) == (log == [1, 1])
         assert (result.found, result.steps, result.complete) == (expected.found, expected.steps, expected.complete)
         if result.found is None and place != "late import":  # There, the search starts again once.
-            assert result.states == expected.worlds
+            assert result.states == expected.states
 
 
 @pytest.mark.parametrize("place", PLACES)

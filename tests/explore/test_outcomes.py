@@ -97,14 +97,23 @@ def test_initial_and_kinds_apply_to_the_history_before_the_start():
         ({"ask": WRITE_READ}, "no property was given"),
         ({"always": anything_goes}, "nothing happens without requests"),
         ({"always": anything_goes, "ask": {"n1": []}}, "nothing happens without requests"),
-        ({"always": anything_goes, "ask": {"n1": ["raed"]}}, "every order refuses n1's request raed"),
-        ({"always": anything_goes, "ask": {"n1": ["wait"]}}, "no order answers n1's request wait"),
-        ({"always": anything_goes, "ask": {"n1": ["wait"]}, "crashes": 1}, "no order answers n1's request wait"),
+        (
+            {"always": anything_goes, "ask": {"n1": ["raed"]}},
+            "`raed` of client n1 is rejected",
+        ),
+        ({"always": anything_goes, "ask": {"n1": ["wait"]}}, "`wait` of client n1 is never answered"),
+        (
+            {"always": anything_goes, "ask": {"n1": ["wait"]}, "crashes": 1},
+            "`wait` of client n1 is never answered",
+        ),
         ({"always": anything_goes, "ask": WRITE_READ, "peek": "raed"}, "no node ever answers peek='raed'"),
         ({"always": anything_goes, "ask": WRITE_READ, "peek": "nothing"}, "saw only None"),
         ({"always": anything_goes, "ask": WRITE_READ, "peek": "write"}, "IndexError"),
-        ({"check": "lock", "ask": {"n1": ["lock"]}}, "every order refuses n1's request lock"),
-        ({"check": "lock", "ask": {"n1": ["enter"]}}, "every order refuses n1's request enter"),
+        ({"check": "lock", "ask": {"n1": ["lock"]}}, "`lock` of client n1 is rejected"),
+        (
+            {"check": "lock", "ask": {"n1": ["enter"]}},
+            "`enter` of client n1 is rejected",
+        ),
         ({"check": "lock", "ask": {"n1": ["read"]}, "kinds": {"read": None}}, "no request is an operation"),
         ({"check": "order", "ask": WRITE_READ}, "no node delivers anything"),
         ({"check": "agreement", "ask": WRITE_READ, "always": anything_goes}, "'agreement' was never evaluated"),
@@ -124,7 +133,10 @@ def test_a_search_that_evaluates_nothing_is_inconclusive(options, reason):
     ("options", "reason"),
     [
         ({"always": anything_goes, "ask": WRITE_READ, "peek": "divide"}, "ZeroDivisionError"),
-        ({"check": "register", "ask": {"n1": [("write", 5), "get"]}}, "every order refuses n1's request get"),
+        (
+            {"check": "register", "ask": {"n1": [("write", 5), "get"]}},
+            "`get` of client n1 is rejected",
+        ),
     ],
 )
 def test_a_search_that_evaluates_only_a_part_is_inconclusive(options, reason):
@@ -155,7 +167,8 @@ def test_a_search_that_is_cut_off_is_inconclusive():
     ask = {f"n{number}": [("write", 1), "read"] * 3 for number in (1, 2, 3)}
     result = gs.explore(Cell, 3, ask=ask, always=anything_goes, max_states=20)
     assert (result.outcome, result.complete, result.vacuous) == ("inconclusive", False, "")
-    assert result.reason == result.stopped == "there are more than 20 worlds"
+    assert result.stopped == "the search reached max_states=20"
+    assert result.summary.startswith("Inconclusive: no violation was found before the search reached max_states=20.")
     assert "no node delivers" in gs.explore(Cell, 3, ask=ask, check="once", max_states=20).vacuous
 
 

@@ -13,7 +13,7 @@ from gostore.explore import progress
 from gostore.system import progress_line
 
 SPEC = Instance(TWO_PHASE, 3).specification()
-LINE = r"[\d,]+ worlds so far, \d+ queued, at most \d+ s more"
+LINE = r"[\d,]+ states explored, \d+ queued, at most \d+ s more"
 
 
 @pytest.mark.parametrize("threshold", ["WATCHED_STATES", "WATCHED_S"])

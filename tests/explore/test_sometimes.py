@@ -37,7 +37,9 @@ def test_it_turns_a_vacuous_pass_into_a_violation():
     assert gs.explore(Unelectable, 2, always=one_leader_per_term)
     result = gs.explore(Unelectable, 2, always=one_leader_per_term, sometimes=has_leader)
     assert (result.outcome, result.steps, result.witness) == ("violated", (), None)
-    assert result.sentence.startswith("has_leader is true in no state within the bounds: 2 nodes, 2 timers")
+    assert result.summary.startswith(
+        "Violated: reachability of has_leader. has_leader is true in no state within the bounds (2 nodes, 2 timeouts"
+    )
 
 
 def test_a_state_that_may_lie_beyond_the_search_is_inconclusive():
@@ -72,7 +74,7 @@ def test_an_invariant_in_place_of_a_predicate_is_noticed():
     for wrong in (lambda nodes: "no leader", lambda nodes: (node for node in nodes), asserts):
         with pytest.raises(ConfigError, match="must return True if its condition holds"):
             gs.explore(OneShot, 2, sometimes=wrong)
-    assert "only ever returned None" in gs.explore(Election, 2, sometimes=one_leader_per_term).sentence
+    assert "only ever returned None" in gs.explore(Election, 2, sometimes=one_leader_per_term).summary
 
 
 def test_a_single_run_can_satisfy_a_predicate_but_not_violate_it():

@@ -26,7 +26,7 @@ def has_candidate(nodes):
 @pytest.mark.parametrize(
     ("steering", "words", "bounds"),
     [
-        ({"timers": {"n1": 2}, "partition": [["n1"]]}, "2 timers (2 at n1), the partition n1 | n2 n3",
+        ({"timers": {"n1": 2}, "partition": [["n1"]]}, "2 timeouts (2 at n1), the partition n1 | n2 n3",
          {"timers": {"n1": 2, "n2": 0, "n3": 0}, "partition": [["n1"], ["n2", "n3"]]}),
         ({"prune": has_candidate}, "no step after has_candidate is true", {"prune": "has_candidate"}),
     ],

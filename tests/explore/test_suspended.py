@@ -151,7 +151,7 @@ class NeverReplies:
 def test_a_callback_that_waits_for_ever_is_a_deadlock(cls, outcome):
     result = gs.explore(cls, 2, ask={"n1": ["read"]}, check="register", initial=0, timers=7 if cls is Polls else 1)
     assert result.outcome == outcome, result
-    assert outcome == "holds" or "waits" in result.found
+    assert outcome == "holds" or "never be answered" in result.found
 
 
 class Draws:

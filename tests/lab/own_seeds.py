@@ -17,8 +17,8 @@ from gostore.lab.grading.grader import on_own_seeds, run_checks
 from gostore.lab.labs import Lab
 from gostore.lab.lms.submitter_identity import seed_of
 from gostore.lab.proof import mistakes_of, solutions_of
-from gostore.lab.results import quiet
 from gostore.lab.submissions import extract_class_source
+from gostore.usercode.runtime.error_reports import quiet
 
 MISTAKES = 10
 

@@ -122,7 +122,7 @@ def test_a_search_that_is_cut_off_keeps_its_points_and_says_how_far_it_got(tmp_p
 def test_a_search_that_stops_before_its_limit_says_why(tmp_path: Path) -> None:
     result = result_of(tmp_path, "store.explore(SPECIFICATION, max_states=10_000, answers=False)", WITHOUT_READS)
     assert (result.outcome, result.points) == ("inconclusive", 3)
-    assert "possible deadlock" in result.reason
+    assert "suspected deadlock" in result.reason
 
 
 def test_a_search_takes_named_nodes_an_initial_value_and_kinds(tmp_path: Path) -> None:
@@ -223,7 +223,7 @@ def test_an_interrupted_search_gives_no_grade(tmp_path: Path, monkeypatch: pytes
     def interrupt(*_: Any) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("gostore.explore.run._SearchSession._why_stop", interrupt)
+    monkeypatch.setattr("gostore.explore.limits.SearchLimits.check_resources", interrupt)
     with pytest.raises(KeyboardInterrupt):
         result_of(tmp_path, COMPLETE, STORE)
 

@@ -88,7 +88,7 @@ def test_an_invariant_gets_the_replies_of_peek_in_the_game_and_in_its_search() -
 def test_the_search_covers_all_requests_of_a_specification_before_it_acquits() -> None:
     late = STOCK.replace(ask={"east": ["look"] * 4 + [("restock", 5)], "west": ["look"]})
     assert "Press the right arrow" in searched(gs.play(late))
-    assert searched(gs.play(late, ask={"east": late.ask["east"]})).startswith("No order of messages breaks it")
+    assert searched(gs.play(late, ask={"east": late.ask["east"]})).startswith("Holds: ")
 
 
 def test_a_token_asks_for_the_invariant_that_it_cannot_store() -> None:
@@ -134,7 +134,7 @@ def test_a_deadlock_ends_the_game_unless_the_player_has_dropped_a_message() -> N
     assert not player.view["wrong"]
     player._handle_custom_msg({"type": "go", "to": 1}, [])
     act(player, 1, "message")
-    assert "n1 waits for the answer to enter" in player.view["wrong"]
+    assert "the request `enter` of n1 can never be answered" in player.view["wrong"]
     assert player.view["lights"][0] == ["lock", False]
     assert searched(player).startswith(player.view["wrong"])
 

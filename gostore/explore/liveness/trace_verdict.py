@@ -39,8 +39,8 @@ class Stall(NamedTuple):
             when = f"after step {self.length}" if self.length else "from the start"
             return f"{name} stays false for ever: {when}, no message is in flight and no timer is set"
         first = self.length - self.cycle + 1
-        steps = f"step {first} repeats" if self.cycle == 1 else f"steps {first} to {self.length} repeat"
-        return f"{name} stays false for ever: {steps} without any fault"
+        steps = f"step {first} forms" if self.cycle == 1 else f"steps {first} to {self.length} form"
+        return f"{name} stays false for ever: {steps} a fair cycle"
 
 
 def stall_of(rules: Rules, goal: Predicate, token: Token) -> Stall | None:

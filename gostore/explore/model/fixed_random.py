@@ -24,6 +24,9 @@ from gostore.protocol.value_text import stable_repr
 BRANCHING: Final = "branching"
 """The kind of generator whose draws the search chooses."""
 
+SAMPLING: Final = "sampling"
+"""The same for the random mode, which enumerates only a few branches of a callback and otherwise draws afresh."""
+
 KINDS: Final = ("any", "lowest", "highest")
 """The kinds that the tokens of earlier releases name. They give every callback the same sequence of numbers.
 

@@ -12,9 +12,9 @@ from typing import Any, Final, NamedTuple, Protocol, cast, runtime_checkable
 
 from gostore.core.errors import PolicyError
 from gostore.explore.model.approximations import Approximation, Cause
-from gostore.explore.model.fixed_random import KINDS, Draws, FixedRandom, first_unique_id
+from gostore.explore.model.fixed_random import KINDS, SAMPLING, Draws, FixedRandom, first_unique_id
 from gostore.explore.model.node_instance import CALLS, CLOCK, NAMES, HiddenStateFound, NodeInstance
-from gostore.explore.model.random_branches import Batches, Probe, TimerRange, branches_of
+from gostore.explore.model.random_branches import RUNS_MAX, SAMPLING_RUNS_MAX, Batches, Probe, TimerRange, branches_of
 from gostore.explore.model.set_order import OrderProbe, order_dependence, unordered_attributes
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
 from gostore.explore.model.state_copy import UncomparableValue, key_of
@@ -207,7 +207,7 @@ class LocalCallbacks:
             return run(draws)[1]()
         results: dict[Hashable, CallbackResult] = {}
         approximations: dict[Approximation, None] = {}
-        for result, timer_ranges, gap in branches_of(run):
+        for result, timer_ranges, gap in branches_of(run, SAMPLING_RUNS_MAX if answers.kind == SAMPLING else RUNS_MAX):
             if not result.draws:
                 return result
             gaps = [Approximation(Cause.RANDOMNESS, gap)] if gap else []

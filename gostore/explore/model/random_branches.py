@@ -33,6 +33,9 @@ FEW_VALUES: Final = 8
 RUNS_MAX: Final = 2_000
 """The number of paths that are run for one event in one state. It covers a shuffle of six items."""
 
+SAMPLING_RUNS_MAX: Final = 12
+"""The same for the random mode, which takes only one branch at a time."""
+
 DRAWS_MAX: Final = 24
 """The number of draws in one callback that are choices. It ends a loop that draws until it likes the result."""
 
@@ -188,11 +191,12 @@ def _has_failed(batches: Batches) -> bool:
     return any(isinstance(action, Failed) for batch in batches for action in batch)
 
 
-def branches_of(run: Callable[[Probe | Draws], tuple[Batches, Callable[[], T]]]) -> Iterator[Branch[T]]:
+def branches_of(run: Callable[[Probe | Draws], tuple[Batches, Callable[[], T]]], runs_max: int) -> Iterator[Branch[T]]:
     """Yield the result of a callback for each way in which its draws can turn out. Results may repeat.
 
     ``run`` executes the callback from its beginning, with the draws of a probe or with given ones. It returns the
-    actions, and a function that stores the state that the callback has left and returns the result.
+    actions, and a function that stores the state that the callback has left and returns the result. After about
+    ``runs_max`` runs, the remaining results are left out.
     """
     paths: deque[Path] = deque([()])
     runs = 0
@@ -209,7 +213,7 @@ def branches_of(run: Callable[[Probe | Draws], tuple[Batches, Callable[[], T]]])
         if replacements:  # each has one symbol less, so this ends
             paths.extendleft(reversed(replacements))
             continue
-        is_cut_off = runs >= RUNS_MAX and bool(paths)
+        is_cut_off = runs >= runs_max and bool(paths)
         yield Branch(finish(), probe.timer_ranges(), TOO_MANY if is_cut_off else probe.gap)
         if is_cut_off:
             return

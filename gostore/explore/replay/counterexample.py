@@ -61,7 +61,7 @@ class CounterexampleReplay(ReplayResult):
             return False
         if not self.violation:
             return not self.token.what and not self._director.strayed and self.step == len(self.token.steps)
-        return self.violation == self.token.what or self.token.kind in ("check", "failed")
+        return self.violation == self.token.what or self.token.kind in ("check", "failed", "eventually")
 
     @property
     def checked(self) -> CheckCoverage:

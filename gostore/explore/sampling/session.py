@@ -17,6 +17,7 @@ from gostore.explore.liveness.counterexample import build_counterexample
 from gostore.explore.liveness.cycle_search import CycleSearch
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.model.approximations import Approximation, Cause
+from gostore.explore.model.fixed_random import SAMPLING
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.network import Network
 from gostore.explore.properties import NewLimits, describe_undecided, with_predicate
@@ -111,7 +112,7 @@ class RandomSession:
         """Create the search, or return the violation of the nodes' first start."""
         config, spec = self._config, self._config.spec
         network = Network.of(config.channels)
-        rules = config.rules(network, self._budget._replace(doubles=STEPS_MAX * network.is_lossy))
+        rules = config.rules(network, self._budget._replace(doubles=STEPS_MAX * network.is_lossy), SAMPLING)
         rules.rescue.end_s = self._limits.end_s
 
         def is_target(nodes: tuple[int, ...]) -> bool:

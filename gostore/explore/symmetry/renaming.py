@@ -290,7 +290,7 @@ class Symmetry:
                 violations = [one for one in (result, image) if isinstance(one, str) and one]
                 how = f"only one of two executions that differ in these names violates it ({violations[0]})" if (
                     violations
-                ) else "it keeps other facts about two executions that differ only in these names"  # fmt: skip
+                ) else "the checker's state is not symmetric in these nodes"  # fmt: skip
                 raise ConfigError(
                     f"symmetric: the check does not treat {' and '.join(swap.names)} alike: {how}. "
                     "Change the check, or leave these nodes out of symmetric="

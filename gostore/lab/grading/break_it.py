@@ -29,9 +29,9 @@ from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import ClassSubject, ProtocolSubject, Subject
 from gostore.lab.known_bugs import Mistake, mistakes_of, solutions_of
 from gostore.lab.labs import NO_SOLUTIONS, SCHEDULES, Lab, load_module
-from gostore.lab.results import quiet
 from gostore.lab.submissions import Submission, extract_class_source
 from gostore.usercode.capture.from_text import Cell, source_in_text
+from gostore.usercode.runtime.error_reports import quiet
 
 FILE: Final = "break_it"
 POINTS: Final = 2

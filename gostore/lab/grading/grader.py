@@ -24,7 +24,7 @@ from gostore.lab.errors import NO_GRADE, GraderError
 from gostore.lab.grading import attribution
 from gostore.lab.grading.break_it import SEED, ScheduleSubject
 from gostore.lab.labs import SCHEDULES, Lab
-from gostore.lab.results import NOT_RUN, ON_A_COMPUTER, CheckResult, Grade, quiet
+from gostore.lab.results import NOT_RUN, ON_A_COMPUTER, CheckResult, Grade
 from gostore.lab.sandbox.reply_decoding import StudentError
 from gostore.lab.stages import describe_next_stage
 from gostore.lab.submissions import Submission, cells_of, extract_class_source, file_named
@@ -33,6 +33,7 @@ from gostore.sim.errors import SEED_AND_TIME, LimitError
 from gostore.system.browser import IN_TAB
 from gostore.system.browser_stubs import OnlyOnAComputer
 from gostore.system.gc_tuning import freeze_existing_objects
+from gostore.usercode.runtime.error_reports import quiet
 
 if TYPE_CHECKING:
     from gostore.lab.grading.parallel import Run

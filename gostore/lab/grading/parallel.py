@@ -21,9 +21,9 @@ from gostore.core.policy_slots import PolicySource
 from gostore.lab.check_coverage import CheckEvidence
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import ProtocolSubject
-from gostore.lab.results import quiet
 from gostore.system.process_pool import LostJob, Pool
 from gostore.system.procfs import free_processors
+from gostore.usercode.runtime.error_reports import quiet
 
 if TYPE_CHECKING:
     from gostore.lab.grading.check_state import CheckStateSnapshot

@@ -19,11 +19,12 @@ from gostore.lab.grading.attribution import reference_subject
 from gostore.lab.grading.grader import grade, run_check, run_checks, seed_range
 from gostore.lab.labs import Lab
 from gostore.lab.lms.nbgrader_kernel import stop_autograde_on_grader_error
-from gostore.lab.results import POINTS_KEPT, CheckResult, quiet
+from gostore.lab.results import POINTS_KEPT, CheckResult
 from gostore.lab.sandbox.client import ALONE
 from gostore.lab.submissions import extract_class_source, file_named
 from gostore.system.progress_line import StatusLine, is_notebook
 from gostore.usercode.module_bundle import read
+from gostore.usercode.runtime.error_reports import quiet
 
 if TYPE_CHECKING:
     from gostore.lab.ui.grade_table import NotebookGrade

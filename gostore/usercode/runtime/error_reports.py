@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import re
 import sys
 import traceback
@@ -32,6 +33,18 @@ def collecting() -> Iterator[list[str]]:
         yield failures
     finally:
         del _collected[next(index for index, each in enumerate(_collected) if each is failures)]
+
+
+@contextmanager
+def quiet() -> Iterator[None]:
+    """Neither log nor warn about the failures of nodes in this block, because the caller reports them itself."""
+    log = logging.getLogger("gostore.protocol")
+    before, log.disabled = log.disabled, True
+    try:
+        with collecting():
+            yield
+    finally:
+        log.disabled = before
 
 
 def note_failure(text: str) -> bool:

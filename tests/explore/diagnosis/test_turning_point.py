@@ -128,7 +128,7 @@ def test_random_orders_decide_where_there_are_too_many():
 
 
 def test_there_is_none_without_a_failure():
-    with pytest.raises(gs.GoStoreError, match="there is no failure"):
+    with pytest.raises(gs.GoStoreError, match="there is no counterexample"):
         turns().turning_point()
 
 

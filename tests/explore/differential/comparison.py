@@ -76,7 +76,7 @@ class Comparison:
 
     def adopt_duplicates(self, result) -> None:
         """Hold a search without a violation to what it claims: it may have ended with at most one duplicate."""
-        if self.table.channels == "lossy" and "twice" in result.sentence:
+        if self.table.channels == "lossy" and result.checked.bounds.get("duplicates") == 1:
             self.duplicates = 1
             self.explorer = ReferenceExplorer(self.table, self.duplicates)
             self.states = self.explorer.reachable(STATES_MAX)
@@ -197,7 +197,7 @@ class Comparison:
     def confirm_violation(self, result) -> None:
         """Require that the reference has the reported kind of violation. It may, but need not, use a duplicate."""
         check = self.table.check
-        is_deadlock = check == "register" and "waits" in result.found
+        is_deadlock = result.kind == "deadlock"
         if not is_deadlock and properties.is_unsafe(check, self.states):
             self.counts[f"violations of {check}"] += 1
             return

@@ -57,11 +57,11 @@ def test_a_live_protocol_holds(protocol, nodes, predicate, bounds):
         (OneShot, 2, confirmed, {}, "after step 1, no message is in flight and no timer is set"),
         (OneShot, 2, confirms, {"peek": "confirmed?"}, "after step 1, no message is in flight and no timer is set"),
         (OneShot, 2, confirmed, {"channels": "fifo", "crashes": 1}, "no message is in flight and no timer is set"),
-        (ThanksOnce, 2, confirmed, {}, "steps 3 to 4 repeat without any fault"),
+        (ThanksOnce, 2, confirmed, {}, "steps 3 to 4 form a fair cycle"),
         (GivesUp, 2, confirmed, {"timers": 2}, "no message is in flight and no timer is set"),
-        (Duel, 3, has_winner, {"channels": "fifo"}, "repeat without any fault"),
-        (Postpones, 2, all_done, {"channels": "fifo"}, "steps 1 to 2 repeat without any fault"),
-        (Detector, 2, nobody_suspected, {"partition": [["n1"]]}, "repeat without any fault"),
+        (Duel, 3, has_winner, {"channels": "fifo"}, "form a fair cycle"),
+        (Postpones, 2, all_done, {"channels": "fifo"}, "steps 1 to 2 form a fair cycle"),
+        (Detector, 2, nobody_suspected, {"partition": [["n1"]]}, "form a fair cycle"),
     ],
 )
 def test_a_counterexample_replays_and_plays(protocol, nodes, predicate, bounds, end, mode):
@@ -121,8 +121,8 @@ def test_what_the_bounds_cannot_decide_is_inconclusive(protocol, nodes, predicat
 
 def test_a_search_that_is_cut_off_is_inconclusive():
     result = gs.explore(Election, 3, eventually=has_leader, crashes=2, max_states=1_000)
-    assert (result.outcome, result.stopped) == ("inconclusive", "there are more than 1,000 worlds")
-    assert 'mode="random"' in result.sentence
+    assert (result.outcome, result.stopped) == ("inconclusive", "the search reached max_states=1_000")
+    assert 'mode="random"' in result.summary
 
 
 def test_pruning_does_not_hide_what_follows_a_pruned_state():
@@ -164,6 +164,6 @@ def test_all_properties_of_a_specification_are_checked_and_safety_comes_first():
 def test_an_invariant_in_place_of_a_predicate_is_noticed():
     with pytest.raises(ConfigError, match="returned 'n1 waits': it must return True"):
         gs.explore(OneShot, 2, eventually=lambda nodes: None if confirmed(nodes) else "n1 waits")
-    assert "only ever returned None" in gs.explore(OneShot, 2, eventually=lambda nodes: None).sentence
+    assert "only ever returned None" in gs.explore(OneShot, 2, eventually=lambda nodes: None).summary
     with pytest.raises(ConfigError, match="expected a function"):
         gs.explore(OneShot, 2, eventually=True)

@@ -139,7 +139,7 @@ def test_a_learner_that_delivers_nothing_violates_agreement_but_not_consensus():
 def test_a_broadcast_may_pass_through_a_conflict(protocol, ask, channels):
     result = gs.explore(protocol, 2, ask=ask, check="agreement", channels=channels)
     assert result
-    assert "only executions without loss and power cuts" in result.sentence
+    assert "only executions without loss and crashes" in result.sentence
 
 
 def search_from_a_conflict(protocol):
@@ -166,12 +166,12 @@ def test_a_node_that_stays_behind_violates_agreement(ask):
 def test_a_broadcast_is_not_judged_after_a_power_cut():
     result = gs.explore(Broadcast, 2, ask=TWO_SENDERS, check="agreement", crashes=1)
     assert result.outcome == "inconclusive"
-    assert "after a power cut" in result.reason
+    assert "in executions with a crash" in result.reason
 
 
 @pytest.mark.parametrize(
     ("ask", "reason"),
-    [({"n2": [("say", "a"), ("say", "b")]}, "comes to an end"), ({"n1": [("say", "a")]}, "every node")],
+    [({"n2": [("say", "a"), ("say", "b")]}, "a message was lost"), ({"n1": [("say", "a")]}, "every node")],
 )
 def test_a_broadcast_is_not_judged_after_a_loss(ask, reason):
     with gs.simulate(2, protocol=Broadcast) as cluster:

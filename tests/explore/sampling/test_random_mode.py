@@ -102,8 +102,8 @@ def test_a_given_timer_budget_is_kept():
 
 def test_the_seed_decides_the_executions():
     first, again, other = (gs.explore(STALE_READ, mode="random", seed=seed) for seed in ("a", "a", "b"))
-    assert (first.worlds, first.token) == (again.worlds, again.token)
-    assert first.worlds != other.worlds
+    assert (first.states, first.token) == (again.states, again.token)
+    assert first.states != other.states
 
 
 def test_a_witness_is_shortened_but_proves_no_other_property():
@@ -121,7 +121,7 @@ def test_a_request_that_waits_for_ever_is_found():
             self.me.send("n3", "still primary?")
 
     result = gs.explore(Forgets, 3, ask={"n2": ["read"]}, check="register", mode="random")
-    assert result.found.startswith("n2 waits for the answer to read")
+    assert result.found.startswith("the request `read` of n2 can never")
     assert result.replay().same
 
 

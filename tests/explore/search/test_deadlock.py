@@ -175,7 +175,7 @@ class Relays:
 
 def assert_waits(found, protocol):
     assert found.outcome == "violated"
-    assert "waits for the answer to" in found.found
+    assert "can never be answered" in found.violation
     assert gs.replay(found.token, protocol).violation == found.found
     assert 0 < found.turning_point().step <= len(found.steps)
 
@@ -224,16 +224,16 @@ def test_a_possible_deadlock_with_ever_new_states_is_inconclusive(monkeypatch):
     monkeypatch.setattr(rescue, "STATES_MAX", 200)
     found = gs.explore(CountsTicks, 2, channels="fifo", **VISITS)
     assert found.outcome == "inconclusive"
-    assert "possible deadlock (n1 waits for the answer to enter" in found.reason
+    assert "keep changing (the request `enter` of n1" in found.reason
 
 
 def test_a_deadlock_search_that_is_cut_off_is_inconclusive(monkeypatch):
-    complete = gs.explore(Relays, 4, crashes=1, **READ)
+    complete = gs.explore(Relays, 4, crashes=1, max_states=50_000, **READ)
     assert complete
     monkeypatch.setattr(run, "STUCK_STATES_MAX", 10)
     found = gs.explore(Relays, 4, crashes=1, max_states=complete.states + 1, **READ)
     assert found.outcome == "inconclusive"
-    assert found.reason == "the search for requests that wait for ever needs more than 10 worlds"
+    assert found.reason == "the deadlock check reached its limit of 10 states; raise max_states"
 
 
 class AnswersOnlyInOrder(DropsEarlyQuery):

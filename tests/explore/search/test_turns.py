@@ -29,7 +29,7 @@ def test_a_small_limit_is_left_to_the_first_search():
     spec = Instance(TWO_PHASE, 4).specification()
     limited = gs.explore(spec, max_states=50_000)
     assert limited.outcome == "holds"
-    assert gs.explore(spec, max_states=limited.worlds + 1).outcome == "holds"
+    assert gs.explore(spec, max_states=limited.states + 1).outcome == "holds"
 
 
 def test_a_search_that_cannot_end_is_not_favoured(monkeypatch):
@@ -37,7 +37,7 @@ def test_a_search_that_cannot_end_is_not_favoured(monkeypatch):
     spec = gs.Specification(Tally, 3, always=lambda nodes: None)
     alone, raced = gs.explore(spec, max_states=50_000), gs.explore(spec)
     assert alone.outcome == raced.outcome == "holds"
-    assert 30 < alone.worlds < raced.worlds <= 2.5 * alone.worlds
+    assert 30 < alone.states < raced.states <= 2.5 * alone.states
 
 
 def test_late_replies_do_not_exhaust_the_search_for_deadlocks():

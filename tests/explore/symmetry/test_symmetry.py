@@ -198,7 +198,7 @@ def test_nodes_with_different_requests_are_kept_apart():
 
 
 def test_the_time_limit_also_ends_the_verification():
-    assert gs.explore(Instance(TWO_PHASE, 15, True).specification(), limit_s=0.2).reason == "the time is over"
+    assert gs.explore(Instance(TWO_PHASE, 15, True).specification(), limit_s=0.2).stopped.endswith("limit_s=0.2")
 
 
 @pytest.mark.parametrize(
