@@ -357,7 +357,7 @@ def test_paused_it_stands_still_and_resumed_it_shows_the_present(opened: Open, f
     button = query(page, ".gs-pause")[0]
     button.click()
     assert button.get_attribute("aria-pressed") == "true"
-    assert query(page, ".gs-status")[0].text == "paused"
+    assert query(page, ".gs-status")[0].text == "frozen"
     put(page, scene(feed, feed.snapshot(5, gone=("n2",))))
     assert not query(page, "[data-look=gone]")
     button.click()

@@ -130,7 +130,7 @@ extend(
         this.flights.delete(id);
       }
       put(this.layers.flights, { "data-named": flights.length <= FLIGHTS_NAMED_MAX });
-      const named = new Set(); // of the messages of one broadcast, only the first is named
+      const named = new Map(); // of the messages of one broadcast, only that on the longest link is named
       const earlier = new Map(); // link -> the messages on it that have been placed
       for (const flight of flights) {
         const from = flight.from || CLIENT;
@@ -147,9 +147,12 @@ extend(
         element.style.transform = `translate(${px(x)}px, ${px(y)}px) scale(${this.zoom})`;
         element.style.setProperty("--c", flight.from ? tone(this.types.indexOf(flight.type)) : "var(--gs-ink)");
         put(element.firstChild, { transform: `rotate(${px((Math.atan2(ahead[1] - behind[1], ahead[0] - behind[0]) * 180) / Math.PI)})` });
-        put(element, { "aria-pressed": flight.id === this.selectedFlight, "data-first": !named.has(`${from}\n${flight.type}`) });
-        named.add(`${from}\n${flight.type}`);
+        put(element, { "aria-pressed": flight.id === this.selectedFlight });
+        const [key, length] = [`${from}\n${flight.type}`, Math.hypot(curve[4] - curve[0], curve[5] - curve[1])];
+        if (!(named.get(key)?.length > length - 1)) named.set(key, { element, length });
       }
+      const shown = new Set([...named.values()].map(({ element }) => element));
+      for (const element of this.flights.values()) put(element, { "data-named": shown.has(element) });
     }
 
     besideNode(id, lane) {

@@ -77,7 +77,7 @@ extend(
       for (const path of this.layers.ring.children)
         path.classList.toggle("gs-dim", (owns || isLarge) && path.dataset.owner !== id);
       const share = this.ring.arcs.reduce((sum, arc) => sum + (arc[2] === index ? arc[1] : 0), 0);
-      say(this.ringNote, isLarge && !this.bare ? `Ranges of ${id}: ${(100 * share).toFixed(1)} %\nPoint at another node` : "");
+      say(this.ringNote, isLarge && !this.bare ? `Ranges of ${id}: ${(100 * share).toFixed(1)} %` : "");
     }
 
     hover(id) {
