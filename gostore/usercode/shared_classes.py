@@ -69,7 +69,11 @@ def is_constant_table(scope: Mapping[str, Any], name: str, assigned: AssignedNam
     value, assigned = scope.get(name), (assigned or AssignedNames()) | assigned_in_module(scope.get("__name__"))
     if not isinstance(value, list | set | dict) or name in assigned.variables | assigned.escaping:
         return False
-    return type(value) in (list, set, dict) and all(map(is_fixed, value.items() if isinstance(value, dict) else value))
+    return type(value) in (list, set, dict) and is_fixed(_items_of(value))
+
+
+def _items_of(table: Any) -> tuple[Any, ...]:
+    return tuple(table.items() if isinstance(table, dict) else table)
 
 
 def with_nested(members: Iterable[tuple[str, Any]], prefix: str = "") -> Iterator[tuple[str, Any]]:
@@ -191,7 +195,7 @@ class _Traversal:
         for name, value in _variables_of(function):
             # The members of an enum are compared by identity, so a copy of it would serve no invariant at all.
             if of_enum and value is scope.get(name) and is_constant_table(scope, name, assigned):
-                self.value(tuple(value.items() if isinstance(value, dict) else value))
+                self.value(_items_of(value))
             elif name not in assigned.variables and (of_enum or name.isupper() or _is_code(value)):
                 self.value(value, names, of_enum=of_enum)
             else:

@@ -29,7 +29,7 @@ class _NotPlainData(Exception):
 
 class _PlainPickler(pickle.Pickler):
     def reducer_override(self, value: Any) -> Any:
-        kind = type(value)
+        kind: Any = type(value)
         if kind is Request:
             _requests_seen[0] += 1
             return _request, (value.number, value.kind, value.args, value.answered)

@@ -165,7 +165,8 @@ class _Freezer(pickle.Pickler):
             return constant, (self._constants.place_of(value),)
         if type(value) is types.MethodType and not _is_found_by_name(value):
             return types.MethodType, (value.__func__, value.__self__)
-        return _reduce_directly(value) if defeats_pickle(type(value)) else NotImplemented
+        kind: Any = type(value)
+        return _reduce_directly(value) if defeats_pickle(kind) else NotImplemented
 
 
 def _is_found_by_name(method: types.MethodType) -> bool:
