@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import bisect
-import shlex
+import re
 import sys
 import time
 from collections.abc import Mapping, Sequence
@@ -26,6 +26,7 @@ from gostore.cli.common import (
 )
 from gostore.core.errors import BadRequest, GoStoreError, NotFound, NotSupported
 from gostore.system.extras import how_to_install
+from gostore.system.process.command_line import quote_argument, split_command
 
 NAMES_MAX: Final = 10
 """The maximum number of ungraded files that the warning lists by name."""
@@ -299,7 +300,6 @@ def _grade_program(entry: Any, command: str, seed: int, seeds: int | None) -> No
     from gostore.lab import reports
     from gostore.lab.grading.grader import grade
     from gostore.programs.program import program
-    from gostore.system.process.command_line import split_command
 
     row = reports.Row(
         command, grade(entry, program(split_command(command)), seed=seed, seeds=seeds, told=_print_first_failure)
@@ -341,7 +341,7 @@ def lab_prove(name: str, solutions: bool, mutants: bool, folder: str | None, see
     from dataclasses import asdict
 
     from gostore.lab import proof
-    from gostore.lab.handout import check_starter_notebook
+    from gostore.lab.handout import check_handout, check_starter_notebook
     from gostore.lab.labs import find_lab
 
     entry = find_lab(folder, name)
@@ -349,7 +349,7 @@ def lab_prove(name: str, solutions: bool, mutants: bool, folder: str | None, see
         _try_mutants(entry)
     result = proof.prove(entry, seed=seed, seeds=seeds, mistakes=not solutions, say=say)
     inconclusive = list(proof.inconclusive_checks(result))
-    starter = [] if solutions else check_starter_notebook(entry)
+    starter = [] if solutions else check_starter_notebook(entry) + check_handout(entry)
     for line in (*inconclusive, *result.bounds, *proof.report(result), *starter):
         click.echo(line)
     caught = sum(mistake.caught for mistake in result.mistakes)
@@ -390,11 +390,13 @@ def _try_mutants(entry: Any) -> NoReturn:
 @command
 def lab_handout(name: str, target: Path, folder: str | None) -> None:
     """Copy the files that students get: README, notebook and public checks, but no solutions."""
-    from gostore.lab.handout import handout
+    from gostore.lab.handout import handout, omitted_files
     from gostore.lab.labs import find_lab
 
     entry = find_lab(folder, name)
     copied = handout(entry, target)
+    for note in omitted_files(entry):
+        say(note)
     click.echo(f"{target / entry.name}: {', '.join(copied)}")
     print_json({"folder": str(target), "files": copied})
 
@@ -406,6 +408,7 @@ def lab_handout(name: str, target: Path, folder: str | None) -> None:
 def lab_wheel(target: Path, folder: str | None) -> None:
     """Build a wheel of GoStore for students, without solutions, planted bugs and hidden checks."""
     from gostore import materials
+    from gostore.lab.handout import omitted_files
     from gostore.lab.labs import find_labs, labs_folder
     from gostore.lab.student_wheel import write_student_wheel
 
@@ -414,6 +417,8 @@ def lab_wheel(target: Path, folder: str | None) -> None:
         raise BadRequest(f"{folder} has no labs; name the folder that contains the folders of your labs")
     labs = {entry.current_name: entry for entry in (*find_labs(materials.folder("labs")), *own)}
     written = write_student_wheel(labs.values(), target)
+    for note in (note for entry in own for note in omitted_files(entry)):
+        say(note)
     click.echo(f"{written}: {len(labs)} labs without solutions")
     say(f'Students install it with: pip install "{written.name}[notebook]"')
     print_json({"file": str(written), "size_bytes": written.stat().st_size, "labs": sorted(labs)})
@@ -448,7 +453,7 @@ def lab_export(
             raise BadRequest("--secret: in nbgrader students see the seeds; use it with --gradescope")
         written = write_assignment(entry, nbgrader)
         size = written.stat().st_size
-        say(f"Next, in {nbgrader}: nbgrader generate_assignment {entry.name}")
+        say(f"Next, in {nbgrader}: nbgrader generate_assignment {quote_argument(entry.name)}")
     click.echo(f"{written}: {size:,} bytes")
     print_json({"file": str(written), "size_bytes": size})
 
@@ -463,11 +468,18 @@ def lab_export(
 def lab_new(name: str, class_argument: str | None, class_name: str | None, protocol: bool, folder: str | None) -> None:
     """Create the skeleton of a new lab, such as 30_my_lab, in which students write the class CLASS."""
     from gostore.lab.handout import skeleton
+    from gostore.lab.labs import installed_lab
 
     if class_argument is not None and class_name not in (None, class_argument):
         raise BadRequest(f"the class is named both {class_argument} and {class_name}; give one name")
     class_name = class_name if class_argument is None else class_argument
+    if not re.fullmatch(r"\w[^/\\\x00-\x1f]*", name) or name != name.strip():
+        raise BadRequest(
+            f"{name!r} cannot name a lab: give the name of one folder, such as 30_my_lab, and its parent with --labs"
+        )
+    if installed_lab(name) is not None:
+        raise BadRequest(f"{name} is the name of a built-in lab, whose solutions yours would inherit; choose another")
     written = skeleton(Path(folder or "labs") / name, protocol=protocol, class_name=class_name)
-    where = f" --labs {shlex.quote(folder)}" if folder else ""
-    click.echo(f"{written}: edit its files, then run `gostore lab prove {name}{where}`")
+    where = f" --labs {quote_argument(folder)}" if folder else ""
+    click.echo(f"{written}: edit its files, then run `gostore lab prove {quote_argument(name)}{where}`")
     print_json({"folder": str(written)})

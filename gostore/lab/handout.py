@@ -5,37 +5,138 @@ from __future__ import annotations
 import builtins
 import json
 import keyword
+import os
+import posixpath
 import re
 import shutil
+import tempfile
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
+from urllib.parse import unquote
 
-from gostore.core.errors import BadRequest
+from gostore.core.errors import BadRequest, GoStoreError
 from gostore.lab.grading.grader import grade
-from gostore.lab.labs import Lab
+from gostore.lab.known_bugs import SOLUTIONS, WITH_CALLS
+from gostore.lab.labs import Lab, load_lab
 from gostore.lab.submissions import read_submission
+from gostore.system.process.command_line import quote_argument
 
 PUBLIC: Final = ("README.md", "diagram.svg", "lab.toml", "checks.py")
 
+TEACHER_ONLY: Final = (
+    *(f"{name}.py" for name in (*SOLUTIONS, WITH_CALLS, "wrong", "hidden", "break_it", "diagram")),
+    "demands.md",
+    "mutants.json",
+)
+"""The files of a lab that students never get."""
 
-def public_files(lab: Lab) -> list[str]:
-    """Return the names of the lab's files that students get."""
-    return [name for name in (*PUBLIC, f"{lab.name}.ipynb") if (lab.folder / name).is_file()]
+OMITTED_MAX: Final = 10
+"""The number of omitted files that a note names."""
+
+_PICTURE: Final = re.compile(
+    r"""(?:\]\(<?|\bsrc=\\?["'])([^()<>"'\n]+?\.(?:svg|png|jpe?g|gif|webp))\b""", re.IGNORECASE
+)
+
+
+def public_files(lab: Lab) -> dict[str, bytes]:
+    """Return the content of each file that students get, by its path in the lab's folder.
+
+    These are the text, the notebook, the checks, the pictures that the first two show, and whatever ``lab.toml`` lists
+    under ``public``. Notebooks lose their outputs, which may show a solution. Raises :class:`BadRequest`.
+    """
+    available = _files_in(lab.folder)
+    names = [name for name in (*PUBLIC, f"{lab.name}.ipynb") if name in available]
+    for text in (name for name in ("README.md", f"{lab.name}.ipynb") if name in available):
+        shown = _PICTURE.findall((lab.folder / text).read_text(encoding="utf-8", errors="replace"))
+        names += [name for path in shown if (name := posixpath.normpath(unquote(path))) in available]
+    for entry in lab.public:
+        path = posixpath.normpath(entry)
+        listed = [name for name in available if name == path or name.startswith(f"{path}/")]
+        if not listed or path in TEACHER_ONLY:
+            problem = "is for instructors only" if listed else "is not a file or folder inside the lab's folder"
+            raise BadRequest(f"{lab.folder / 'lab.toml'}: {entry!r} {problem}; remove it from public")
+        names += listed
+    return {name: _public_content(lab.folder / name) for name in names}
+
+
+def omitted_files(lab: Lab) -> list[str]:
+    """Return a note that names the files which are neither public nor known to be for instructors, if there are any."""
+    public = public_files(lab)
+    omitted = [name for name in _files_in(lab.folder) if name not in public and name not in TEACHER_ONLY]
+    names = ", ".join(omitted[:OMITTED_MAX]) + (", ..." if len(omitted) > OMITTED_MAX else "")
+    remedy = "if they need one, list it in lab.toml: public = [...]"
+    return [f"{lab.name}: students do not get {names}; {remedy}"] if omitted else []
+
+
+def _files_in(folder: Path) -> list[str]:
+    paths = (file.relative_to(folder) for file in sorted(folder.rglob("*")) if file.is_file())
+    return [path.as_posix() for path in paths if not any(part.startswith((".", "__pycache__")) for part in path.parts)]
+
+
+def _public_content(file: Path) -> bytes:
+    if file.suffix != ".ipynb":
+        return file.read_bytes()
+    try:
+        book = json.loads(file.read_bytes())
+        book.get("metadata", {}).pop("widgets", None)
+        for cell in (cell for cell in book["cells"] if cell["cell_type"] == "code"):
+            cell.update(outputs=[], execution_count=None)
+    except (ValueError, KeyError, TypeError, AttributeError):
+        raise BadRequest(f"{file} is not a valid notebook; save it again in Jupyter") from None
+    return json.dumps(book, indent=1).encode() + b"\n"
+
+
+def write_files(files: Mapping[str, bytes], folder: Path) -> None:
+    for name, content in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(content)
+
+
+def verify_public_files(labs: Sequence[Lab]) -> None:
+    """Load ``labs`` from a copy of their public files. Raises :class:`BadRequest` if students could not load one."""
+    with tempfile.TemporaryDirectory() as place:
+        for lab in labs:
+            write_files(public_files(lab), Path(place, lab.name))
+        for lab in labs:
+            _load_copy(lab, Path(place))
+
+
+def _load_copy(lab: Lab, directory: Path) -> None:
+    try:
+        load_lab(directory, lab.name)
+    except GoStoreError as error:
+        cause = error.message.replace(f"{directory}{os.sep}", "")
+        raise BadRequest("\n".join([f"students could not load the lab: {cause}", *omitted_files(lab)])) from None
 
 
 def handout(lab: Lab, target: Path) -> list[str]:
     """Copy the lab's public files to ``target/NAME`` and return their names.
 
-    Raises :class:`BadRequest` if that folder exists.
+    Raises :class:`BadRequest`, and writes nothing, if that folder exists or students could not load the lab.
     """
     folder = target / lab.name
     if folder.exists():
         raise BadRequest(f"{folder} exists; name a new folder")
-    folder.mkdir(parents=True)
-    names = public_files(lab)
-    for name in names:
-        shutil.copyfile(lab.folder / name, folder / name)
-    return names
+    files = public_files(lab)
+    write_files(files, folder)
+    try:
+        _load_copy(lab, target)
+    except BaseException:
+        shutil.rmtree(folder)
+        raise
+    for cache in list(folder.rglob("__pycache__")):
+        shutil.rmtree(cache)
+    return list(files)
+
+
+def check_handout(lab: Lab) -> list[str]:
+    """Return why students could not load a lab, or else a note on the files that they do not get."""
+    try:
+        verify_public_files([lab])
+    except BadRequest as error:
+        return [error.message]
+    return omitted_files(lab)
 
 
 def check_starter_notebook(lab: Lab) -> list[str]:
@@ -194,7 +295,7 @@ def skeleton(folder: Path, *, protocol: bool, class_name: str | None = None) -> 
     files = {file: re.sub(rf"\b{example}\b", name, text) for file, text in (_PROTOCOL if protocol else _CLASS).items()}
     files.setdefault("second.py", files["reference.py"])
     check = "Every node answers" if protocol else "An added item is returned"
-    files["README.md"] = _README.format(title=folder.name, name=name, folder=folder.name, check=check)
+    files["README.md"] = _README.format(title=folder.name, name=name, folder=quote_argument(folder.name), check=check)
     task = f"# {folder.name}\n\nRead [README.md](README.md) first. Write the class in the next cell."
     folder.mkdir(parents=True)
     for file, text in files.items():

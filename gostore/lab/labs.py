@@ -8,6 +8,9 @@ Its ``lab.toml`` looks like this::
     kind = "protocol"        # or "class", the default
     slot = "placement"       # if the class also fits a policy slot of the store
     seeds = 20               # the number of seeds that a submission is graded with
+    hours = 2                # optional: the time that students should allow
+    requires = ["03"]        # optional: the labs on which this one builds
+    public = ["cases.json"]  # optional: further files and folders that students get
 
 The ``checks.py`` of a protocol lab also declares ``SPECIFICATION = gs.Specification(...)``, without a class: the nodes,
 requests, fault budget and safety property of the lab's game and searches. An optional ``NOT_SPECIFIED`` names, in a
@@ -16,10 +19,14 @@ phrase, what the lab requires beyond that property.
 
 from __future__ import annotations
 
+import contextlib
 import difflib
+import os
 import re
+import sys
 import tomllib
 import unicodedata
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import ModuleType
@@ -39,9 +46,12 @@ SCHEDULES: Final = "schedules"
 
 NO_SOLUTIONS: Final = "This installation of GoStore has no solutions; instructors install the ordinary package"
 
-_FIELDS: Final = {"title": str, "class_name": str, "kind": str, "slot": str, "seeds": int, "names": list}
+_FIELDS: Final = {"title": str, "class_name": str, "kind": str, "slot": str, "seeds": int, "names": list,
+                  "hours": int, "requires": list, "public": list}  # fmt: skip
 
-_EXPECTED: Final = {str: "a text", int: "a number", list: "a list of texts"}
+_DEFAULTS: Final = {"kind": "class", "slot": "", "seeds": 1, "names": [], "hours": 0, "requires": [], "public": []}
+
+_EXPECTED: Final = {str: "a text", int: "a whole number", list: "a list of texts"}
 
 _YIELD_THEIR_NUMBER: Final = frozenset({"17_paxos", "18_broadcast", "19_mapreduce", "20_primary_backup"})
 """Labs added after teachers had begun to use these numbers. A teacher's lab in the same folder keeps its number."""
@@ -66,6 +76,12 @@ class Lab:
     """Standard names of the lab's topic, besides ``title``, under which :func:`load_lab` finds it."""
     general_check: Any = field(default=None, compare=False)
     """A safety property that holds for any nodes and requests (``GENERAL_CHECK`` in ``checks.py``), or None."""
+    hours: int = 0
+    """The time that students should allow, or 0 if the lab does not say."""
+    requires: tuple[str, ...] = ()
+    """The numbers of the labs on which this one builds."""
+    public: tuple[str, ...] = ()
+    """The files and folders that students get besides the text, the notebook and the checks."""
 
     @property
     def name(self) -> str:
@@ -215,7 +231,8 @@ def load_lab(folder: Path, name: str) -> Lab:
         raise BadRequest(f"{lab / 'checks.py'}: no function is marked with @check(points=1, hint=...) or more points")
     settings = about["title"], about["slot"], about["class_name"], checks, about["kind"], about["seeds"]
     general_check = getattr(module, "GENERAL_CHECK", None)
-    return Lab(lab, *settings, *_declared_specification(module), tuple(about["names"]), general_check)
+    optional = about["hours"], tuple(about["requires"]), tuple(about["public"])
+    return Lab(lab, *settings, *_declared_specification(module), tuple(about["names"]), general_check, *optional)
 
 
 def _declared_specification(checks: ModuleType) -> tuple[Specification | None, str]:
@@ -241,21 +258,37 @@ def _about(file: Path) -> dict[str, Any]:
         about: dict[str, Any] = tomllib.loads(file.read_text(encoding="utf-8-sig"))
     except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
         raise BadRequest(f"{file}: {error}") from None
-    about = {"kind": "class", "slot": "", "seeds": 1, "names": [], **about}
+    about = _DEFAULTS | about
     for name, kind in _FIELDS.items():
-        if type(about.get(name)) is not kind:
+        value = about.get(name)
+        if type(value) is not kind or (isinstance(value, list) and not all(isinstance(item, str) for item in value)):
             raise BadRequest(f"{file}: expected {name} = {_EXPECTED[kind]}")
-    if not all(isinstance(name, str) for name in about["names"]):
-        raise BadRequest(f"{file}: expected names = {_EXPECTED[list]}")
     if unknown := sorted(set(about) - set(_FIELDS)):
         raise BadRequest(f"{file}: unknown {unknown[0]!r}; the valid keys are {', '.join(_FIELDS)}")
     if about["kind"] not in KINDS or about["seeds"] < 1 or not about["class_name"].isidentifier():
         raise BadRequest(f"{file}: kind is one of {', '.join(KINDS)}, seeds at least 1, class_name the name of a class")
+    if about["hours"] < 0:
+        raise BadRequest(f"{file}: hours must not be negative, got {about['hours']}")
     return about
 
 
+@contextlib.contextmanager
+def _importing_from(lab: Path) -> Iterator[None]:
+    """Let this block import the modules in a lab's folder. They are then forgotten, as other labs may use the names."""
+    path, earlier = str(lab.resolve()), set(sys.modules)
+    sys.path.append(path)
+    try:
+        yield
+    finally:
+        del sys.path[len(sys.path) - 1 - sys.path[::-1].index(path)]
+        sys.path_importer_cache.pop(path, None)
+        for name in sys.modules.keys() - earlier if path not in sys.path else ():
+            if str(getattr(sys.modules[name], "__dict__", {}).get("__file__")).startswith(path + os.sep):
+                del sys.modules[name]
+
+
 def load_module(lab: Path, name: str) -> ModuleType:
-    """Execute one of a lab's Python files and return it as a module.
+    """Execute one of a lab's Python files and return it as a module. Its top level can import the others.
 
     Its ``assert`` statements grade submissions, so they are kept even under ``PYTHONOPTIMIZE``. Raises ``NotFound`` if
     the file is missing, and :class:`BadRequest`, with the line number, if executing it fails.
@@ -266,7 +299,8 @@ def load_module(lab: Path, name: str) -> ModuleType:
     module = ModuleType(f"gostore_lab_{lab.name}_{name}")
     module.__file__ = str(file)
     try:
-        exec(compile(file.read_bytes(), str(file), "exec", dont_inherit=True, optimize=0), vars(module))
+        with _importing_from(lab):
+            exec(compile(file.read_bytes(), str(file), "exec", dont_inherit=True, optimize=0), vars(module))
     except Exception as error:
         text = error.msg if isinstance(error, SyntaxError) else str(error)
         raise BadRequest(f"{lab.name}/{place_in(str(file), error)}: {type(error).__name__}: {text}") from error

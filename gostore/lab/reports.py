@@ -31,6 +31,7 @@ GRADE_TABLE: Final = FileKind("a table of gostore lab grade", rb'(?:\xef\xbb\xbf
 GRADESCOPE_RESULTS: Final = FileKind("a results file for Gradescope", rb'\s*\{\s*"(?:tests|output|score)"\s*:')
 JUNIT_REPORT: Final = FileKind("a JUnit report", rb"(?:<\?xml[^>]*>)?\s*<testsuite")
 
+_FORMULA: Final = re.compile(r"(^|[;\t\r\n])(?=\s*[-=+@])")
 _NO_XML: Final = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
@@ -192,8 +193,16 @@ def write_csv(rows: Sequence[Row], students: Mapping[str, str], file: Path) -> N
         points = [check.points for check in row.grade.checks]
         reasons = [f"{check.name}: {check.reason}" for check in row.grade.checks if check.reason and not row.error]
         notes = [row.error, students[row.file], " | ".join(" ".join(reason.split()) for reason in reasons)]
-        table.writerow([row.file, row.grade.points, row.grade.points_max, *points, *notes])
+        table.writerow([as_text(row.file), row.grade.points, row.grade.points_max, *points, *map(as_text, notes)])
     replace_table(file, out.getvalue(), GRADE_TABLE)
+
+
+def as_text(cell: str) -> str:
+    """Return a cell that a spreadsheet shows as text: with an apostrophe before whatever it would take for a formula.
+
+    Some spreadsheets split a CSV file at semicolons or tabs, so a formula may also begin after one of these.
+    """
+    return _FORMULA.sub(r"\1'", cell)
 
 
 def replace_table(file: Path, text: str, kind: FileKind | None = None) -> None:

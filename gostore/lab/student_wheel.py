@@ -19,14 +19,16 @@ from typing import Final
 
 from gostore import materials
 from gostore.core.errors import BadRequest, NotFound
-from gostore.lab.handout import public_files
+from gostore.lab.handout import public_files, verify_public_files
 from gostore.lab.labs import Lab
 from gostore.system.extras import how_to_install
 from gostore.system.files.replacement import replace_file
 from gostore.system.package_root import PACKAGE_ROOT
 
 LOCAL_VERSION: Final = "students"
-"""The suffix of the wheel's version. With it, pip replaces an ordinary installation of the same release."""
+"""The suffix of the wheel's version, before a hash of its content. pip installs only a version that differs."""
+
+HASH_DIGITS: Final = 10
 
 _WHEEL: Final = "Wheel-Version: 1.0\nGenerator: gostore\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
 
@@ -39,21 +41,25 @@ Entry = tuple[str, bytes]
 def write_student_wheel(labs: Iterable[Lab], directory: Path) -> Path:
     """Write the wheel into ``directory``, and return its path. It holds the public files of ``labs``.
 
-    Raises :class:`BadRequest` if the file exists, and ``NotFound`` if GoStore is not installed as a package.
+    Raises :class:`BadRequest` if the file exists or students could not load a lab, and ``NotFound`` if GoStore is not
+    installed as a package.
     """
     try:
         installed = distribution("gostore")
     except PackageNotFoundError:
         raise NotFound(f"GoStore is not installed as a package; {how_to_install()}") from None
-    version = f"{installed.version.partition('+')[0]}+{LOCAL_VERSION}"
+    verify_public_files(labs := list(labs))
+    startup = (PACKAGE_ROOT / "system" / "ipython_startup.ipy").read_bytes()
+    entries = [*_package(), *_materials(labs)]
+    _, listing = _record("", [*entries, ("", startup), *_metadata(installed, "")])
+    # The letter keeps pip from reading the hash as a number, and dropping its leading zeros.
+    digest = f"h{hashlib.sha256(listing).hexdigest()[:HASH_DIGITS]}"
+    version = f"{installed.version.partition('+')[0]}+{LOCAL_VERSION}.{digest}"
     stem = f"gostore-{version}"
     target = directory / f"{stem}-py3-none-any.whl"
     if target.exists():
         raise BadRequest(f"{target} exists; remove it, or name another folder")
-    startup = (PACKAGE_ROOT / "system" / "ipython_startup.ipy").read_bytes()
-    entries = [
-        *_package(),
-        *_materials(labs),
+    entries += [
         (f"{stem}.data/data/etc/ipython/startup/50-gostore.py", startup),
         *((f"{stem}.dist-info/{name}", content) for name, content in _metadata(installed, version)),
     ]
@@ -83,8 +89,8 @@ def _materials(labs: Iterable[Lab]) -> Iterator[Entry]:
             if file.is_file() and is_material:
                 yield f"gostore/_materials/{kind}/{file.relative_to(source).as_posix()}", file.read_bytes()
     for lab in labs:
-        for name in public_files(lab):
-            yield f"gostore/_materials/labs/{lab.name}/{name}", (lab.folder / name).read_bytes()
+        for name, content in public_files(lab).items():
+            yield f"gostore/_materials/labs/{lab.name}/{name}", content
 
 
 def _metadata(installed: Distribution, version: str) -> Iterator[Entry]:

@@ -1,5 +1,6 @@
 """A lecturer creates a lab, finds labs by name, and builds a wheel without solutions."""
 
+import csv
 import json
 import os
 import subprocess
@@ -14,7 +15,9 @@ import gostore as gs
 from gostore.cli import main
 from gostore.core.errors import BadRequest, NotFound
 from gostore.lab import find_labs, load_lab, prove
-from gostore.lab.handout import skeleton
+from gostore.lab.handout import check_handout, skeleton
+from gostore.lab.student_wheel import write_student_wheel
+from gostore.system.process.command_line import split_command
 
 LABS = Path(__file__).parents[2] / "labs"
 
@@ -90,7 +93,7 @@ def test_the_wheel_for_students_installs_and_grades_without_solutions(tmp_path):
     assert {name for name in in_labs if not name.endswith(".ipynb")} == {
         "README.md", "diagram.svg", "lab.toml", "checks.py",
     }  # fmt: skip
-    assert "exists" in run("wheel", "--to", tmp_path).output
+    assert "exists" in run("wheel", "--to", tmp_path, "--labs", own.parent).output
 
     site = tmp_path / "site"
     install = ["install", "--quiet", "--no-index", "--no-deps", "--no-compile", "--target", site, wheel]
@@ -105,3 +108,97 @@ def test_the_wheel_for_students_installs_and_grades_without_solutions(tmp_path):
     assert as_student("30", own / "reference.py").returncode == 0
     assert "has no solutions" in as_student("03", "--reference").stderr
     assert "has no solutions" in as_student("07", "--break-it", own / "reference.py").stderr
+
+
+@pytest.fixture
+def with_own_files(tmp_path):
+    """A lab whose checks need a data file and a module, and whose text and notebook show more than the skeleton's."""
+    folder = skeleton(tmp_path / "teacher" / "30_set", protocol=False)
+    (folder / "data").mkdir()
+    (folder / "data" / "cases.json").write_text("[1, 2, 3]")
+    (folder / "data" / "a picture.png").write_bytes(b"picture")
+    (folder / "draft.py").write_text("a solution")
+    (folder / "scenarios.py").write_text("import pathlib\nCASES = pathlib.Path(__file__).parent / 'data/cases.json'\n")
+    with (folder / "checks.py").open("a") as checks:
+        checks.write("\nimport scenarios\nCASES = scenarios.CASES.read_text()\n")
+    with (folder / "README.md").open("a") as text:
+        text.write("![A picture](data/a%20picture.png) ![Outside](../secret.png)\n")
+    book = json.loads((folder / "30_set.ipynb").read_text())
+    book["cells"][1]["outputs"] = [{"output_type": "stream", "name": "stdout", "text": "the solution"}]
+    book["metadata"]["widgets"] = {"state": "the solution"}
+    (folder / "30_set.ipynb").write_text(json.dumps(book))
+    return folder
+
+
+def declare_public(folder, *names):
+    with (folder / "lab.toml").open("a") as settings:
+        settings.write(f"public = {json.dumps(names)}\n")
+
+
+@pytest.mark.parametrize("command", [["handout", "30", "--to"], ["wheel", "--to"], ["export", "30", "--nbgrader"]])
+def test_a_lab_that_students_could_not_load_is_not_handed_out(with_own_files, tmp_path, command):
+    result = run(*command, tmp_path / "out", "--labs", with_own_files.parent)
+    assert result.exit_code != 0
+    assert "students do not get data/cases.json, draft.py, scenarios.py" in result.output
+    assert not list((tmp_path / "out").rglob("*"))
+
+
+def test_a_handout_has_the_public_files_and_no_stored_output(with_own_files, tmp_path):
+    declare_public(with_own_files, "scenarios.py", "./data/cases.json")
+    result = run("handout", "30", "--labs", with_own_files.parent, "--to", tmp_path / "out")
+    assert "students do not get draft.py;" in result.output
+    folder = tmp_path / "out" / "30_set"
+    assert (folder / "data" / "a picture.png").read_bytes() == b"picture"
+    assert "solution" not in (folder / "30_set.ipynb").read_text()
+    assert not list(folder.rglob("*.pyc"))
+    graded = run("grade", "30", with_own_files / "reference.py", "--labs", folder.parent, "--seeds", 1)
+    assert graded.exit_code == 0, graded.output
+    assert "scenarios" not in sys.modules
+
+
+@pytest.mark.parametrize("name", ["reference.py", "./hidden.py", ".", "../30_set", "/etc", "missing.json"])
+def test_a_solution_or_a_file_outside_the_lab_cannot_be_public(with_own_files, tmp_path, name):
+    declare_public(with_own_files, name)
+    result = run("handout", "30", "--labs", with_own_files.parent, "--to", tmp_path / "out")
+    assert "remove it from public" in result.output
+    assert not (tmp_path / "out").exists()
+
+
+def test_only_a_changed_wheel_has_a_new_version(with_own_files, tmp_path, monkeypatch):
+    monkeypatch.setattr("gostore.lab.student_wheel._package", tuple)
+    declare_public(with_own_files, "scenarios.py", "data")
+    lab = load_lab(with_own_files.parent, "30")
+    first = write_student_wheel([lab], tmp_path)
+    assert "gostore/_materials/labs/30_set/data/cases.json" in zipfile.ZipFile(first).namelist()
+    with pytest.raises(BadRequest, match="exists"):
+        write_student_wheel([lab], tmp_path)
+    (with_own_files / "data" / "cases.json").write_text("[4]")
+    assert write_student_wheel([lab], tmp_path).name.split("-")[1] != first.name.split("-")[1]
+
+
+def test_every_built_in_lab_loads_from_its_public_files_alone():
+    assert [note for lab in find_labs(LABS) for note in check_handout(lab)] == []
+
+
+def test_file_names_stay_text_in_the_table_of_grades(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    skeleton(Path("labs", "30_set"), protocol=False)
+    names = ["=1+1.py", "@ada.py", "b;-2.py"]
+    for name in names:
+        Path(name).write_text("nothing")
+    run("grade", "30", *names, "--seeds", 1, "--jobs", 1, "--csv", "grades.csv")
+    rows = list(csv.DictReader(Path("grades.csv").read_text(encoding="utf-8-sig").splitlines()))
+    assert {row["file"] for row in rows} == {"'=1+1.py", "'@ada.py", "b;'-2.py"}
+    assert not [cell for row in rows for cell in row.values() if cell.startswith(tuple("=+-@"))]
+
+
+def test_the_command_that_a_new_lab_prints_can_be_pasted(tmp_path):
+    printed = run("new", "31 Ann's sets", "--labs", tmp_path / "my labs").output
+    arguments = split_command(printed.split("`")[1])
+    assert run(*arguments[2:], "--solutions", "--seeds", 1).exit_code == 0
+
+
+@pytest.mark.parametrize("name", ["week1/32_sets", "..", "-x", "", "07_turns", "07_mutual_exclusion"])
+def test_a_name_that_no_lab_can_have_creates_nothing(tmp_path, name):
+    assert run("new", "--labs", tmp_path, "--", name).exit_code != 0
+    assert list(tmp_path.iterdir()) == []

@@ -16,7 +16,7 @@ from typing import Final
 
 from gostore.core.errors import BadRequest
 from gostore.lab.lms.submitter_identity import in_file_names, moodle_folder
-from gostore.lab.reports import Row, feedback, glossary_pointer, replace_table
+from gostore.lab.reports import Row, as_text, feedback, glossary_pointer, replace_table
 from gostore.lab.submissions import decoded
 from gostore.system.files.path_locks import locked
 
@@ -196,7 +196,7 @@ def _fill(rows: Sequence[Row], sheet: MoodleSheet, lost: list[str]) -> MoodleFil
         person[sheet.column("Grade")] = grade
         if comments:
             # Moodle interprets the comment as HTML.
-            person[comments] = html.escape(_comment(row), quote=False).replace("\n", "<br>")
+            person[comments] = as_text(html.escape(_comment(row), quote=False).replace("\n", "<br>"))
     out = io.StringIO(newline="")
     writer = csv.DictWriter(out, sheet.columns, delimiter=sheet.separator, extrasaction="ignore")
     writer.writeheader()

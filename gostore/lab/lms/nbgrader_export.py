@@ -12,14 +12,14 @@ from __future__ import annotations
 
 import ast
 import base64
+import json
 import re
-import shutil
 from pathlib import Path
 from typing import Any
 
 from gostore.core.errors import BadRequest, NotFound
 from gostore.lab.checks import Check
-from gostore.lab.handout import PUBLIC, notebook_cell, write_notebook
+from gostore.lab.handout import notebook_cell, public_files, verify_public_files, write_files, write_notebook
 from gostore.lab.labs import Lab, installed_lab
 from gostore.lab.submissions import read_submission
 
@@ -33,7 +33,8 @@ def write_assignment(lab: Lab, course: Path) -> Path:
     if target.exists():
         raise BadRequest(f"{target} exists; remove it or choose another name for the course")
     own = installed_lab(lab.name) is None
-    public = [name for name in PUBLIC if own and (lab.folder / name).is_file()]
+    verify_public_files([lab] if own else [])
+    public = {name: content for name, content in public_files(lab).items() if own and name != target.name}
     if not (target.parent / "lab.toml").exists():  # An earlier export may be replaced.
         for name in public:
             if (target.parent / name).exists():
@@ -48,8 +49,7 @@ def write_assignment(lab: Lab, course: Path) -> Path:
     ]
     target.parent.mkdir(parents=True, exist_ok=True)
     write_notebook(target, cells)
-    for name in public:
-        shutil.copyfile(lab.folder / name, target.parent / name)
+    write_files(public, target.parent)
     return target
 
 
@@ -81,7 +81,7 @@ def _check_cell(check: Check, lab: Lab, hidden: str) -> dict[str, Any]:
 
     ``hidden`` is the source of ``hidden.py`` for a teacher's own lab. It is embedded only in the cell's hidden tests.
     """
-    call = f'gs.lab("{lab.number}").{check.name}({lab.class_name})'
+    call = f"gs.lab({json.dumps(lab.number, ensure_ascii=False)}).{check.name}({lab.class_name})"
     if check.hidden:
         if hidden:
             call = f"open('hidden.py', 'w', encoding='utf-8').write({hidden!r})\n{call}"

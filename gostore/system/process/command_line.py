@@ -13,6 +13,12 @@ def split_command(line: str) -> list[str]:
     return shlex.split(line.replace("\\", "\\\\") if WINDOWS else line)
 
 
+def quote_argument(argument: str) -> str:
+    """Quote one argument of a printed command, so that it can be pasted into this system's shell."""
+    quoted = shlex.quote(argument)
+    return f'"{argument}"' if WINDOWS and quoted != argument else quoted
+
+
 def find_program(name: str) -> str | None:
     """Return the executable file that a command names, or None. On Windows, ``./node`` also finds ``node.exe``."""
     if not WINDOWS:
