@@ -11,6 +11,7 @@ import io
 import re
 import sys
 import tokenize
+import tomllib
 import typing
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
@@ -262,6 +263,25 @@ def architecture() -> str:
     return before + mark + "\n".join(lines) + "\n\n" + PACKAGES_END + rest.partition(PACKAGES_END)[2]
 
 
+def teaching() -> str:
+    """Return teaching.md, with the hours and prerequisites in its course plans taken from each ``lab.toml``."""
+    text = (DOCS / "teaching.md").read_text(encoding="utf-8")
+    return re.sub(r"(?m)(?<=\| hours \| builds on \| reading \|\n)(?:\|.*\n)+", lambda table: _plan(table[0]), text)
+
+
+def _plan(table: str) -> str:
+    """Fill in the rows of a plan. A lab's hours are divided equally among the weeks that name it."""
+    labs = {file.parent.name[:2]: tomllib.loads(file.read_text("utf-8")) for file in ROOT.glob("labs/*/lab.toml")}
+    rule, *rows = table.splitlines()
+    weeks = [[cell.strip() for cell in row.split("|")[1:-1]] for row in rows]
+    numbers = [re.findall(r"\b\d\d\b", cells[3]) for cells in weeks]
+    for cells, named in zip(weeks, numbers, strict=True):
+        hours = sum(labs[number]["hours"] / sum(number in week for week in numbers) for number in named)
+        cells[4:6] = f"{hours:g}", ", ".join(one for number in named for one in labs[number].get("requires", ()))
+    rows = [f"| {' | '.join(cells)} |".replace("|  |", "| |") for cells in weeks]
+    return "\n".join([rule, *rows, ""])
+
+
 def _package_row(folder: str, counted: list[str]) -> str:
     about = _cell(_first_line(ROOT / "gostore" / folder / "__init__.py").partition(". ")[0].rstrip("."))
     about = about if folder else "Composes a node from its settings and its environment"
@@ -320,6 +340,7 @@ PAGES: Final[dict[str, Callable[[], str]]] = {
     "settings.md": settings,
     "command-line.md": commands,
     "map.md": source_map,
+    "teaching.md": teaching,
     "../ARCHITECTURE.md": architecture,
 }
 

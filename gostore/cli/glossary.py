@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from difflib import get_close_matches
 
 import click
@@ -18,7 +19,7 @@ def glossary(word: tuple[str, ...]) -> None:
     """Explain a distributed systems term, such as quorum. Without WORD, list all terms."""
     query = " ".join(word)
     if not query:
-        click.echo(click.wrap_text(", ".join(MEANINGS)))
+        click.echo(textwrap.fill(", ".join(MEANINGS), 78, break_on_hyphens=False))
         click.echo("`gostore glossary WORD` explains one of them.")
         print_json({"words": MEANINGS})
         return

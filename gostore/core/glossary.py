@@ -20,7 +20,9 @@ GLOSSARY: Final = {
     "chunk": "A part of a file's content, named by the hash of its bytes. Each chunk is stored on several nodes.",
     "clock skew": "The difference between the readings of two clocks at one instant. Drift is the rate at which the "
     "skew grows.",
-    "commit index": "The index of the last committed log entry: a majority has stored it, so it cannot be lost.",
+    "commit index": "The index of the last committed log entry. In Raft, an entry is committed once the leader has "
+    "stored it, or a later entry, on a majority in the term in which it created that entry. A majority alone is not "
+    "enough for an entry of an earlier term.",
     "consensus": "The problem of making nodes agree on one of their proposed values although some of them fail. Paxos "
     "and Raft solve it.",
     "consistent hashing": "A way to assign keys to nodes so that few keys move when a node joins or leaves.",
@@ -36,17 +38,23 @@ GLOSSARY: Final = {
     "event": "A message, a state change or a fault that a node has recorded.",
     "eventual consistency": "Once writes stop, all replicas converge to the same value. Until then, reads may return "
     "old values.",
+    "exactly-once": "Each request takes effect once, although messages are lost and repeated. It combines retries "
+    "(at-least-once) with duplicate suppression (at-most-once).",
     "failure detector": "The component that guesses from missing replies which nodes have crashed. It can mistake a "
     "slow node for a dead one.",
     "fairness": "The assumption that a step which remains possible is eventually taken. Liveness properties need it.",
     "fault injection": "Causing faults on purpose, such as crashes, partitions and message loss, to test how a system "
     "handles them.",
+    "fencing": "Rejecting the requests of a former leader or lock holder. Each grant carries a larger number, the "
+    "fencing token, and the resource refuses a smaller one than it has seen.",
+    "FLP": "The result of Fischer, Lynch and Paterson (1985): in an asynchronous system, no deterministic consensus "
+    "protocol is guaranteed to terminate if one node may crash.",
     "generation, term": "A numbered period of leadership in a group. Each term has at most one leader, and a leader "
     "with a higher term replaces one with a lower term.",
     "global state": "The states of all nodes together with the messages in flight and the pending timers.",
     "gossip": "A way to spread updates: each node forwards them to a few others at a time, until all have them.",
-    "happened-before": "The causal order of events: an event precedes later events of its node, and the sending of a "
-    "message precedes its receipt. Unordered events are concurrent.",
+    "happened-before": "The causal order of events: an event precedes later events of its node, the sending of a "
+    "message precedes its receipt, and the order is transitive. Unordered events are concurrent.",
     "header": "The metadata of a file: its name, size and attributes, and the names of its chunks.",
     "history": "A record of operations with their times and results, which `gs.check` and `gostore check` verify.",
     "idempotent": "An operation is idempotent if repeating it has no further effect, so that it is safe to retry.",
@@ -63,7 +71,10 @@ GLOSSARY: Final = {
     "receives. Its order is consistent with happened-before.",
     "leader": "The replica that orders the writes of a Raft group: it appends them to the group's log and sends them "
     "to the others. Every shard has a leader.",
-    "learner": "A replica that receives the log but has no vote yet.",
+    "learner": "In Raft, a replica that receives the log but has no vote yet. In Paxos, a node that finds out which "
+    "value was chosen.",
+    "lease": "A right, such as a lock or leadership, that expires unless it is renewed. It is safe only if the drift "
+    "of the clocks is bounded, and the holder stops before the grantor considers it expired.",
     "linearizable": "Every operation appears to take effect at one instant between its call and its reply.",
     "liveness": "A property that says that something good eventually happens, such as: every request is answered.",
     "log": "The ordered list of all changes in a group. Every replica applies them in this order.",
@@ -78,8 +89,9 @@ GLOSSARY: Final = {
     "gap, unless the change has no effect.",
     "nemesis": "A schedule of injected faults, generated from a seed.",
     "node": "One process of the cluster. Nodes share no memory and communicate only by messages.",
-    "partition": "A network failure that splits the nodes into sides that cannot exchange messages. A side with a "
-    "majority can continue; the others must wait, or they could make conflicting decisions.",
+    "partition": "A network failure that splits the nodes into sides that cannot exchange messages. A replicated group "
+    "continues on the side with a majority of its own replicas, if there is one; that side may differ from shard to "
+    "shard.",
     "Paxos": "A consensus protocol in two phases: a proposer collects promises from a majority of acceptors, and then "
     "asks a majority to accept a value.",
     "policy, slot": "A policy is a replaceable class that makes a decision in the node, such as where keys are placed. "
@@ -87,8 +99,9 @@ GLOSSARY: Final = {
     "preference list": "The nodes that should hold a key, in order of preference.",
     "primary": "The leader of a shard's group under the teaching policy `primary_backup`. It serves reads without "
     "contacting a majority.",
-    "quorum, majority": "More than half of the voting members of a group. Two majorities always share a member, so "
-    "they cannot make conflicting decisions.",
+    "quorum, majority": "A quorum is a set of replicas whose replies suffice for an operation. Usually it is a "
+    "majority, more than half of a group, because two majorities share a member. Read and write quorums of R and W "
+    "among N replicas intersect if R + W > N; partial quorums need not.",
     "Raft": "A consensus protocol: a group of nodes agrees on one log, as long as a majority of them is available.",
     "recording": "A file with the inputs of every node during a run, from which `gs.replay` reproduces the run.",
     "replay": "Running a recorded or seeded execution again, step by step. A replay diverges if the code has changed "
@@ -105,19 +118,27 @@ GLOSSARY: Final = {
     "serializable": "Transactions have the same effect as if they had run one after the other.",
     "settled": "The state of a cluster in which membership, replication and repair are stable.",
     "shard": "A subset of the objects that is replicated as a unit: one group of nodes keeps its log.",
-    "snapshot": "A copy of a shard's complete state, which allows the older part of its log to be removed. A replica "
-    "that is too far behind receives it instead of the missing entries. Also `cluster.snapshot()`, a report of a "
-    "cluster's current status.",
+    "snapshot": "A copy of a replica's complete state, which replaces the older part of its log and is sent to "
+    "replicas that are far behind. A global snapshot (Chandy-Lamport) is a consistent record of all nodes and the "
+    "messages in flight. Also `cluster.snapshot()`, a report of a cluster's current status.",
     "snapshot isolation": "Each transaction reads from one consistent snapshot, and two concurrent transactions cannot "
     "both write the same key. It allows write skew.",
     "space-time diagram": "A diagram of a run with one line for each node and one arrow for each message; also called "
     "a Lamport diagram.",
+    "split brain": "Two nodes act as the leader or primary at once, usually on the two sides of a partition, and make "
+    "conflicting decisions.",
+    "stable storage": "Storage whose content survives a crash, such as a disk after a sync. A protocol writes to it "
+    "with `me.save`.",
     "state machine replication": "Keeping replicas identical by applying the same deterministic commands in the same "
     "order on each of them.",
     "suspected": "The state of a node that has not replied to direct or indirect probes. It may be dead, slow or "
     "unreachable: no other node can tell which. It has a few seconds to refute the suspicion.",
     "token": "A ring token is the position of a key or a node on the ring. A replay token is the string that "
     "`gs.replay` accepts to reproduce a run.",
+    "total-order broadcast": "Reliable broadcast in which all nodes deliver the messages in the same order; also "
+    "called atomic broadcast. It is equivalent to consensus.",
+    "turning point": "The step of a counterexample after which the violation can no longer be avoided. GoStore's name "
+    "for it; it often shows the bug better than the last step.",
     "two-phase commit": "An atomic commit protocol: a coordinator collects votes, and commits only if every "
     "participant has voted yes.",
     "vector clock": "A timestamp with one counter for each node. Comparing two of them tells whether one event "

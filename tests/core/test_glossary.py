@@ -112,7 +112,7 @@ def test_the_command_explains_lists_and_suggests() -> None:
         return " ".join(CliRunner().invoke(main, ["glossary", *arguments]).output.split())
 
     assert run("preference", "lists") == f"preference list: {MEANINGS['preference list']}"
-    assert run("majority").startswith("quorum, majority: More than half")
+    assert run("majority").startswith("quorum, majority: A quorum is a set")
     assert all(word in run() for word in MEANINGS)
     assert run("quorom") == (
         "Error: the glossary has no word 'quorom'; did you mean 'quorum'? `gostore glossary` lists all words"
