@@ -36,6 +36,8 @@ if TYPE_CHECKING:
     from gostore.replay import replay
     from gostore.services.user.decorators import remote, service
     from gostore.sim import simulate
+    from gostore.sim.determinism_check import check_determinism
+    from gostore.sim.host_cluster import simulate_hosts
     from gostore.testbed.connect import connect
     from gostore.viz import ClusterView, GraphView, predict
     from gostore.workloads.run import workload
@@ -50,6 +52,7 @@ __all__ = [
     "Request",
     "Specification",
     "check",
+    "check_determinism",
     "classroom",
     "compare",
     "connect",
@@ -67,6 +70,7 @@ __all__ = [
     "role",
     "service",
     "simulate",
+    "simulate_hosts",
     "sweep",
     "workload",
 ]
@@ -77,6 +81,8 @@ _HOMES = {
     "classroom": "gostore.launch.classroom",
     "join": "gostore.launch.classroom_join",
     "simulate": "gostore.sim",
+    "simulate_hosts": "gostore.sim.host_cluster",
+    "check_determinism": "gostore.sim.determinism_check",
     "check": "gostore.check",
     "explore": "gostore.explore",
     "play": "gostore.play",

@@ -7,10 +7,12 @@ import weakref
 from abc import abstractmethod
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import Any, Protocol, cast
 
 from gostore.client.nodes import ProcessState
-from gostore.core.errors import BadRequest, GoStoreError
+from gostore.core.errors import BadRequest, GoStoreError, NotSupported
+from gostore.core.sync_wrappers import sync_twin
+from gostore.faults import Nemesis, Step, draw
 from gostore.sim.client_runner import SimRunner
 from gostore.sim.errors import SimulationError, seed_time_suffix
 from gostore.sim.loop import ERRORS_KEPT_MAX, Processor
@@ -37,14 +39,16 @@ class SimOptions:
     latency: Any = None
     hashed: bool = True
 
-    def world(self) -> World:
+    def world(self, create: Callable[..., World] = World) -> World:
         """Create the simulation (:class:`World`) that these options describe.
 
         Raises :class:`~gostore.core.errors.ConfigError` if they are invalid.
         """
         check_number("timeout_s", self.timeout_s)
         check_world(self.seed, self.net, self.processor, self.trace_sink, self.virtual_s_max, self.callbacks_max)
-        world = World(self.seed, net=self.net, processor=self.processor, trace_sink=self.trace_sink, hashed=self.hashed)
+        world = create(
+            self.seed, net=self.net, processor=self.processor, trace_sink=self.trace_sink, hashed=self.hashed
+        )
         if self.latency is not None:
             from gostore.sim.latency import latency_of
 
@@ -74,7 +78,7 @@ class SimulatedCluster(Cluster):
         self.start_timeout_s = options.timeout_s
         scheduler = self.sim.scheduler
         self.nodes.where = lambda: seed_time_suffix(scheduler.seed, scheduler.now)
-        self._uncaught: list[str] = []
+        self._uncaught: dict[str, None] = {}
         scheduler.on_uncaught = weak_method_callback(self._on_uncaught)
 
     @abstractmethod
@@ -112,15 +116,32 @@ class SimulatedCluster(Cluster):
         """Add an exception of ``node`` to :meth:`node_failures`."""
         frames = traceback.extract_tb(error.__traceback__, limit=-1)
         where = "".join(line_below(f"{frame.filename}:{frame.lineno}", frame.line or "") for frame in frames)
-        report = f"{node} failed at {self.sim.now:.3f} s [seed {self.seed!r}]: {describe_user_error(error)}{where}"
+        report = f"{node} has an unhandled exception [seed {self.seed!r}]: {describe_user_error(error)}{where}"
         if len(self._uncaught) < ERRORS_KEPT_MAX:
-            self._uncaught.append(report)
+            self._uncaught[report] = None
             self._unseen_failures.add(report, node)
 
     def _failure_reports(self) -> list[str]:
         return [*super()._failure_reports(), *self._uncaught]
 
     # process faults
+
+    async def random_faults(self, seconds: float, profile: str = "swarm") -> list[Step]:
+        """Inject random faults for ``seconds``, then heal them all and restart the nodes. Return their schedule.
+
+        The cluster's seed decides the faults. ``profile`` names their kinds, as for ``gostore sim --faults``, such as
+        ``crash``, ``network`` or ``swarm`` (both, and pauses, slow disks and skewed clocks). Run it beside your clients
+        with ``asyncio.gather``. Raises :class:`BadRequest` for an unknown profile.
+        """
+        check_number("seconds", seconds)
+        self._check_running()
+        if profile == "disks" and not hasattr(self, "can_spare"):
+            raise NotSupported("the profile 'disks' needs a cluster of the store; call faults.lose_disk yourself")
+        schedule = draw(self.sim.rng(f"faults from {self.sim.now}"), list(self.nodes), seconds, profile)
+        await Nemesis(cast(Any, self), schedule).run(seconds)
+        return schedule
+
+    random_faults_sync = sync_twin(random_faults)
 
     def _publish_fault(self, kind: str, arguments: Mapping[str, object]) -> None:
         # The argument ``of`` of a heal only selects the cause of its event.

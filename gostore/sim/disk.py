@@ -126,6 +126,16 @@ class SimFile:
         inode = self._open()
         return self._disk.append(inode, self.name, bytes(data))
 
+    def write_at(self, offset: int, data: bytes) -> None:
+        """Write at any position. A gap between the end of the file and ``offset`` is filled with zeros."""
+        inode = self._open()
+        inside = data[: max(0, len(inode.cached) - offset)]
+        if inside:
+            _apply(inode.cached, (offset, inside))
+            inode.pending.add((offset, inside))
+        if len(inside) < len(data):
+            self.append(bytes(max(0, offset - len(inode.cached))) + data[len(inside) :])
+
     def read(self, offset: int, size: int) -> bytes:
         with memoryview(self._open().cached) as view:
             return bytes(view[offset : offset + size])
@@ -149,7 +159,12 @@ class SimFile:
         number = inode.pending.number
         fails = await self._disk.wait_for_medium(self.name)
         self._open()  # the power may have been cut meanwhile
-        changes = inode.pending.take(number)
+        self.complete_sync(number, fails)
+
+    def complete_sync(self, number: int | None, fails: bool) -> None:
+        """Persist the writes before the one with this number, or all. If the sync fails, they are lost instead."""
+        inode = self._open()
+        changes = inode.pending.take(inode.pending.number if number is None else number)
         if fails:
             raise OSError(errno.EIO, "the medium refused the write", self.name)
         for change in changes:
@@ -293,6 +308,36 @@ class SimDisk:
 
     def close(self) -> None:
         self.process_died()
+
+    # further operations, for the files of ordinary programs
+
+    def is_directory(self, name: str) -> bool:
+        return isinstance(self._find(name), _Directory)
+
+    def rmdir(self, name: str) -> None:
+        directory, last = self._parent(name)
+        directory.change({last: None})
+
+    def install(self, name: str, content: bytes | None) -> None:
+        """Add a file, or with None a directory, as if it had been on stable storage from the start."""
+        node = _Directory() if content is None else _Inode()
+        if isinstance(node, _Inode):
+            node.cached, node.durable = bytearray(content or b""), bytearray(content or b"")
+        directory, last = self._parent(name)
+        directory.cached[last] = directory.durable[last] = node
+
+    def sync_now(self, name: str, file: SimFile | None) -> None:
+        """Sync an open file, or with None the directory ``name``, and the directories above it, without waiting."""
+        self.coverage["failed_syncs" if self.failing else "syncs" if file else "directory_syncs"] += 1
+        if file is not None:
+            file.complete_sync(None, self.failing)
+        elif self.failing:
+            raise OSError(errno.EIO, "the medium refused the write", name)
+        parts = _parts(name)
+        for depth in range(len(parts) + 1):
+            if isinstance(node := self._find("/".join(parts[:depth])), _Directory):
+                for change in node.pending.take(node.pending.number):
+                    _apply_names(node.durable, change)
 
     # faults
 

@@ -102,11 +102,16 @@ class SimFaults(Faults):
             raise BadRequest(str(error)) from None
 
 
-class ProtocolFaults(SimFaults):
-    """The fault injector of a simulated cluster that runs a user-defined protocol class."""
+class HostFaults(SimFaults):
+    """The fault injector of a simulated cluster that runs the user's code instead of the store."""
 
-    plain_messages = True
     _copy_disks = None  # type: ignore[assignment]  # marks the fault as unsupported
 
     def _why_not(self, kind: str) -> str:
         return "this fault is supported only by a simulated cluster of the store, not by one that runs a protocol"
+
+
+class ProtocolFaults(HostFaults):
+    """The fault injector of a simulated cluster that runs a user-defined protocol class."""
+
+    plain_messages = True

@@ -93,6 +93,11 @@ def _is_suspended(thing: Any) -> bool:
             return thing.gi_frame is not None and not thing.gi_running
 
 
+def _has_finalizer_for_loop(thing: Any) -> bool:
+    """Return whether an object of a simulated loop has a finalizer, such as a session that warns if still open."""
+    return hasattr(type(thing), "__del__") and hasattr(getattr(thing, "_loop", None), "scheduler")
+
+
 def _suspended(things: Iterable[Any]) -> list[Any]:
     """Return all suspended coroutines and generators reachable from ``things``, in breadth-first order."""
     coroutines: list[Any] = []
@@ -113,7 +118,7 @@ def _suspended(things: Iterable[Any]) -> list[Any]:
                 closed_over += (thing.__closure__ or ()) + (thing.__defaults__ or ())
             elif kind not in _DEAD_ENDS and not _leads_out(thing):
                 to_expand.append(thing)
-                if kind in _SUSPENDABLE and _is_suspended(thing):
+                if _is_suspended(thing) if kind in _SUSPENDABLE else _has_finalizer_for_loop(thing):
                     coroutines.append(thing)
         layer = closed_over + gc.get_referents(*to_expand)
     return coroutines

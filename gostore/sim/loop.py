@@ -365,6 +365,10 @@ class SimLoop(asyncio.AbstractEventLoop):
         """Return the unfinished tasks in order of creation."""
         return [task for task in self._tasks if not task.done()]
 
+    def unretrieved_errors(self) -> list[BaseException]:
+        """Return the exceptions of the finished tasks that nobody has awaited. Each is returned only once."""
+        return [error for task in self._tasks if task._log_traceback and (error := task.exception()) is not None]
+
     @property
     def unfinished(self) -> bool:
         """Whether this simulated loop may hold suspended coroutines: it has an unfinished task or retained objects.

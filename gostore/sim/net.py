@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable
 from contextvars import copy_context
 from dataclasses import dataclass, field
 from heapq import heappush
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from gostore.core.errors import BadRequest
 from gostore.sim.handles import SimHandle
@@ -75,10 +75,19 @@ class NetConfig:
     """A connection fails if data stays unacknowledged for this long. The option TCP_USER_TIMEOUT overrides it."""
 
 
+class PacketObserver(Protocol):
+    """Sees each datagram and TCP segment of a host. Both methods return the bytes to pass on."""
+
+    def sent(self, to: str, transport: str, data: bytes) -> bytes: ...
+    def received(self, transport: str, data: bytes) -> bytes: ...
+
+
 class Host:
     """One machine in the simulated network, with its address and sockets. A restarted node keeps its host."""
 
-    __slots__ = ("_next_port", "address", "down", "index", "name", "net", "nic_free_at", "rng", "sockets", "streams")
+    __slots__ = (
+        "_next_port", "address", "down", "index", "name", "net", "nic_free_at", "observer", "rng", "sockets", "streams",
+    )  # fmt: skip
 
     def __init__(self, net: Network, name: str, index: int, address: str) -> None:
         self.net = net
@@ -87,6 +96,7 @@ class Host:
         self.address = address
         self.down = False
         self.nic_free_at = 0.0
+        self.observer: PacketObserver | None = None
         self.rng = net.scheduler.rng(f"net:{name}")
         self.sockets: dict[tuple[int, str, int], Any] = {}  # (kind, address, port) -> endpoint or listener
         self.streams: dict[Any, None] = {}  # open connections, used as an ordered set
@@ -452,6 +462,8 @@ class DatagramTransport(asyncio.DatagramTransport):
         if host is None:
             net.dropped("no such host", self._host.index, 0, data)
         else:
+            if self._host.observer is not None:
+                data = self._host.observer.sent(host.name, "udp", data)
             net.send_to(host, self._host, self._name, target, data)
 
     def has_room(self, data: bytes) -> bool:
@@ -471,6 +483,8 @@ class DatagramTransport(asyncio.DatagramTransport):
         self.queued_bytes -= size + DATAGRAM_OVERHEAD_BYTES
         if not self._closing:
             self._loop.debt_s += size * self._byte_s
+            if self._host.observer is not None:
+                data = self._host.observer.received("udp", data)
             self._protocol.datagram_received(data, source)
 
     def set_protocol(self, protocol: Any) -> None:

@@ -32,7 +32,7 @@ import math
 import random
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from heapq import heapify, heappop, heappush
 from typing import TYPE_CHECKING, Any
 
@@ -72,6 +72,7 @@ class Scheduler:
         "_collect_at",
         "_library_random",
         "_order",
+        "around",
         "break_at",
         "busy",
         "cancelled",
@@ -114,6 +115,7 @@ class Scheduler:
         self.failure: BaseException | None = None
         self.on_collect: Callable[[], None] | None = None  # called periodically, to bound the memory of a long run
         self.on_uncaught: Callable[[str, BaseException], None] | None = None  # gets a node's name and its error
+        self.around: Callable[[], AbstractContextManager[None]] = nullcontext  # entered inside the determinism guard
         self.cancelled = 0
         self.heap: list[Entry] = []
         self._library_random: random.Random | None = None
@@ -283,7 +285,7 @@ class Scheduler:
         gc.disable()
         self.running = True
         try:
-            with determinism_guard.installed(self):
+            with determinism_guard.installed(self), self.around():
                 yield
         finally:
             self.running = False

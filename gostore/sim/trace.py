@@ -12,6 +12,7 @@ from __future__ import annotations
 import hashlib
 import struct
 from collections.abc import Callable
+from contextvars import ContextVar
 from typing import Final
 
 # Entries are hashed in batches of this size, which is several times faster than hashing each on its own.
@@ -97,6 +98,10 @@ class Trace:
         """The hexadecimal hash of the simulation's trace so far, or an empty string if hashing is off."""
         self.flush()
         return self._hash.hexdigest() if self.hashed else ""
+
+
+trace_factory: Final[ContextVar[Callable[..., Trace]]] = ContextVar("trace_factory", default=Trace)
+"""Creates the trace of each new simulation. :mod:`gostore.sim.determinism_check` replaces it to compare two runs."""
 
 
 def _name(callback: object) -> str:

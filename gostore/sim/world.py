@@ -18,7 +18,7 @@ import weakref
 from collections import deque
 from collections.abc import Callable, Coroutine
 from contextvars import Context
-from typing import Any, Self, TypeVar
+from typing import Any, ClassVar, Self, TypeVar
 
 from gostore.core.errors import ConfigError
 from gostore.env import LOG_FORMAT, Env
@@ -30,7 +30,7 @@ from gostore.sim.links import latency_factor
 from gostore.sim.loop import Processor, SimLoop, SimTask
 from gostore.sim.net import CLIENT, Host, NetConfig, Network
 from gostore.sim.scheduler import EPOCH_S, Scheduler
-from gostore.sim.trace import Trace
+from gostore.sim.trace import Trace, trace_factory
 from gostore.usercode.module_origin import on_first_import
 from gostore.usercode.runtime.environment import ServiceEnvironment
 from gostore.usercode.runtime.virtual_time import Clock
@@ -58,6 +58,8 @@ class SimNode:
     ``loop`` and ``env`` belong to the running process and are replaced at every start. ``task`` runs the process's main
     coroutine. ``incarnation`` counts the starts, from 1.
     """
+
+    loop_class: ClassVar[type[SimLoop]] = SimLoop
 
     def __init__(self, world: World, name: str, host: Host, processor: Processor, main: Main | None) -> None:
         self.name = name
@@ -100,11 +102,7 @@ class SimNode:
         scheduler = self._scheduler
         self.incarnation += 1
         self.host.down = False
-        # typeshed marks the methods for descriptors, subprocesses and signals as abstract. In asyncio they just raise
-        # NotImplementedError.
-        self.loop = SimLoop(  # type: ignore[abstract]
-            scheduler, self.name, self.host, self.clock, self.processor, self._log
-        )
+        self.loop = self.loop_class(scheduler, self.name, self.host, self.clock, self.processor, self._log)
         self.be_busy(self.busy_s)
         self.env = Env(
             name=self.name,
@@ -126,7 +124,7 @@ class SimNode:
             return await main(self)
         except Exception as error:
             self._scheduler.abort(error, self.name)
-            return None
+            raise
 
     def _python(self) -> dict[str, Any]:
         clock = Clock(lambda: self.clock.wall_s() - EPOCH_S, lambda: self._scheduler.now)
@@ -189,6 +187,8 @@ class World:
     manager, or call :meth:`close`.
     """
 
+    node_class: ClassVar[type[SimNode]] = SimNode
+
     def __init__(
         self,
         seed: int | str = 0,
@@ -198,7 +198,7 @@ class World:
         trace_sink: Callable[[str], None] | None = None,
         hashed: bool = True,
     ) -> None:
-        self.scheduler = Scheduler(seed, Trace(trace_sink, hashed=hashed))
+        self.scheduler = Scheduler(seed, trace_factory.get()(trace_sink, hashed=hashed))
         self.net = Network(self.scheduler, net)
         self.processor = processor if processor is not None else Processor()
         self.nodes: dict[str, SimNode] = {}
@@ -251,7 +251,7 @@ class World:
         ``main(node)`` is the coroutine function of the process; without it the machine idles. Raises ``ValueError`` if
         the name is taken.
         """
-        node = SimNode(self, name, self.net.add_host(name), processor or self.processor, main)
+        node = self.node_class(self, name, self.net.add_host(name), processor or self.processor, main)
         self.nodes[name] = node
         node.start()
         return node

@@ -1,0 +1,266 @@
+"""Simulated clusters whose hosts run ordinary asyncio programs, with the faults and the journal of any cluster."""
+
+from __future__ import annotations
+
+import inspect
+import traceback
+from collections.abc import Callable, Coroutine, Iterable, Mapping
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final, NoReturn, cast
+
+from gostore.check.history import History
+from gostore.client.nodes import NodeHandle, ProcessState
+from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported
+from gostore.core.events import Event, Events
+from gostore.core.user_arguments import from_numpy_scalar
+from gostore.faults.injector import cover_new_nodes
+from gostore.protocol.class_loading import Runnable
+from gostore.protocol.value_classes import NO_CLASSES
+from gostore.sim.base import SimOptions, SimulatedCluster
+from gostore.sim.client_runner import SimRunner
+from gostore.sim.errors import DeterminismError
+from gostore.sim.faults import HostFaults
+from gostore.sim.host_events import PacketEvents
+from gostore.sim.host_world import HostWorld
+from gostore.sim.loop import Processor
+from gostore.sim.net import CLIENT, NetConfig
+from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, SimNode
+from gostore.testbed.base import Cluster
+from gostore.testbed.protocol_cluster import ProtocolCluster
+from gostore.usercode.module_origin import is_own
+from gostore.usercode.runtime.error_reports import ERROR_CHARACTERS, describe_user_error, leave_to_debugger
+
+HOSTS_MAX: Final = 2_000
+
+STARTUP_S: Final = 0.01
+"""The virtual time for which a start or restart waits, so that a program that needs no peer is listening afterwards."""
+
+Program = Callable[[], Coroutine[Any, Any, Any]]
+
+
+def simulate_hosts(
+    hosts: Mapping[str, Program], *, seed: int | str = 0, model: str = "register", private_modules: Iterable[str] = (),
+    name: str = "gostore", latency: Any = None, net: NetConfig | None = None, processor: Processor | None = None,
+    virtual_s_max: float = VIRTUAL_S_MAX, callbacks_max: int = CALLBACKS_MAX,
+) -> SimHostCluster:  # fmt: skip
+    """Simulate ordinary asyncio programs: ``with gs.simulate_hosts({"a": main, "b": main}, seed=7) as cluster:``.
+
+    ``hosts`` maps each host name to an ``async`` function without arguments, which is called at every start of the
+    host. Its tasks and servers keep running after it has returned. The programs use asyncio's streams and datagrams,
+    host names, clocks, random numbers, executors and files; ``docs/asyncio.md`` lists what is simulated. Any other
+    access to the machine raises :class:`~gostore.sim.errors.DeterminismError`, which names the call.
+
+    ``model`` names the meaning of the operations that your clients record in ``cluster.history``. ``private_modules``
+    lists packages with global state: each process that imports one inside its function gets a fresh copy. The other
+    arguments are those of :func:`gostore.simulate`. Raises :class:`~gostore.core.errors.ConfigError`.
+    """
+    if not isinstance(hosts, Mapping) or not 1 <= len(hosts) <= HOSTS_MAX:
+        raise ConfigError(f"hosts must map 1 to {HOSTS_MAX:,} names to async functions, got {hosts!r:.100}")
+    packages = [private_modules] if isinstance(private_modules, str) else list(private_modules)
+    if not all(isinstance(package, str) for package in packages):
+        raise ConfigError(f"private_modules must be names of packages, got {private_modules!r:.100}")
+    options = SimOptions(
+        from_numpy_scalar(seed), name, net, processor, None, 60.0, virtual_s_max, callbacks_max, latency
+    )
+    return SimHostCluster(hosts, options, model, packages)
+
+
+@dataclass(slots=True)
+class _HostRecord:
+    """A cluster's record of one host. It outlives restarts."""
+
+    program: Program
+    life: ProcessState = ProcessState.STOPPED
+
+
+class SimHostCluster(SimulatedCluster, ProtocolCluster):
+    """A simulated cluster of ordinary asyncio programs. :func:`gostore.simulate_hosts` creates it.
+
+    ``cluster.run(coroutine)`` runs test code on a further machine, which reaches every host and has no faults. That
+    code records its operations with ``cluster.history.record``. ``add_node(name, program=main)`` starts another host.
+    """
+
+    faults: HostFaults
+    sim: HostWorld
+    heard = frozenset({"node_failed"})
+
+    def __init__(self, hosts: Mapping[str, Program], options: SimOptions, model: str, packages: list[str]) -> None:
+        world = options.world(partial(HostWorld, private_modules=packages))
+        if CLIENT in hosts:
+            world.net.client = "the caller"
+        runner = SimRunner(world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max)
+        super().__init__(options, world, runner)
+        self.protocol, self.channels, self.classes, self._roles = "asyncio", "lossy", NO_CLASSES, None
+        self.history = History(model, now=partial(getattr, world.scheduler, "now"))
+        self.history.run = self
+        self._seed = self.history.seed = world.seed
+        self.faults = HostFaults(cast(Any, self))
+        self._hosts: dict[str, _HostRecord] = {}
+        for name, program in hosts.items():
+            self._add_host(name, program)
+
+    def _of(self, name: str) -> _HostRecord:
+        return self._hosts[name]
+
+    def _add_host(self, name: Any, program: Any) -> None:
+        if not isinstance(name, str) or not name or name == "localhost" or name in self.sim.nodes:
+            raise ConfigError(f"a host needs an unused name other than 'localhost', got {name!r:.100}")
+        try:
+            inspect.signature(program).bind()
+        except (TypeError, ValueError):
+            if inspect.iscoroutine(program):
+                program.close()
+            raise ConfigError(
+                f"host {name!r} needs an async function without arguments, got {program!r:.100}; pass `main`, not "
+                "`main()`, bind arguments with functools.partial, and read the host's name with socket.gethostname()"
+            ) from None
+        self.sim.bindings.add_namespace(getattr(getattr(program, "func", program), "__globals__", {}))
+        self._hosts[name] = _HostRecord(program)
+        self.nodes.add(NodeHandle(self, self._runner, name))
+
+    # processes
+
+    async def _boot(self) -> None:
+        client = self.sim.client()
+        self._record_faults(client.env, partial(getattr, self.sim.scheduler, "now"))
+        self._observe(client)
+        for name in self._hosts:
+            self._power_on(name)
+        await self.sleep(STARTUP_S)
+
+    def _power_on(self, name: str) -> None:
+        record = self._hosts[name]
+        record.life = ProcessState.RUNNING
+        is_known = name in self.sim.nodes
+        node = self.sim.restart(name) if is_known else self.sim.add_node(name, partial(_main, record))
+        self._observe(node)
+        node.env.events.publish("node_started", incarnation=node.incarnation)
+
+    def _observe(self, node: SimNode) -> None:
+        """Send the events of a new process to the journal. An observer's error stops the run, not the program."""
+        scheduler, journal = self.sim.scheduler, self.events
+
+        def append(event: Event) -> None:
+            try:
+                journal.append(event)
+            except Exception as error:
+                scheduler.abort(error, node.name)
+
+        node.env.events = Events(node.name, stamp=node.env.hlc.now, time_s=lambda: scheduler.now)
+        node.env.events.subscribe(append)
+        node.host.observer = PacketEvents(node.env)
+
+    async def _restart_node(self, name: str) -> None:
+        self._power_on(name)
+        await self.sleep(STARTUP_S)
+
+    async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
+        if name is None or list(settings) != ["program"] or len(self._hosts) >= HOSTS_MAX:
+            raise BadRequest(f"add each of up to {HOSTS_MAX:,} hosts like this: add_node('d', program=main)")
+        self._add_host(name, settings["program"])
+        await cover_new_nodes(self.faults)
+        await self._restart_node(name)
+        return name
+
+    async def _remove_node(self, name: str) -> None:
+        self._kill_node(name)
+        del self._hosts[name]
+        self.nodes.remove(name)
+
+    async def _shut_down(self) -> None:
+        self._collect_task_errors()
+        for record in self._hosts.values():
+            if record.life.alive:
+                record.life = ProcessState.STOPPED
+        self._sim_runner.over = True
+
+    async def wait_ready(self, timeout_s: float = 0.0) -> None:
+        """Return at once, because only a program's own clients can tell whether it is ready."""
+
+    async def _ask_all(self, function: str, timeout_s: float) -> dict[str, dict[str, Any] | GoStoreError]:
+        replies: dict[str, dict[str, Any] | GoStoreError] = {}
+        for name in (name for name in self._hosts if name in self.sim.nodes):
+            node = self.sim.node(name)
+            figures = {"saves": node.disk.coverage["syncs"]}
+            replies[name] = figures if function == "statistics" else {"life": node.incarnation, "figures": figures}
+            self._learn(name, {"life": node.incarnation, "figures": figures})
+        return replies
+
+    # failures
+
+    def _on_uncaught(self, node: str, error: BaseException) -> None:
+        # A connection's handler normally ends with such an error when its peer has crashed or is cut off.
+        if not isinstance(error, ConnectionError | TimeoutError | EOFError):
+            super()._on_uncaught(node, error)
+
+    def _collect_task_errors(self) -> None:
+        """Report the exceptions of finished tasks that nobody has awaited, without waiting for a garbage collection."""
+        for loop in self.sim.scheduler.loops:
+            for error in loop.unretrieved_errors():
+                self._on_uncaught(loop.name, error)
+
+    def _failure_reports(self) -> list[str]:
+        self._collect_task_errors()
+        return super()._failure_reports()
+
+    # the parts of a protocol's cluster that need a protocol class
+
+    _wait_for_predicate = Cluster._wait_for_predicate
+
+    def _refuse(self, what: str) -> NoReturn:
+        raise NotSupported(
+            f"{what} needs a protocol class (gs.simulate); test hosts through clients of your own in cluster.run(...), "
+            f"and repeat a run with its seed, {self.seed!r}"
+        )
+
+    async def ask(self, *args: Any, **options: Any) -> NoReturn:
+        """Raise :class:`NotSupported`, because only your own clients know a program's requests."""
+        self._refuse("ask")
+
+    _ask = ask
+
+    async def recording(self) -> NoReturn:
+        """Raise :class:`NotSupported`, because only a protocol class can be recorded and model-checked."""
+        self._refuse("a recording")
+
+    async def _node_objects(self) -> NoReturn:
+        self.instances()
+
+    def instances(self) -> NoReturn:
+        """Raise :class:`NotSupported`, because a program's objects are its own."""
+        self._refuse("reading the nodes' objects")
+
+    def always(self, function: Any) -> NoReturn:
+        """Raise :class:`NotSupported`, because a program's objects are its own."""
+        self._refuse("an invariant over the nodes' objects")
+
+    def original_programs(self) -> dict[str, Runnable]:
+        return {}
+
+
+async def _main(record: _HostRecord, node: SimNode) -> None:
+    """Run a host's program. An exception or ``sys.exit`` ends its process, as it would under ``asyncio.run``."""
+    try:
+        await record.program()
+    except DeterminismError:
+        pass  # the guard has stopped the run, which raises this error
+    except (Exception, SystemExit) as error:
+        is_clean_exit = isinstance(error, SystemExit) and not error.code
+        record.life = ProcessState.STOPPED if is_clean_exit else ProcessState.CRASHED
+        if not is_clean_exit:
+            leave_to_debugger(error)
+            node.env.events.publish("node_failed", **_failure_facts(error))
+        node.stop_process()
+
+
+def _failure_facts(error: BaseException) -> dict[str, Any]:
+    """Return the fields of a ``node_failed`` event, which point to the innermost line of the user's own code."""
+    while isinstance(error, BaseExceptionGroup):
+        error = error.exceptions[0]
+    modules = [frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_tb(error.__traceback__)]
+    frames = traceback.extract_tb(error.__traceback__)
+    own = [frame for frame, module in zip(frames, modules, strict=True) if module == "__main__" or is_own(module)]
+    frame = (own or frames)[-1]
+    message = describe_user_error(error)[:ERROR_CHARACTERS]
+    return {"callback": frame.name, "error": message, "line": frame.lineno or 0, "text": frame.line or ""}
