@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal
 
+from gostore.core.assertion_report import with_assertion_report
 from gostore.tab_completion import hidden_members
 
 CheckOutcome = Literal["holds", "violated", "inconclusive"]
@@ -111,6 +112,11 @@ class Verdict:
         @property
         def summary(self) -> str: ...
         def space_time(self, **options: Any) -> Any: ...
+
+    def __init_subclass__(cls, **options: Any) -> None:
+        super().__init_subclass__(**options)
+        if describe := vars(cls).get("__repr__"):
+            cls.__repr__ = with_assertion_report(describe)  # type: ignore[method-assign,assignment]
 
     def __bool__(self) -> bool:
         return self.outcome == HOLDS

@@ -85,6 +85,7 @@ def simulate(
     services: Sequence[type | str] | None = None,
     timeout_s: float = 60.0,
     latency: Any = None,
+    service_time: Any = None,
     net: NetConfig | None = None,
     processor: Processor | None = None,
     trace_sink: Callable[[str], None] | None = None,
@@ -106,6 +107,10 @@ def simulate(
     distribution of ``scipy.stats``, a function that takes any of ``rng``, ``sender``, ``receiver`` and ``message``, or
     a table of regions such as ``{"eu": {"eu": 0.001, "us": 0.045}, "us": {"us": 0.001}}``. The defaults are in
     ``docs/simulation.md``.
+
+    ``service_time`` is the time for which a protocol's node is busy with each message, request or timer, so that queues
+    form. It has the forms of ``latency``; a function takes any of ``rng``, ``node``, ``callback`` and ``message``, and
+    a dictionary maps nodes or roles to their times.
 
     ``net`` and ``processor`` configure the simulated network and the nodes' CPUs. ``trace_sink`` is called with a line
     of text for everything that happens. ``hashed`` enables ``cluster.sim.trace.sha256``, the hash by which two runs are
@@ -129,13 +134,16 @@ def simulate(
     given, protocol, others, channels = cluster_arguments(what, nodes, protocol, others, channels)
     count, seed = DEFAULT_NODES if given is None else given, from_numpy_scalar(seed)
     options = SimOptions(
-        seed, name, net, processor, trace_sink, timeout_s, virtual_s_max, callbacks_max, latency, hashed
+        seed, name, net, processor, trace_sink, timeout_s, virtual_s_max, callbacks_max, latency, hashed, service_time
     )
     if protocol is None:
+        from gostore.core.errors import ConfigError
         from gostore.services.user.decorators import as_policies
         from gostore.sim.cluster import SimCluster
         from gostore.testbed import check_arguments
 
+        if service_time is not None:
+            raise ConfigError("service_time needs protocol=...; for the store, use processor=Processor(callback_s=...)")
         check_arguments(timeout_s=timeout_s, policies=policies)
         own, names = as_policies(services)
         if names:

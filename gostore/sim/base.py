@@ -38,6 +38,7 @@ class SimOptions:
     callbacks_max: int = CALLBACKS_MAX
     latency: Any = None
     hashed: bool = True
+    service_time: Any = None
 
     def world(self, create: Callable[..., World] = World) -> World:
         """Create the simulation (:class:`World`) that these options describe.

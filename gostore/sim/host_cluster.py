@@ -29,6 +29,7 @@ from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, SimNode
 from gostore.testbed.base import Cluster
 from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.usercode.module_origin import is_own
+from gostore.usercode.runtime.cluster_start_guard import refuse_cluster
 from gostore.usercode.runtime.error_reports import ERROR_CHARACTERS, describe_user_error, leave_to_debugger
 
 HOSTS_MAX: Final = 2_000
@@ -55,6 +56,7 @@ def simulate_hosts(
     lists packages with global state: each process that imports one inside its function gets a fresh copy. The other
     arguments are those of :func:`gostore.simulate`. Raises :class:`~gostore.core.errors.ConfigError`.
     """
+    refuse_cluster()
     if not isinstance(hosts, Mapping) or not 1 <= len(hosts) <= HOSTS_MAX:
         raise ConfigError(f"hosts must map 1 to {HOSTS_MAX:,} names to async functions, got {hosts!r:.100}")
     packages = [private_modules] if isinstance(private_modules, str) else list(private_modules)

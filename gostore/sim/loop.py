@@ -324,6 +324,11 @@ class SimLoop(asyncio.AbstractEventLoop):
         """Charge the running callback the CPU time for sending or receiving ``size_bytes`` bytes."""
         self.debt_s += size_bytes * self.processor.byte_s
 
+    def run_after_work(self, seconds: float, handle: SimHandle) -> None:
+        """Keep the CPU busy for ``seconds`` from the start of the running callback, then run ``handle`` first."""
+        self.debt_s += max(0.0, seconds - self._callback_s)
+        self._ready.appendleft(handle)
+
     def _asyncgen_dropped(self, generator: AsyncGenerator[Any, Any]) -> None:
         """Close an abandoned, unfinished asynchronous generator in a new task, as asyncio does."""
         if self.dead or self.scheduler.dead:

@@ -53,6 +53,7 @@ from gostore.sim.protocol_process import (
     SimProtocolMessage,
     deliver,
 )
+from gostore.sim.service_time import ServiceTimes, ServingWire
 from gostore.sim.world import SimNode, World
 from gostore.tab_completion import hidden_members
 from gostore.testbed.protocol_cluster import ProtocolCluster, unwrap_reply
@@ -152,6 +153,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         """Maps the number of a request whose reply is on its way to the node and that reply."""
         self._last_request = 0
         self._has_performed = False
+        given, role_names = options.service_time, tuple(roles.roles if roles else ())
+        self._service_times = None if given is None else ServiceTimes(given, names, role_names)
         self._shown = True
         """Whether this run keeps the data for diagrams and recordings. :meth:`disable_recording` turns that off."""
         self.misses_notes = False
@@ -186,7 +189,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def wire_of(self, place: ProtocolNodeRecord, node: SimNode) -> NodeWire:
         """Create the :class:`NodeWire` that connects a newly started node's protocol code to the simulator."""
-        return NodeWire(self, place, node)
+        sample = self._service_times and self._service_times.of(place.name)
+        return ServingWire(self, place, node, sample) if sample else NodeWire(self, place, node)
 
     def step_within(self, context: Callable[[], AbstractContextManager[None]]) -> None:
         """Run the simulation inside the context manager ``context()`` from now on, entering it whenever time advances.

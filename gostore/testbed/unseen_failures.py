@@ -26,8 +26,6 @@ class UnseenFailures:
     def __init__(self) -> None:
         self._reports: dict[str, ReadReceipt] = {}
         self._receipts: dict[Hashable, ReadReceipt] = {}
-        self.ending_error: BaseException | None = None
-        """The exception that is ending the cluster's ``with`` block, if any. It may be an effect of the failures."""
 
     def add(self, report: str, cause: Hashable = None) -> None:
         """Record a failure, unless a sweep or a grader collects it. Failures of one bug have the same ``cause``."""
@@ -45,12 +43,12 @@ class UnseenFailures:
         reports, self._reports = self._reports, {}
         return [report for report, receipt in reports.items() if not receipt.is_read]
 
-    def warn(self, cluster_name: str) -> None:
+    def warn(self, cluster_name: str, error: BaseException | None = None) -> None:
         """Issue a :class:`NodeFailureWarning` for the reports, if there are any. In a pytest test, raise it.
 
-        If there is an :attr:`ending_error`, the reports become a note of that exception instead.
+        ``error`` is an exception that is ending the cluster's ``with`` block. The reports become its note instead.
         """
-        error, self.ending_error = self.ending_error, None
+        __tracebackhide__ = True  # for pytest
         reports = [report for report in self.take() if error is None or report.partition("\n")[0] not in str(error)]
         if not reports:
             return

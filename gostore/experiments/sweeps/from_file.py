@@ -11,7 +11,7 @@ settings::
     nodes = [3, 5, 9]
     loss = [0, 0.1]
 
-    [plot]                           # optional: x, y, by, kind, width, and where to write the plot
+    [plot]                           # optional: x, y, by, along, kind, width, and where to write the plot
     x = "nodes"
     y = "messages"
     output = "reads.svg"
@@ -36,7 +36,7 @@ from gostore.usercode.reference_loading import load_reference
 KEYS: Final = ("function", "seeds", "file", "jobs", "timeout_s", "settings", "plot")
 ERRORS_MAX: Final = 5
 """Maximum number of distinct errors listed in the summary of an experiment file's run."""
-PLOT_KEYS: Final = ("x", "y", "by", "kind", "width", "output")
+PLOT_KEYS: Final = ("x", "y", "by", "along", "kind", "width", "output")
 
 
 def run_file(path: Path) -> dict[str, Any]:

@@ -65,6 +65,8 @@ class Layer:
     integers: tuple[bool, bool]
     """Whether the x and y columns hold integers."""
     theory_per_series: bool = False
+    x_errors: dict[float, float] = field(default_factory=dict)
+    """If x is measured, half the width of the confidence interval of each of its means."""
     published: list[tuple[Any, Series | None, float]] = field(default_factory=list)
     """Each published value with its value of x and the series that it belongs to."""
     phrases: list[str] = field(default_factory=list)
@@ -230,6 +232,7 @@ def _draw(ax: Axes, layer: Layer, places: dict[Any, float], slots: dict[Series, 
         pen = choose_series_style(number, ax, layer.look)
         curve = curves[series] = Curve(series.legend_text, pen, runs, series.percentile, layer.trials)
         curve.slots = slots[series]
+        curve.x_errors = {places[value]: layer.x_errors[value] for value in series.runs if value in layer.x_errors}
         DRAW[layer.kind](ax, curve, layer.y or layer.x)
         if series.theory:
             points = sorted((places[value], predicted) for value, predicted in series.theory.items())

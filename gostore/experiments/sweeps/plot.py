@@ -25,6 +25,8 @@ from gostore.experiments.sweeps.layers import (
     layers_sharing_x,
     names_of,
 )
+from gostore.experiments.sweeps.legend import add_legend
+from gostore.experiments.sweeps.measured_x import average_x, infer_along
 from gostore.experiments.sweeps.samples import (
     SAMPLES,
     check_columns,
@@ -70,6 +72,7 @@ def plot(
     width: str = "page",
     ax: Axes | None = None,
     label: str | None = None,
+    along: str | None = None,
 ) -> Axes:
     """Plot column ``y`` against column ``x`` of a sweep's table, with one line for each value of ``by``.
 
@@ -89,6 +92,10 @@ def plot(
     ``percentile=99`` draws a percentile instead of the mean, and a list draws several. If a run has many samples (the
     function returned a list), their mean or percentile counts as one value.
 
+    ``x`` may be measured too, as in latency against throughput. Each value of the setting ``along`` then gives one
+    point, with intervals in both directions. By default, ``along`` is the swept setting with the most values, if ``x``
+    is a fraction that differs between seeds.
+
     ``theory`` is a function of columns, such as ``lambda nodes: 4 * nodes``. It is called once per point and drawn as a
     dashed line. ``published`` maps values of ``x`` (or, with ``by``, also ``(x, by)`` pairs) to published values, which
     are drawn as crosses. ``width="column"`` makes the plot 3.33 inches wide with small fonts, for a two-column paper.
@@ -103,22 +110,29 @@ def plot(
     value = _check(kind, width, x, y)
     percentiles = check_percentiles(percentile, kind)
     named = list(by) if isinstance(by, Iterable) and not isinstance(by, str) else [] if by is None else [by]
-    table = flatten_table(table, [x, value, *named])
-    check_columns(table, [x, value, *named])
-    point = named if kind == "cdf" else [x, *named]
+    columns = [x, value, *named, *([] if along is None else [along])]
+    table = flatten_table(table, columns)
+    check_columns(table, columns)
+    if along is not None and (kind != "mean" or along in (x, value, *named)):
+        raise BadRequest(f"along = {along!r} needs kind='mean', and a setting that x, y and by do not name")
+    along = along or (infer_along(table, x, value, named) if kind == "mean" else None)
+    point = named if kind == "cdf" else [along or x, *named]
     rows, omitted = runs_of(table, value, point)
     if omitted.without == len(rows):
         raise BadRequest(f"nothing to draw: no row has a value of {value}" + "".join(f"; {w}" for w in omitted.words()))
     unnamed = find_varying_settings(rows, point, value)
     grouping = list(dict.fromkeys([*named, *unnamed]))
+    rows, x_errors = (rows, {}) if along is None else average_x(table, rows, x, along, grouping)
     earlier = [] if ax is None else layers_on(ax)
     look = earlier[0].look if earlier else COLUMN if width == "column" else PAGE
     trials = count_proportion_trials(value, rows) if kind in ("mean", "bar") and percentile is None else 0
     layer = _new_layer(rows, kind, x, y, label, look, trials)
+    layer.x_errors = x_errors
     _add_series(layer, _groups(rows, grouping, unnamed), grouping, percentiles, theory)
     if published is not None:
         _add_published(layer, published, categories_of([*([] if ax is None else layers_sharing_x(ax)), layer]))
     layer.phrases = [_method(kind, percentiles, rows) + (" (Wilson)" if trials else ""), _counts(layer.series, kind)]
+    layer.phrases += [f"a point for each value of {along}"] if along else []
     layer.phrases += [*omitted.words(), *(f"a line for each {name}" for name in unnamed)]
     layer.interruptions = [word for word in omitted.words() if word.startswith("interrupted")]
     ax = ax if ax is not None else _new_axes(look)
@@ -128,7 +142,7 @@ def plot(
     _finish(ax, layers, look)
     _caption(ax, layers, look)
     if earlier or len(layer.series) > 1 or named or label or theory is not None or published is not None:
-        _legend(ax, look)
+        add_legend(ax, look)
     return ax
 
 
@@ -308,12 +322,3 @@ def _caption(ax: Axes, layers: list[Layer], look: PlotDimensions) -> None:
     ax.set_title(
         "\n".join(textwrap.wrap(title, wide)), fontsize=look.tick - 1, loc="left", color=choose_foreground_colors(ax)[1]
     )
-
-
-def _legend(ax: Axes, look: PlotDimensions) -> None:
-    """Add the legend to the right of the plot, or above it for a narrow single-column plot."""
-    if look == PAGE:
-        ax.legend(fontsize=look.tick, frameon=False, loc="upper left", bbox_to_anchor=(1.0, 1.0))
-    else:
-        ax.legend(fontsize=look.tick, frameon=False, loc="lower left", bbox_to_anchor=(0.0, 1.0), ncols=2,
-                  borderaxespad=0.2, columnspacing=1.0, handlelength=1.6)  # fmt: skip

@@ -133,7 +133,7 @@ def _names_of_runs(rows: pd.DataFrame, value: str, point: Sequence[str]) -> list
     """Return a key for each row that identifies its run and point. A row without token and seed is a separate run."""
     tokens = _token_columns(rows)
     identity = [*tokens, *(["seed"] if "seed" in rows.columns else [])]
-    settings = settings_of(rows) if tokens else _before_seed(rows)
+    settings = settings_of(rows) if tokens else columns_before_seed(rows)
     others = list(dict.fromkeys([*point, *(name for name in settings if name != value)]))
     unknown = (None,) * len(identity)
     keys = zip(row_keys(rows, identity), row_keys(rows, others), strict=True)
@@ -152,7 +152,7 @@ def _token_columns(table: pd.DataFrame) -> list[str]:
     ]
 
 
-def _before_seed(table: pd.DataFrame) -> list[str]:
+def columns_before_seed(table: pd.DataFrame) -> list[str]:
     """Return the columns that precede ``seed``, except a CSV file's index."""
     names = list(table.columns)
     before = names[: names.index("seed")] if "seed" in names else []
@@ -173,7 +173,7 @@ def settings_of(table: pd.DataFrame) -> list[str]:
     for token in table.loc[~table.isna().duplicated().to_numpy(), tokens].to_numpy().ravel():
         with contextlib.suppress(GoStoreError):  # a missing token, or a column of the user's that has this name
             swept.update(parse_token(str(token))[1])
-    leading = {name for name in _before_seed(table) if name not in swept and not _describes_one_run(table, name)}
+    leading = {name for name in columns_before_seed(table) if name not in swept and not _describes_one_run(table, name)}
     return [name for name in table.columns if name in swept or name in leading]
 
 

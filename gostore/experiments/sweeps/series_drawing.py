@@ -40,10 +40,12 @@ class Curve:
     """The number of points with too few runs for a confidence interval. It is counted while drawing."""
     slots: dict[float, tuple[float, float]] = field(default_factory=dict)
     """The x centre and the width of this series at the positions where a layout overrides ``shift``."""
+    x_errors: dict[float, float] = field(default_factory=dict)
+    """If x is measured, the horizontal error bar at each position, in the order in which the line passes them."""
 
     @property
     def places(self) -> list[float]:
-        return sorted(position for position, runs in self.runs.items() if any(map(drop_missing, runs)))
+        return [place for place in self.x_errors or sorted(self.runs) if any(map(drop_missing, self.runs[place]))]
 
     def values(self, place: float, measure: Callable[[Sequence[float]], float] = fmean) -> list[float]:
         return values_of(self.runs[place], measure)
@@ -71,6 +73,8 @@ def draw_means(ax: Axes, group: Curve, column: str) -> None:
     if points:
         xs, middles, below, above = zip(*points, strict=True)
         style = {**group.pen.line, **group.pen.dots}
+        if group.x_errors:
+            style["xerr"] = [group.x_errors[position] for position in group.places]
         ax.errorbar(xs, middles, yerr=[below, above], label=group.label, capsize=group.pen.look.cap, **style)
 
 

@@ -1,0 +1,53 @@
+"""What a user's pytest run shows: counterexamples line by line, their seed or token, and nodes that have failed."""
+
+import re
+import subprocess
+import sys
+from importlib.metadata import distribution
+
+TESTS = """
+import gostore as gs
+
+class Lock:
+    def on_request(self, request):
+        self.me.send(self.me.peers[0], request.kind)
+        return True
+
+    def on_message(self, sender, message):
+        assert message != "poison", "poisoned"
+
+def test_explore():
+    assert gs.explore(Lock, 2, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock")
+
+def test_check():
+    with gs.simulate(2, protocol=Lock, seed=41) as cluster:
+        cluster.ask_sync("n1", "enter")
+        cluster.ask_sync("n2", "enter")
+    assert gs.check(cluster.history, "lock")
+
+def test_failure():
+    with gs.simulate(2, protocol=Lock) as cluster:
+        cluster.ask_sync("n1", "poison")
+        cluster.sleep_sync(1)
+
+def test_expected_violation():
+    assert not gs.explore(Lock, 2, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock")
+"""
+
+
+def test_the_output_of_a_users_pytest_run(tmp_path, monkeypatch):
+    (tmp_path / "test_lock.py").write_text(TESTS)
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    command = [sys.executable, "-m", "pytest", "-q", "--tb=short"]
+    output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
+    assert "3 failed, 1 passed" in output
+    assert "\\n" not in output
+    assert len(re.findall(r"^E +(AssertionError: )?assert <Violated: mutual exclusion", output, re.M)) == 2
+    assert re.search(r"^ +1\. .*n\d.*\n +2\. .*n\d", output, re.M)
+    assert re.search(r"^Token for gs\.replay: gs\S+$", output, re.M)
+    assert re.search(r"^Seed: 41$", output, re.M)
+    assert re.search(r"^E .*NodeFailureWarning: n2 failed in on_message .* poisoned", output, re.M)
+
+
+def test_gostore_loads_nothing_into_other_projects_test_runs():
+    assert not distribution("gostore").entry_points.select(group="pytest11")
