@@ -27,14 +27,14 @@ def with_assertion_report(describe: Callable[[Any], str]) -> Callable[[Any], str
     def wrapped(result: Any) -> str:
         if not _is_explaining_assertion():
             return describe(result)
-        report = describe(result) if type(result).__str__ is object.__str__ else str(result)
+        report = str(result) if "__str__" in vars(type(result)) else describe(result)
         lines = [report]
         if (token := getattr(result, "token", "")) and str(token) not in report:
             lines.append(f"Token for gs.replay: {token}")
         if (seed := getattr(result, "seed", None)) is not None:
             lines.append(f"Seed: {seed!r}")
         print(*lines, sep="\n", file=sys.stderr)
-        return f"<{result.summary}>"
+        return "<{}>".format(report.partition("\n")[0])
 
     return wrapped
 

@@ -116,7 +116,7 @@ class Verdict:
     def __init_subclass__(cls, **options: Any) -> None:
         super().__init_subclass__(**options)
         if describe := vars(cls).get("__repr__"):
-            cls.__repr__ = with_assertion_report(describe)  # type: ignore[method-assign,assignment]
+            cls.__repr__ = with_assertion_report(describe)  # type: ignore[method-assign]
 
     def __bool__(self) -> bool:
         return self.outcome == HOLDS

@@ -405,7 +405,7 @@ async def _awaiting(awaitable: Awaitable[Any]) -> Any:
 def is_duration(seconds: Any) -> bool:
     """Return whether a value is a finite real number of any type, such as NumPy's or ``Fraction``, and at least 0."""
     seconds = from_numpy_scalar(seconds)
-    return isinstance(seconds, Real) and not isinstance(seconds, bool) and 0 <= float(seconds) < math.inf
+    return not isinstance(seconds, bool) and isinstance(seconds, Real) and 0 <= float(seconds) < math.inf
 
 
 def _timeout(method: str, timeout_s: Any) -> float | None:

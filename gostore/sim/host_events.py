@@ -36,7 +36,8 @@ class PacketEvents:
         packet, stamp = _StampedPacket(data), env.hlc.sent()
         packet.origin = env.name, self._sent, label, stamp
         fields = fields_sent(to, self._sent, label, len(data), pack(repr(head)[2:-1]))
-        env.events.publish("send", stamp=stamp, **fields | {"transport": transport})
+        fields["transport"] = transport
+        env.events.publish("send", stamp=stamp, **fields)
         return packet
 
     def received(self, transport: str, data: bytes) -> bytes:

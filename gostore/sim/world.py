@@ -59,7 +59,8 @@ class SimNode:
     coroutine. ``incarnation`` counts the starts, from 1.
     """
 
-    loop_class: ClassVar[type[SimLoop]] = SimLoop
+    # typeshed marks the methods for descriptors, subprocesses and signals as abstract. In asyncio they just raise.
+    loop_class: ClassVar[type[SimLoop]] = SimLoop  # type: ignore[type-abstract]
 
     def __init__(self, world: World, name: str, host: Host, processor: Processor, main: Main | None) -> None:
         self.name = name

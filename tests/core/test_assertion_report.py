@@ -42,7 +42,7 @@ def test_the_output_of_a_users_pytest_run(tmp_path, monkeypatch):
     output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
     assert "3 failed, 1 passed" in output
     assert "\\n" not in output
-    assert len(re.findall(r"^E +(AssertionError: )?assert <Violated: mutual exclusion", output, re.M)) == 2
+    assert len(re.findall(r"^E +(AssertionError: )?assert <.*both hold the lock", output, re.M)) == 2
     assert re.search(r"^ +1\. .*n\d.*\n +2\. .*n\d", output, re.M)
     assert re.search(r"^Token for gs\.replay: gs\S+$", output, re.M)
     assert re.search(r"^Seed: 41$", output, re.M)

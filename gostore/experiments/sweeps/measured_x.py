@@ -53,7 +53,8 @@ def average_x(
 
     Also return half the width of the confidence interval of each mean, which is NaN for a single run.
     """
-    means, halves = {}, dict[float, float]()
+    means: dict[int, float] = {}
+    halves: dict[float, float] = {}
     measured = dict(group_rows(table, [along, *grouping]))
     for key, point in group_rows(rows, [along, *grouping]):
         runs = runs_of(measured[key], x, [along, *grouping])[0]
