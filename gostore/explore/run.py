@@ -21,7 +21,7 @@ from gostore.core.user_arguments import from_numpy_scalar
 from gostore.explore.counterexample_token import budget_of
 from gostore.explore.diagnosis.shortening import shrink_counterexample
 from gostore.explore.findings import Counterexample, Findings
-from gostore.explore.limits import INTERRUPTED, SearchLimits
+from gostore.explore.limits import INTERRUPTED, LOOK_STATES, SearchLimits
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.network import DOUBLES, Network
@@ -35,7 +35,7 @@ from gostore.explore.search.deadlock import (
     cyclic_deliveries,
     early_messages,
     find_livelock,
-    suspected_deadlock,
+    waiting_requests,
 )
 from gostore.explore.search.duplicating_search import DuplicatingSearch
 from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
@@ -353,13 +353,17 @@ class _SearchSession:
         if not rules.clients.judge.judges_requests:
             record.add(Cause.ENDING, f"it was not checked whether every node delivers every value, because {cause}")
             return
-        search = unpacked_search(self._without_faults(rules))
-        if self._finish(search, self._ending_states_max(0)) and (waiting := suspected_deadlock(search)):
-            record.add(
-                Cause.ENDING,
-                f"deadlock freedom was not decided, because {cause}, and in some execution {waiting}; "
-                "pass deadlock=False to check safety alone",
-            )
+        most = self._ending_states_max(0)
+        for visited, waiting in enumerate(waiting_requests(self._without_faults(rules)), 1):
+            if waiting:
+                doubt = f"deadlock freedom was not decided, because {cause}, and in some execution {waiting}"
+                record.add(Cause.ENDING, f"{doubt}; pass deadlock=False to check safety alone")
+                return
+            if visited == most:
+                self._open_ending = f"the deadlock check reached its limit of {most:,} states; raise max_states"
+                return
+            if not visited % LOOK_STATES:
+                self.limits.check_resources()
 
     # findings
 
@@ -403,6 +407,8 @@ class _SearchSession:
         warning = coverage.unanswered() if findings.approximations else coverage.warning()
         if not any(warning in text for _, text in findings.approximations) and warning:
             findings = findings.with_remark(f"Note: {warning}.")
+        if rules.steering.groups is not None and rules.skipped_ending and not findings.approximations:
+            findings = findings.with_remark("A request may wait for ever after the partition has lost a message.")
         return replace(
             findings.with_remark(self._symmetry_remark()),
             covered=rules.network if self._repeats else Network.GROWING,

@@ -17,9 +17,9 @@ Late messages multiply them too; see :mod:`gostore.explore.search.live_messages`
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
-from gostore.explore.model.global_state import PEEK
+from gostore.explore.model.global_state import PEEK, Rules
 from gostore.explore.model.transitions import NodeTransitions, Outcome
 from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
 from gostore.explore.search.reference import ReferenceSearch
@@ -98,19 +98,26 @@ def cyclic_deliveries(nodes: NodeTransitions) -> set[Delivery]:
     return {key[:2] for key, outcome in cyclic.items() if outcome.sent}
 
 
-def suspected_deadlock(search: ReferenceSearch) -> str:
-    """Describe a request that may wait for ever in a state of the completed ``search``, or return "".
+def waiting_requests(rules: Rules) -> Iterator[str]:
+    """Visit the states in which the partition has lost no message; for each, yield a request that may wait for ever.
 
-    This is for executions that have lost messages, in which a protocol need not answer. It proves no deadlock.
+    Yield "" for a state without one. This is for searches that report no deadlocks, and it proves none.
     """
-    rules = search.rules
     may_circulate = bool(cyclic_deliveries(rules.nodes))
-    for world in search.visited():
+
+    def loses_message(outcome: Outcome) -> bool:
+        return rules.travelling(outcome.sent) != outcome.sent
+
+    queue = [] if any(map(loses_message, rules.first_starts())) else [rules.first()]
+    seen = set(queue)
+    for world in queue:
         is_quiet = rules.is_at_rest(world) and (may_circulate or not rules.in_flight(world))
         waiting = rules.clients.unmet(world.clients) if is_quiet and not rules.is_pruned(world.nodes) else ""
-        if waiting and not rules.rescue.retries(world.nodes, world.clients):
-            return waiting
-    return ""
+        yield waiting if waiting and not rules.rescue.retries(world.nodes, world.clients) else ""
+        for step in rules.steps(world):
+            if not loses_message(rules.outcome(world, step)) and (after := rules.after(world, step)) not in seen:
+                seen.add(after)
+                queue.append(after)
 
 
 def find_livelock(search: ExactlyOnceSearch | ReferenceSearch) -> Failure | None:
