@@ -2,7 +2,7 @@
 
 :func:`simulate` creates a simulated cluster. It runs in a :class:`~gostore.sim.world.World`, which owns the scheduler
 (:mod:`gostore.sim.scheduler`), one event loop per node (:mod:`gostore.sim.loop`), the network (:mod:`gostore.sim.net`)
-and the disks (:mod:`gostore.sim.disk`).
+and the disks (:mod:`gostore.sim.disk`). The modules ``host_*`` extend it to run ordinary asyncio programs.
 
 The package is large but flat on purpose. Its modules refer to each other too much for sub-packages to form layers: for
 example, the event loop opens sockets in the network, and the network posts callbacks to the event loop.

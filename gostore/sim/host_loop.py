@@ -35,8 +35,8 @@ class HostLoop(SimLoop):
     entropy: Callable[[int], bytes]
     files: HostFiles | None
     """The host's file system. It is None on the client's machine, whose test code uses real files."""
-    is_private: Callable[[str], bool]
-    """Returns whether this process has its own copy of a module."""
+    bindings: Any
+    """The simulation's :class:`~gostore.sim.host_patches.EarlyBindings`."""
     on_enter: Callable[[HostLoop], None]
     _job_starts_at = _job_ends_at = 0.0
 

@@ -29,7 +29,7 @@ import threading
 import time
 import uuid
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from types import ModuleType
 from typing import Any, Final
 
@@ -116,10 +116,16 @@ def _wait(loop: HostLoop, condition: threading.Condition, timeout: float | None 
 
 def _import(loop: HostLoop, name: str, *args: Any) -> Any:
     """Import a shared module outside the simulation. Only the first run imports it, and must not differ for that."""
-    if loop.is_private(name):
-        return NotImplemented
-    with determinism_guard.suspended():
-        return _BOOTSTRAP._find_and_load(name, *args)
+    bindings: EarlyBindings = loop.bindings
+    is_private, is_new = bindings.is_private(name), name not in sys.modules
+    with nullcontext() if is_private else determinism_guard.suspended():
+        module = _REAL_IMPORT(name, *args)
+    if is_new:
+        if is_private and is_own(name):
+            bindings.add_namespace(vars(module))
+        with _lock:
+            _bind(bindings.current())
+    return module
 
 
 def _of_files(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -152,6 +158,7 @@ def _refusal(name: str) -> Callable[..., Any]:
 
 
 _BOOTSTRAP: Final[Any] = sys.modules["_frozen_importlib"]
+_REAL_IMPORT: Final = _BOOTSTRAP._find_and_load
 
 
 def _replacements() -> Iterator[tuple[Any, str, Callable[..., Any]]]:
@@ -245,7 +252,9 @@ def _bindings_of_library(name: str) -> list[Binding]:
 class EarlyBindings:
     """The names through which loaded modules hold the originals of patched functions, for one simulation."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_private: Callable[[str], bool]) -> None:
+        self.is_private = is_private
+        """Returns whether each process has its own copy of a module, which it imports with the patches in place."""
         self._bindings: list[Binding] = []
         self._modules: set[str] = set()
 
@@ -258,6 +267,8 @@ class EarlyBindings:
         for name in sys.modules.keys() - self._modules:
             self._modules.add(name)
             if name.partition(".")[0] in _UNPATCHED or type(module := sys.modules.get(name)) is not ModuleType:
+                continue
+            if self.is_private(name):
                 continue
             if name == "__main__" or is_own(name):
                 self.add_namespace(vars(module))
@@ -278,6 +289,13 @@ def _rebind(scope: dict[str, Any], name: str, old: Any, new: Any) -> None:
         scope[name] = new
 
 
+def _bind(bindings: Iterable[Binding]) -> None:
+    for scope, name, old, new in bindings:
+        if scope.get(name) is old:
+            scope[name] = new
+            _undo.callback(_rebind, scope, name, new, old)
+
+
 @contextmanager
 def installed(bindings: Iterable[Binding]) -> Iterator[None]:
     """Patch the standard library and ``bindings`` until no thread runs hosts. Use it inside the determinism guard."""
@@ -285,9 +303,7 @@ def installed(bindings: Iterable[Binding]) -> Iterator[None]:
         for (owner, name), new in () if _users else _PATCHES.items():
             _undo.callback(setattr, owner, name, getattr(owner, name))
             setattr(owner, name, new)
-        for scope, name, old, new in bindings:
-            _undo.callback(_rebind, scope, name, new, old)
-            _rebind(scope, name, old, new)
+        _bind(bindings)
         _users.append(bindings)
     try:
         yield

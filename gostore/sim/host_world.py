@@ -53,14 +53,14 @@ class HostNode(SimNode):
 
     def __init__(self, world: HostWorld, name: str, host: Host, processor: Processor, main: Main | None) -> None:
         super().__init__(world, name, host, processor, main)
-        self._modules = world.modules
+        self._modules, self._bindings = world.modules, world.bindings
         self._hidden_files: set[str] = set()
 
     def start(self) -> None:
         super().start()
         loop = self.loop
         loop.rng, loop.entropy = self._scheduler.rng(f"random:{self.name}:{self.incarnation}"), self.env.entropy
-        loop.is_private, loop.on_enter = self._modules.includes, self._modules.switch
+        loop.bindings, loop.on_enter = self._bindings, self._modules.switch
         is_client = self.name == self.host.net.client
         loop.files = None if is_client else HostFiles(self.disk, self._hidden_files, self._on_sync)
 
@@ -78,7 +78,7 @@ class HostWorld(World):
         super().__init__(seed, **options)
         tempfile.gettempdir()  # its first call writes a file, which must not happen in one run only
         self.modules = PrivateModules(private_modules)
-        self.bindings = host_patches.EarlyBindings()
+        self.bindings = host_patches.EarlyBindings(self.modules.includes)
         self.scheduler.around = partial(_running_hosts, self.bindings, self.modules)
 
 

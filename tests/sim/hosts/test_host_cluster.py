@@ -208,6 +208,26 @@ def test_each_process_gets_its_own_private_modules(tmp_path, monkeypatch):
     assert "counting" not in sys.modules
 
 
+def test_a_library_that_the_first_run_imports_behaves_as_in_the_second(tmp_path, monkeypatch):
+    (folder := tmp_path / "site-packages").mkdir()
+    (folder / "late_library.py").write_text("import os, random\nID = os.urandom(8)\ngenerator = random.Random()\n")
+    monkeypatch.syspath_prepend(folder)
+
+    def run(seed):
+        values = []
+
+        async def main():
+            import late_library
+
+            values.extend([late_library.generator.random(), os.urandom(8)])
+
+        with gs.simulate_hosts({"a": main}, seed=seed):
+            return values
+
+    assert gs.check_determinism(run)
+    assert type(sys.modules.pop("late_library").generator) is random.Random
+
+
 def test_the_check_of_determinism_shows_the_first_difference():
     numbers = itertools.count(1)
 
