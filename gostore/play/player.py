@@ -46,7 +46,7 @@ from gostore.viz.spacetime.model import SpaceTime
 from gostore.viz.static_image import live_image
 
 LIMIT_S: Final = 10.0
-"""The time limit of the search behind the button "Show me how it breaks"."""
+"""The time limit of the search behind the button "Find a counterexample"."""
 KEEP_S: Final = 1.5
 """The idle time before the notebook's saved image of the game is updated. Rewriting the output disturbs a player."""
 WIDTH_PX: Final = 720

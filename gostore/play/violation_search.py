@@ -1,4 +1,4 @@
-"""The search behind the button "Show me how it breaks", which must answer within seconds.
+"""The search behind the button "Find a counterexample", which must answer within seconds.
 
 A game usually allows more requests and faults than model checking can cover in that time. The search therefore has
 three stages: it model-checks a small part of the game, then the whole game, and then plays random executions, which

@@ -1,7 +1,8 @@
 """Observes a protocol node for the debugger: what each callback changed, and which source lines it ran.
 
 A node's state is reported as one text for each attribute, in the syntax of ``repr``. The text is complete: it includes
-the fields of the user's own objects, and sets are sorted. Texts are plain data, so they can leave a sandbox process.
+class attributes and the fields of the user's own objects, and sets are sorted. Texts are plain data, so they can leave
+a sandbox process.
 
 To find changes quickly, the observer keeps a deep copy of the state (:class:`_Shadow`) and compares it with ``==``.
 Only the parts that differ are formatted again, so appending to a long log does not format the whole log.
@@ -14,15 +15,15 @@ import re
 import sys
 from collections import deque
 from collections.abc import Callable, Hashable, Mapping
-from functools import partial
+from functools import lru_cache, partial
 from operator import is_
-from types import FrameType, ModuleType
+from types import FrameType, MemberDescriptorType, ModuleType
 from typing import Any, Final, NamedTuple, TypeVar
 
-from gostore.protocol.node import Action, CancelTimer, Core, Me, SetTimer
+from gostore.protocol.node import Action, CancelTimer, Core, Me, SetTimer, Write
 from gostore.protocol.stand_ins import StandIn
 from gostore.protocol.value_classes import fields_of
-from gostore.protocol.values import unpack
+from gostore.protocol.values import short, unpack
 
 T = TypeVar("T")
 
@@ -38,13 +39,16 @@ DEPTH_MAX: Final = 40
 """Values that are nested more deeply are shown as an ellipsis."""
 CHARACTERS_MAX: Final = 2_000_000
 """The text of one attribute is cut after this many characters."""
+WRITTEN_BYTES_MAX: Final = 2_000
+"""A larger value is not quoted in the step that completes its save."""
 LINES_MAX: Final = 50_000
 """Tracing stops after a callback has executed this many lines, so that an endless loop stays cheap."""
 
 _ATOMS: Final = frozenset({str, int, float, bool, bytes, type(None)})
 _BRACKETS: Final[dict[type, tuple[str, str]]] = {list: ("[", "]"), tuple: ("(", ")"), deque: ("deque[", "]")}
-_OPAQUE: Final = ("gostore.", "random", "asyncio", "_asyncio", "logging")
-"""Objects of these modules are shown by their ``repr``, because their fields are not the protocol's state."""
+_CONTAINERS: Final = (list, dict, set, deque)
+_OPAQUE: Final = frozenset({"gostore", "random", "asyncio", "_asyncio", "logging"})
+"""Objects of these packages are shown by their ``repr``, because their fields are not the protocol's state."""
 _ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+")
 
 
@@ -53,7 +57,8 @@ class Observation(NamedTuple):
 
     ``changed`` maps an attribute to its new text, or to None if it was deleted. ``removed`` maps the path of each list
     that became shorter to the number of entries that it lost. ``lines`` are the executed lines of the source that was
-    sent to the node, and ``timer`` is the name of the timer that expired, or "".
+    sent to the node, and ``timer`` is the name of the timer that expired, the beginning of the value whose save has
+    completed, or "".
     """
 
     changed: dict[str, str | None]
@@ -68,6 +73,7 @@ class StateTracker:
     def __init__(self) -> None:
         self._attributes: dict[str, _Shadow] = {}
         self._saved: tuple[bytes | None, Any] = None, None
+        self._constants: dict[str, Any] = {}
 
     def observe(
         self, app: Any, saved: bytes | None, timers: list[str], suspended: Mapping[str, Any] | None = None
@@ -76,7 +82,11 @@ class StateTracker:
 
         ``suspended`` maps a description of each ``async`` callback that waits to its local variables.
         """
-        values = {str(name): value for name, value in (_fields_of(app) or {}).items() if type(value) is not Me}
+        own = _fields_of(app) or {}
+        inherited = {
+            name: value for name, value in _class_attributes(type(app)).items() if not self._is_constant(name, value)
+        }
+        values = {str(name): value for name, value in (inherited | own).items() if type(value) is not Me}
         if saved is not None:
             if saved != self._saved[0]:
                 self._saved = saved, unpack(saved)
@@ -96,6 +106,14 @@ class StateTracker:
                 changed[name] = text if len(text) <= CHARACTERS_MAX else f"{text[:CHARACTERS_MAX]}…"
         return Observation(changed, removed, [])
 
+    def _is_constant(self, name: str, value: Any) -> bool:
+        """Return whether a class attribute is named like a constant, is immutable, and has kept its first value."""
+        is_immutable = type(value) in _ATOMS or (type(value) is tuple and all(type(part) in _ATOMS for part in value))
+        is_unchanged = (
+            is_immutable and name not in self._attributes and self._constants.setdefault(name, value) == value
+        )
+        return name.isupper() and is_unchanged
+
 
 class CallbackObserver:
     """Wraps the callbacks of a core that has not started yet, and keeps the :class:`Observation` of the latest one.
@@ -108,6 +126,7 @@ class CallbackObserver:
         self._core, self._filename = core, filename
         self._tracker = StateTracker()
         self._timers: dict[Hashable, str] = {}
+        self._writing = b""
         for name in CALLBACKS:
             setattr(core, name, partial(self._call, name, getattr(core, name)))
 
@@ -117,17 +136,22 @@ class CallbackObserver:
 
     def _call(self, name: str, callback: Callable[..., list[Action]], *args: Any) -> list[Action]:
         expired = self._timers.pop(args[0], "") if name == "timer" else ""
+        written = (
+            short(unpack(self._writing)) if name == "written" and 0 < len(self._writing) <= WRITTEN_BYTES_MAX else ""
+        )
         actions, lines = trace_lines(partial(callback, *args), self._filename)
         for action in actions:
             if type(action) is SetTimer:
                 self._timers[action.name] = _repr(action.name)
             elif type(action) is CancelTimer:
                 self._timers.pop(action.name, None)
+            elif type(action) is Write:
+                self._writing = action.data
         core = self._core
         changed, removed, *_ = self._tracker.observe(
             core.app, core.saved, sorted(self._timers.values()), _suspended(core)
         )
-        self._latest = Observation(changed, removed, lines, expired)
+        self._latest = Observation(changed, removed, lines, expired or written)
         return actions
 
 
@@ -179,6 +203,10 @@ class _Equal:
         return self.test(other)
 
 
+_DIFFERENT: Final = _Equal(lambda other: False)
+"""The copy of a value that must be formatted again to find its changes."""
+
+
 class _Shadow:
     """A deep copy of one value, with its text and the shadows of its parts."""
 
@@ -214,14 +242,23 @@ class _Shadow:
     def _update_parts(self, value: Any, path: str, above: tuple[int, ...], removed: dict[str, int]) -> None:
         kind = type(value)
         base = next((base for base in _BRACKETS if isinstance(value, base)), None)
-        if base is not None and not hasattr(kind, "_fields"):
+        is_extended = _is_extended(value)
+        if base is not None and not hasattr(kind, "_fields") and not is_extended:
             self._update_items(list(value) if base is deque else value, base, path, above, removed)
-        elif isinstance(value, Mapping):
-            self.copy, text = self._update_members(value, False, path, above, removed)
+        elif isinstance(value, Mapping) and not is_extended:
+            copies, text = self._update_members(value, False, path, above, removed)
+            keys = list(copies)  # == ignores the order, which a queue or an LRU cache depends on
+            self.copy = _Equal(lambda other: copies == other and keys == list(other))
             self.text = f"{{{text}}}"
-        elif isinstance(value, set | frozenset):
+        elif isinstance(value, set | frozenset) and not is_extended:
             texts = sorted((text_of_value(member, above) for member in value), key=lambda text: (len(text), text))
-            self.copy, self.text = frozenset(value), f"{{{', '.join(texts)}}}" if texts else "set()"
+            may_change = any(type(member).__hash__ is object.__hash__ for member in value if member is not None)
+            self.copy = _DIFFERENT if may_change else frozenset(value)
+            self.text = f"{{{', '.join(texts)}}}" if texts else "set()"
+        elif kind.__module__ == "numpy" and getattr(value, "ndim", 0):  # its repr omits the middle of a long array
+            items = value.tolist()
+            self.copy = _Equal(lambda other: type(other) is kind and other.tolist() == items)
+            self.text = f"array{text_of_value(items, above)}"
         elif (fields := _fields_of(value)) is not None:
             copies, text = self._update_members(fields, True, path, above, removed)
             self.copy = _Equal(lambda other: type(other) is kind and copies == _fields_of(other))
@@ -229,6 +266,9 @@ class _Shadow:
         else:
             text = self.text = _repr(value)
             self.copy = _Equal(lambda other: _repr(other) == text)
+        if isinstance(value, _CONTAINERS) and kind not in _CONTAINERS and not is_extended:
+            plain = self.copy  # an instance of a subclass may get its first field later
+            self.copy = _Equal(lambda other: not _is_extended(other) and plain == other)
 
     def _update_items(
         self, values: Any, base: type, path: str, above: tuple[int, ...], removed: dict[str, int]
@@ -236,7 +276,7 @@ class _Shadow:
         items = self.items
         if len(values) < len(items) and base is not tuple:
             removed[path] = len(items) - len(values)
-        kept = len(items) if base is list and items and _equal(self.copy, values[: len(items)]) else 0
+        kept = len(items) if type(values) is type(self.copy) is list and _equal(self.copy, values[: len(items)]) else 0
         del items[len(values) :]
         items += [_Shadow() for _ in range(len(values) - len(items))]
         for index in range(kept, len(values)):
@@ -297,11 +337,54 @@ def _fields_of(value: Any) -> dict[str, Any] | None:
         return fields_of(value)
     if isinstance(value, enum.Enum | type | ModuleType | int | str | float | bytes):
         return None
-    if kind.__module__.startswith(_OPAQUE) or hasattr(kind, "__get__") or hasattr(value, "__self__"):
+    if _is_opaque(kind) or hasattr(kind, "__get__") or hasattr(value, "__self__"):
         return None
-    fields = getattr(value, "__dict__", None)
-    if not hasattr(kind, "__slots__"):
+    if (fields := _own_fields(value)) is None:
+        return None
+    shared = {name: getattr(kind, name) for name in _mutable_class_attributes(kind)}
+    content = next(({"items": base(value)} for base in _CONTAINERS if isinstance(value, base)), {})
+    return content | shared | fields if content or shared else fields
+
+
+def _own_fields(value: Any) -> dict[str, Any] | None:
+    """Return the slots and the ``__dict__`` of an object, or None if it has neither."""
+    fields: dict[str, Any] | None = getattr(value, "__dict__", None)
+    if not (slots := _slots_of(type(value))):
         return fields
-    slots = [name for owner in reversed(kind.__mro__) for name in vars(owner).get("__slots__", ())]
-    own = {name: getattr(value, name) for name in slots if not name.startswith("__") and hasattr(value, name)}
-    return (own | (fields or {})) or None
+    return ({name: getattr(value, name) for name in slots if hasattr(value, name)} | (fields or {})) or None
+
+
+def _is_extended(value: Any) -> bool:
+    """Return whether a value is a container of the user's own subclass, with fields besides its items."""
+    kind = type(value)
+    return (
+        kind not in _CONTAINERS and isinstance(value, _CONTAINERS) and not _is_opaque(kind) and bool(_own_fields(value))
+    )
+
+
+def _is_opaque(kind: type) -> bool:
+    return str(kind.__module__).partition(".")[0] in _OPAQUE
+
+
+@lru_cache(maxsize=256)
+def _slots_of(kind: type) -> tuple[str, ...]:
+    """Return the names of the slots of a class and its bases. Private names are mangled."""
+    owners = [owner for owner in reversed(kind.__mro__) if "__slots__" in vars(owner)]
+    return tuple(name for owner in owners for name, slot in vars(owner).items() if type(slot) is MemberDescriptorType)
+
+
+def _class_attributes(kind: type) -> dict[str, Any]:
+    """Return the data that the user's class and its bases define, such as ``log = []``, without methods."""
+    owners = [owner for owner in reversed(kind.__mro__[:-1]) if not _is_opaque(owner)]
+    members = {name: value for owner in owners for name, value in vars(owner).items()}
+    return {
+        name: value for name, value in members.items()
+        if not name.startswith(("__", "_abc_", "_is_protocol", "_is_runtime_protocol"))
+        and not (callable(value) or hasattr(type(value), "__get__") or isinstance(value, ModuleType))
+    }  # fmt: skip
+
+
+@lru_cache(maxsize=256)
+def _mutable_class_attributes(kind: type) -> tuple[str, ...]:
+    """Return the class attributes that an instance can change in place. The others become fields when assigned."""
+    return tuple(name for name, value in _class_attributes(kind).items() if isinstance(value, _CONTAINERS))

@@ -59,15 +59,15 @@ class RecordedStep(NamedTuple):
             case 3:
                 return f"a client asks {node}: {' '.join([what[2], *map(str, unpack(what[3]))])}"
             case 4:
-                return f"{node}: what it has saved is on its disk"
+                return f"{node}: save completed"
             case 5:
                 return f"{node}: the other nodes are {', '.join(what[0])}"
             case 6:
                 return f"{node} has sent too much"
             case 8:
-                return f"{node} goes on from a copy of its state"
+                return f"{node} resumes from a checkpoint"
             case 9:
-                return f"the notes of {node} end: {what[0]}"
+                return f"the input log of {node} ends: {what[0]}"
         return f"{node}: {self.kind}"
 
 

@@ -134,7 +134,7 @@ class DebuggerPage:
         assert not any("self.acks[sender]" in line for line in self.texts(".gd-code [data-ran=true]"))
         self.act("state")
         self.click("[data-key=sender]")
-        assert self.text(".gd-says").startswith("n1 is asked: write 'late'")
+        assert self.text(".gd-says").startswith("n1: write(late) → None")
         self.click(".gd-step .gd-link", "step 37")
         self.click("[data-key='log -1']")
         assert self.step < 37
@@ -156,7 +156,7 @@ class DebuggerPage:
         self.press("g", "12", Keys.ENTER)
         assert self.step == 12
         self.press("g", "400", Keys.ENTER)
-        assert (self.step, self.text(".gd-note")) == (12, "There is no step 400; the last one is 39.")
+        assert (self.step, self.text(".gd-note")) == (12, "Step 400 does not exist; the last step is 39.")
         self.click(".gd-row[data-row='12'] .gd-words")
         assert self.step == 13
         self.click(".gd-overview")
@@ -186,13 +186,13 @@ class DebuggerPage:
         self.press(Keys.END)
         self.act("causes")
         assert self.text("[data-act=causes]") == "Causes of 39"
-        assert not any(row.startswith("n1 receives ack from n2 length: 6") for row in self.texts(".gd-words"))
+        assert "n1: acks[n2] = 6 receives ack 6 from n2" not in self.texts(".gd-words")
         self.press("c")
-        assert "n1 receives ack from n2 length: 6" in self.texts(".gd-words")
+        assert "n1: acks[n2] = 6 receives ack 6 from n2" in self.texts(".gd-words")
         self.act("type", "ack")
         assert "receives ack" not in self.text(".gd-words")
         self.act("node", "n3")
-        assert "n3 receives" not in self.text(".gd-words")
+        assert "n3" not in self.texts(".gd-lead .gd-node")
         assert [name.strip() for name in self.texts(".gd-head")] == ["", "n1", "n2"]
         self.act("zoom-out")
         self.press("-")
@@ -200,7 +200,7 @@ class DebuggerPage:
         self.act("zoom-in")
         self.press("+", Keys.ESCAPE)
         assert "receives ack" in self.text(".gd-words")
-        assert "n3 receives" in self.text(".gd-words")
+        assert "n3" in self.texts(".gd-lead .gd-node")
 
     def operate_kernel(self, downloads: Path) -> None:
         """Use the controls that need a kernel: saving, and the game that takes over the run."""
@@ -220,7 +220,7 @@ class DebuggerPage:
         self._move_in_game(lambda: self.click("[data-kind=lose]"))
         assert "loses" in self.text(".gd-says")
         self._move_in_game(lambda: self.click("[data-kind=request]", "read"))
-        assert self.text(".gd-says") == "n2 is asked: read, answers read: lost"
+        assert self.text(".gd-says") == "n2: read() → lost"
         assert self.texts(".gd-lights [data-holds=true]") == ["register", "no exception"]
         self._move_in_game(lambda: self.press("u"))
         self._move_in_game(lambda: self.act("branch-line", "1"))

@@ -153,7 +153,7 @@ def test_a_visitor_steps_through_the_counterexample(tools: ModuleType, chromium:
     assert debugger.step == 1
     for _ in range(5):
         debugger.act("next")
-    assert debugger.text(".gd-says") == "n2 is asked: read, answers read: 1"
+    assert debugger.text(".gd-says") == "n2: read() → 1"
     assert tools.errors_of(chromium) == []
     assert [url for url in tools.foreign(tools.requests_of(chromium)) if not url.startswith("file:")] == []
 

@@ -43,6 +43,33 @@ def test_every_control_works_in_a_saved_page(tools: ModuleType, chromium: Any, t
     assert tools.errors_of(chromium) == []
 
 
+class Lease:
+    def on_request(self, request: Any) -> None:
+        self.me.send("n2", {"type": "grant", "holder_of_the_lease": request.args[0], "epoch": 1})
+        request.reply()
+
+    def on_message(self, sender: str, message: Any) -> None:
+        self.holder = message["holder_of_the_lease"] if message["epoch"] > 0 and sender in self.me.peers else "nobody"
+        self.me.save(self.holder)
+        self.me.deliver(self.holder)
+
+
+def test_rows_and_code_show_the_values_at_laptop_width(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
+    with gs.simulate(Lease, 5, seed=1) as cluster:
+        cluster.ask_sync("n1", "grant", "alice")
+        cluster.sleep_sync(1)
+    chromium.set_window_size(900, 700)  # the width of an output in JupyterLab on a screen of 1366 pixels
+    chromium.get(cluster.space_time().save(tmp_path / "run.html").as_uri())
+    page = DebuggerPage(tools, chromium)
+    assert page.texts(".gd-lead")[-3:] == ["n1: grant(alice) → None", "n2: holder = alice", "n2 delivers 'alice'"]
+    assert page.texts(".gd-rest")[-2:] == ["receives grant alice 1 from n1", "persists alice"]
+    page.act("back")
+    page.act("code")
+    cut = "return [...document.querySelectorAll(arguments[0])].filter((e) => e.scrollWidth > e.clientWidth).length"
+    assert 'else "nobody"' in page.text(".gd-code")
+    assert chromium.execute_script(cut, ".gd-lead, .gd-rest, .gd-panel") == 0
+
+
 def test_a_saved_page_works_alone_and_keeps_text_as_text(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
     with gs.simulate(2, protocol=Echo, seed=1) as cluster:
         for text in (MARKUP, MARKUP, "last"):

@@ -104,7 +104,7 @@ def test_breaking_it_is_told_with_the_steps_that_are_enough(player: Player) -> N
     assert player.view["options"] == []
     diagram = player.space_time()
     assert diagram.title == "n1 and n2 both hold the lock"
-    assert diagram.rows[diagram.marked[0]].words == "may enter"
+    assert diagram.rows[diagram.marked[0]].words == "acquires the lock"
     assert {band.node for band in diagram.bands if band.look == "both"} == {"n1", "n2"}
     assert gs.replay(player.token, Turn).violation == "n1 and n2 both hold the lock"
 
@@ -216,7 +216,7 @@ def test_a_card_says_who_is_inside_and_a_node_that_starts_again_has_another_life
     act(player, 0, "message", "ok")
     assert player.view["nodes"]["n1"]["state"] == "inside"
     lives = [row.words for row in player.space_time().rows if row.event.kind == "node_started"]
-    assert lives == ["starts", "starts", "starts again (life 2)"]
+    assert lives == ["starts", "starts", "restarts (incarnation 2)"]
     act(player, 0, "request", "leave")
     assert player.view["nodes"]["n1"]["state"] == ""
 
@@ -251,7 +251,7 @@ def test_a_player_cuts_the_power_in_the_middle_of_a_save() -> None:
         'receives "vote?" from n1',
         'sends "yes" to n1',
         "n2 crashes before its state is saved",
-        "starts again (life 2)",
+        "restarts (incarnation 2)",
     ]
     assert (0, "message", "yes ← n2") in offered(player), "what it had sent before is under way"
 

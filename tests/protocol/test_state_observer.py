@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import enum
-from collections import deque
+from collections import OrderedDict, deque
 from dataclasses import dataclass
 from types import SimpleNamespace
-from typing import Any, NamedTuple
+from typing import Any, ClassVar, NamedTuple
 
+import numpy as np
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -83,3 +85,72 @@ def test_cycles_and_values_that_cannot_be_compared_or_printed_are_survived() -> 
     ring: list[Any] = [1]
     ring.append(ring)
     assert text_of_value([ring, Awkward()]) == "[[1, …], <Awkward: repr raised ValueError>]"
+
+
+class Log(list):
+    offset = 0
+
+
+class Private:
+    __slots__ = ("__count",)
+
+    def __init__(self) -> None:
+        self.__count = 0
+
+    def increment(self) -> None:
+        self.__count += 1
+
+
+class Votes:
+    count = 0
+
+
+def make_node() -> Any:
+    class Cache:
+        entries: ClassVar[dict[str, int]] = {}
+
+    class Base:
+        inherited: ClassVar[list[int]] = []
+
+    class Node(Base):
+        LIMIT = 3
+        value = 0
+        log: ClassVar[list[int]] = []
+
+        def __init__(self) -> None:
+            self.queue, self.nested = OrderedDict(a=1, b=2), [{"a": 1, "b": 2}]
+            self.clock, self.extended, self.private = np.zeros(2000, int), [Log()], Private()
+            self.votes = type("Votes", (), {"__module__": "randomized_votes"})()
+            self.members, self.cache = {Votes()}, Cache()
+
+    return Node()
+
+
+@pytest.mark.parametrize(
+    ("statement", "attribute", "part"),
+    [
+        ("node.log.append(7)", "log", "[7]"),
+        ("node.inherited.append(7)", "inherited", "[7]"),
+        ("node.value = 7", "value", "7"),
+        ("type(node).LIMIT = 7", "LIMIT", "7"),
+        ("node.queue.move_to_end('a')", "queue", "{'b': 2, 'a': 1}"),
+        ("node.nested[0]['a'] = node.nested[0].pop('a')", "nested", "[{'b': 2, 'a': 1}]"),
+        ("node.clock[1000] = 7", "clock", "0, 7, 0"),
+        ("node.extended[0].offset = 7", "extended", "Log(items=[], offset=7)"),
+        ("node.extended[0].append(7)", "extended", "[[7]]"),
+        ("node.private.increment()", "private", "count=1"),
+        ("node.votes.count = 7", "votes", "Votes(count=7)"),
+        ("next(iter(node.members)).count = 7", "members", "{Votes(count=7)}"),
+        ("node.cache.entries['a'] = 7", "cache", "Cache(entries={'a': 7})"),
+    ],
+)
+def test_every_kind_of_change_is_reported_once(statement: str, attribute: str, part: str) -> None:
+    node, tracker = make_node(), StateTracker()
+    first = tracker.observe(node, None, []).changed
+    assert (first["value"], "LIMIT" in first) == ("0", False)
+    assert tracker.observe(node, None, []).changed == {}
+    exec(statement)
+    changed = tracker.observe(node, None, []).changed
+    assert list(changed) == [attribute]
+    assert part in changed[attribute]
+    assert tracker.observe(node, None, []).changed == {}

@@ -293,9 +293,7 @@ def test_a_long_run_keeps_its_last_part(noting_on_disk: Path) -> None:
     cluster, recording = long_run(Counting, noting_on_disk)
     assert sum(len(file.packed()) for file in recording.notes) < 3 * 90_000
     again = gs.replay(recording, Counting, always=lambda apps: None)
-    assert [str(step) for step in again.steps[:1]] == ["n1 goes on from a copy of its state"] or again.steps[
-        0
-    ].time_s > 1
+    assert [str(step) for step in again.steps[:1]] == ["n1 resumes from a checkpoint"] or again.steps[0].time_s > 1
     assert again.parted is None
     assert again.cluster.attributes_sync() == recording.attributes
     assert facts_of(again.cluster.history) == facts_of(cluster.history)
@@ -309,7 +307,7 @@ def test_a_class_that_cannot_be_copied_keeps_its_first_part(noting_on_disk: Path
     _, recording = long_run(Closed, noting_on_disk)
     again = gs.replay(recording, Closed, always=lambda apps: None)
     assert again.steps[0].time_s < 1
-    assert "the notes of n" in str(again.parted)
+    assert "the input log of n" in str(again.parted)
     assert "Closed.tell holds the function" in str(again.parted)
 
 
@@ -381,7 +379,7 @@ class AlwaysSuspended(Calls):
 def test_a_long_run_with_calls_goes_on_from_a_moment_without_suspended_callbacks(noting_on_disk: Path) -> None:
     cluster, recording = long_run(Calls, noting_on_disk)
     again = gs.replay(recording, Calls, always=lambda apps: None)
-    assert "n1 goes on from a copy of its state" in map(str, again.steps)
+    assert "n1 resumes from a checkpoint" in map(str, again.steps)
     assert again.parted is None
     assert again.cluster.attributes_sync() == recording.attributes
     assert facts_of(again.cluster.history) == facts_of(cluster.history)

@@ -7,6 +7,7 @@ to build and to parse. Texts and names are stored once and referred to by index.
 - ``items``: what happened in the rows. ``ref`` is a message for :data:`SEND` and :data:`RECEIVE`, otherwise a text.
 - ``messages``: the ``sender``, receiver (``to``), ``type`` and ``text`` of each message.
 - ``lost`` and ``altered`` map a message to the reason for its loss, and to the text that arrived instead.
+- ``outcomes``: the texts that describe what a client or the application sees, with which a row begins.
 - ``bands``: (node, look, first row, last row, label) for faults and critical sections.
 - ``states``: the first portion of the nodes' state changes; see :meth:`Document.states`.
 """
@@ -28,13 +29,14 @@ from gostore.protocol.message_labels import LARGE_BYTES
 from gostore.protocol.message_labels import label_of as type_of
 from gostore.protocol.state_observer import CHARACTERS_MAX, text_of_value
 from gostore.protocol.value_text import stable_repr
-from gostore.protocol.values import unpack_foreign
+from gostore.protocol.values import short, unpack_foreign
 from gostore.recordings.recorder import MESSAGE
 from gostore.recordings.recording import RecordedStep
 from gostore.testbed.state_history import StateChange
 from gostore.trace.export import TESTBED
 from gostore.viz.spacetime.bands import DOWN, INSIDE, fault_bands
 from gostore.viz.spacetime.labels import (
+    ENTER,
     PROTOCOL,
     describe_diagram_event,
     describe_loss,
@@ -50,6 +52,11 @@ SEND, RECEIVE, TEXT, VALUE = range(4)
 """The kinds of item. A ``VALUE`` is a text that ends with a complete value, which the reader can expand."""
 
 _STATUS_KINDS: Final = frozenset({"request", "reply", "node_started", "node_failed"})
+
+_OUTCOME_KINDS: Final = frozenset({"reply", "deliver", "node_failed"})
+
+CALL_CHARACTERS_MAX: Final = 40
+"""A request with longer arguments is not merged with its reply, so that the reader can expand them."""
 
 _STORE_STATE: Final[dict[str, Callable[[Mapping[str, Any]], dict[str, Any]]]] = {
     "view": lambda data: {"epoch": data["epoch"], "online": set(data["online"])},
@@ -72,7 +79,7 @@ class Document:
     def __init__(self, title: str, nodes: Iterable[str] = ()) -> None:
         self.title = title
         self.marks: list[tuple[str, int, str]] = []
-        """The kind (``violation``, ``fact``, ``event``, ``turning`` or ``landmark``), row and label of each mark."""
+        """The kind (``violation``, ``fact``, ``event``, ``turning``, ``landmark``, ``origin``), row and label."""
         self._selection: list[int] | None = None
         self._nodes, self._texts, self._types = _Table(), _Table(), _Table()
         self._nodes.update((name, index) for index, name in enumerate(nodes))
@@ -88,6 +95,7 @@ class Document:
         self._text_of_content: dict[bytes | str, int] = {}
         self._sends: list[tuple[Event, int]] = []
         """The ``send`` event and the number of each message."""
+        self._outcomes: set[int] = set()
         self._large: dict[tuple[str, int], deque[int]] = {}
         self._changes: list[list[Any]] = []
         # The part that was added last, whose changes may still be incomplete:
@@ -176,14 +184,21 @@ class Document:
 
     def _describe(self, run: Run, row: Row, event: Event, index: int) -> None:
         words = run.words.get(id(event))
-        if words is None and event.kind == "deliver":
+        call = _answered_call(row) if words is None and event.kind in ("request", "reply") else None
+        if call is not None and event is row.events[0]:
+            return  # its reply describes it
+        if call is not None and event is call[1]:
+            self._item(TEXT, self._texts[call[0]])
+        elif words is None and event.kind == "deliver":
             self._item(VALUE, self._texts[f"delivers\n{text_of_value(event.data['value'])}"])
         elif words is None and event.kind == "request" and row.input >= 0:
             arguments = text_of_value(tuple(unpack_foreign(run.history.inputs[row.input].what[3])))
-            self._item(VALUE, self._texts[f"is asked: {event.data['name']}\n{arguments}"])
+            self._item(VALUE, self._texts[f"receives request {event.data['name']}\n{arguments}"])
         else:
             send = run.causality.cause(event) if event.kind == "drop" else None
             self._item(TEXT, self._texts[words or describe_diagram_event(event, send)])
+        if event.kind in _OUTCOME_KINDS:
+            self._outcomes.add(self._ref[-1])
         if event.kind in _STORE_STATE:
             splices = [
                 (name, 0, 0, text_of_value(value)) for name, value in _STORE_STATE[event.kind](event.data).items()
@@ -288,6 +303,11 @@ class Document:
         if (turning := run.turning_row()) is not None:
             self.marks.append(("turning", max(indexes[turning], 0), "Turning point"))
         self.marks += [("landmark", max(indexes[run.row_of(event)], 0), label) for event, label in run.landmarks]
+        arrivals = {origin.value: origin.arrival for origin in run.origins if origin.is_certain}
+        self.marks += [
+            ("origin", max(indexes[run.row_of(event)], 0), f"{short(value, 12)} arrives")
+            for value, event in arrivals.items()
+        ]
         self._selection = None if run.selection is None else sorted({indexes[run.row_of(e)] for e in run.selection})
 
     # node states
@@ -347,9 +367,24 @@ class Document:
             "items": {"what": self._what, "ref": self._ref},
             "messages": dict(zip(("sender", "to", "type", "text"), columns, strict=True)),
             "lost": self._lost, "altered": self._altered, "bands": self._bands, "marks": self.marks,
-            "selection": self._selection, "states": states, "sources": sources,
+            "selection": self._selection, "states": states, "sources": sources, "outcomes": sorted(self._outcomes),
             "sourceOf": {node: sources.index(source) for node, source in self._sources.items()}, **more,
         }  # fmt: skip
+
+
+def _answered_call(row: Row) -> tuple[str, Event] | None:
+    """For a step that answers its own request, return a text such as ``read() → 1`` and the event of the reply."""
+    request = row.events[0]
+    if request.kind != "request" or request.data["name"] in ENTER:
+        return None
+    replies = (event for event in row.events if event.kind == "reply" and event.data["ok"])
+    reply = next(
+        (one for one in replies if all(one.data[key] == request.data[key] for key in ("operation", "name"))), None
+    )
+    arguments = ", ".join(request.data["args"])
+    if reply is None or len(arguments) > CALL_CHARACTERS_MAX:
+        return None
+    return f"{request.data['name']}({arguments}) → {reply.data['value']}", reply
 
 
 def _store_type(data: Mapping[str, Any]) -> str:

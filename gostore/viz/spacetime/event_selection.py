@@ -38,13 +38,15 @@ LATE_MAX: Final = 3
 """The number of links whose most overtaken message an explanation includes."""
 
 
-def select_explanation(causality: Causality, facts: Sequence[Event], most: int) -> list[Event]:
+def select_explanation(
+    causality: Causality, facts: Sequence[Event], most: int, origins: Iterable[Event] = ()
+) -> list[Event]:
     """Select the events that explain a failed check, and return them in an order consistent with happened-before.
 
     ``facts`` are the events that the check found to contradict each other. The result holds them, the message paths
     between them and their nearest causes: about ``most`` events, or more if the facts and paths need them. A request is
     among the facts if it was not answered, so its effects are included too. So are the relevant lost messages, and
-    the late messages that the facts may depend on.
+    the late messages that the facts may depend on. ``origins``, the events that supplied the facts' values, are added.
     """
     facts = sorted(facts, key=causality.position)
     news = NovelSteps(causality)
@@ -68,6 +70,7 @@ def select_explanation(causality: Causality, facts: Sequence[Event], most: int) 
     add(_lost_between(causality, facts, list(selected.values()))[:WAY_EACH])
     add(_late_messages(causality, facts))
     add(find_nearest_causes(causality, roots, most - len(selected), news, selected))
+    add(origins)
     end_s = max(event.time_s for event in selected.values())
     sent = {event.id for event in selected.values() if event.kind == "send"}
     lost = [

@@ -53,7 +53,7 @@ def describe_diagram_event(event: Event, send: Event | None = None, arrived: str
     if event.kind == "send":
         return f"sends {_message(event)} to {data.get('to') or 'an address'}"
     if event.kind == "recv" and arrived is not None:
-        return f'receives "{arrived}" from {data.get("from")}, altered on the way'
+        return f'receives "{arrived}" from {data.get("from")}, altered in transit'
     if event.kind == "recv":
         return f"receives {_message(send or event)} from {data.get('from')}"
     if event.kind == "drop" and send is not None and send.kind == "send":
@@ -96,18 +96,19 @@ def _list(values: Sequence[Any]) -> str:
 
 
 def describe_reply_event(data: Mapping[str, Any]) -> str:
-    """Describe a node's reply to a client, given its event's data: "answers read: 3", or "may enter" for a lock."""
+    """Describe a node's reply, given its event's data: "replies to read: 3", or "acquires the lock"."""
     value = str(data["value"])
     if not data["ok"]:
-        return f"refuses {data['name']}: {value}"
+        return f"rejects {data['name']}: {value}"
     if data["name"] in ENTER:
-        return "may not enter" if value == "False" else "may enter"
-    return f"answers {data['name']}" + ("" if value == "None" else f": {value}")
+        return "fails to acquire the lock" if value == "False" else "acquires the lock"
+    return f"replies to {data['name']}" + ("" if value == "None" else f": {value}")
 
 
 _LOSSES: Final = {
-    "cut": "the link is cut", "loss": "the network drops it", "down": "{peer} is down", "fault": "a fault drops it",
-    "no such port": "{peer} is down", "buffer full": "the buffer of {peer} is full", "overflow": "a queue is full",
+    "cut": "the link is partitioned", "loss": "the network drops it", "down": "{peer} is down",
+    "fault": "a fault drops it", "no such port": "{peer} is down", "buffer full": "the buffer of {peer} is full",
+    "overflow": "a queue is full",
 }  # fmt: skip
 
 _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
@@ -116,8 +117,8 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "view": lambda d: f"sees {_list(d['online'])} online (epoch {d['epoch']})",
     "master": lambda d: f"learns that {d['member']} is the master (epoch {d['epoch']})",
     "suspect": lambda d: f"suspects {d['member']}",
-    "refute": lambda d: f"learns that {d['member']} is alive after all",
-    "node_started": lambda d: "starts" if d["incarnation"] <= 1 else f"starts again (life {d['incarnation']})",
+    "refute": lambda d: f"learns that {d['member']} is alive: the suspicion was refuted",
+    "node_started": lambda d: "starts" if d["incarnation"] <= 1 else f"restarts (incarnation {d['incarnation']})",
     "node_ready": lambda d: f"has joined the cluster (epoch {d['epoch']})",
     "node_stopping": lambda d: f"stops: {d['reason']}",
     "commit": lambda d: f"commits {_list(d['keys'])} in {d['container']} (shard {d['shard']}, index {d['index']})",
@@ -140,12 +141,12 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "repair_done": lambda d: f"has repaired {plural(d['copied'], 'replica')} ({format_bytes(d['bytes'])})",
     "policy_installed": lambda d: f"installs {d['name']} as its {d['slot']}",
     "policy_failed": lambda d: f"sees {d['name']} fail as its {d['slot']}: {d['error']}",
-    "task_failed": lambda d: f"loses its task {d['task']}: {d['error']}",
+    "task_failed": lambda d: f"has a failed task {d['task']}: {d['error']}",
     "altered": lambda d: f'has its message to {d["to"]} altered to "{d["text"]}"',
-    "request": lambda d: f"is asked: {d['name']} {', '.join(d['args'])}".rstrip(),
+    "request": lambda d: f"receives request {d['name']}" + (f"({', '.join(d['args'])})" if d["args"] else ""),
     "reply": describe_reply_event,
     "deliver": lambda d: f"delivers {d['value'] if isinstance(d['value'], str) else stable_repr(d['value'], 2_000)}",
-    "saved": lambda d: f"has saved {format_bytes(d['bytes'])}",
+    "saved": lambda d: f"persists {format_bytes(d['bytes'])}",
     "note": lambda d: f"prints {printable(d['text'])}",
     "node_failed": lambda d: f"failed in {d['callback']}: {d['error']}" + (f", line {d['line']}" if d["line"] else ""),
     "fault": fault_words,

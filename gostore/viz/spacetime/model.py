@@ -31,6 +31,7 @@ from gostore.viz.spacetime.bands import BOTH, Band, bands_of
 from gostore.viz.spacetime.event_selection import select_explanation
 from gostore.viz.spacetime.labels import PROTOCOL, describe_diagram_event
 from gostore.viz.spacetime.run import Run
+from gostore.viz.spacetime.value_origins import ValueTracer
 
 EVENTS_MAX: Final = 120
 """Default maximum number of events (rows) in a diagram; about four screens."""
@@ -40,7 +41,9 @@ NODES_MAX: Final = 16
 """Maximum number of node lines in a diagram. If there are more nodes, the most recently active ones are shown."""
 NAMES_EVERY: Final = 30
 """The node names are repeated after this many rows, so that they stay visible when a long diagram is scrolled."""
-LATE: Final = "From here on it is too late."
+TRACED_MAX: Final = 3
+"""The number of facts, counted from the last one, whose values an explanation follows back to their origins."""
+LATE: Final = "From here on, the violation is unavoidable."
 """The label of the line below the turning point."""
 WIDTH_PX: Final = 720
 WIDTH_PX_MIN: Final = 480
@@ -258,7 +261,10 @@ def _select(
         )
         shown = chosen[-events_max:]
         if node_targets and not isinstance(event, Event):
-            shown = [e for e in select_explanation(causality, node_targets, events_max) if id(e) in allowed]
+            tracer = ValueTracer(causality)
+            run.origins = [origin for fact in node_targets[-TRACED_MAX:] for origin in tracer.origins(fact)]
+            supplying = [e for origin in run.origins for e in origin.events]
+            shown = [e for e in select_explanation(causality, node_targets, events_max, supplying) if id(e) in allowed]
     is_whole = event is None and len(shown) == len(chosen)
     shown = list(({id(e): e for e in shown} | {key: e for key, e in required.items() if e.kind != "fault"}).values())
     faults = run.faults if "fault" in wanted else []
@@ -354,7 +360,7 @@ def _rows(causality: Causality, events: Sequence[Event]) -> tuple[DiagramRow, ..
 
 
 def _altered_text(causality: Causality, send: Event) -> str | None:
-    """Return the text to which a fault has altered a message, or None. Message numbers restart in every life."""
+    """Return the text to which a fault has altered a message, or None. Message numbers restart in every incarnation."""
     for event in causality.events[causality.position(send) + 1 :]:
         if event.node == send.node and event.kind == "node_started":
             break

@@ -12,6 +12,7 @@ from gostore.testbed.state_history import StateHistory
 from gostore.trace import Causality, Journal
 from gostore.viz.spacetime.bands import injected_faults
 from gostore.viz.spacetime.timeline import NO_STEP, Row, build_timeline
+from gostore.viz.spacetime.value_origins import ValueOrigin
 
 
 @dataclass(eq=False)
@@ -35,6 +36,8 @@ class Run:
     too_late: Event | int | None = None
     """The turning point: an event of its step, or the step's number."""
     landmarks: Sequence[tuple[Event, str]] = ()
+    origins: Sequence[ValueOrigin] = ()
+    """The paths by which the values of the facts have reached their nodes."""
     branch: Callable[[int], Any] | None = None
     """Returns a game that continues the run after the step with the given number."""
     analyse: Callable[[], Any] | None = None

@@ -46,8 +46,8 @@ WORDS: Final = {
     "fault": "task failed",
 }
 BANDS: Final = {
-    BOTH: "two inside",
-    INSIDE: "inside",
+    BOTH: "two hold the lock",
+    INSIDE: "holds the lock",
     DOWN: "node down",
     PAUSED: "paused",
     NETWORK: "network fault",

@@ -18,10 +18,10 @@ CELL: Final = 8
 _TRACKS: Final = {BOTH: "!", INSIDE: "I", DOWN: " ", PAUSED: ".", NETWORK: ":", DISK: ";"}
 
 KEY: Final = (
-    "  o sends   -> arrives   x is dropped   * anything else   # a fault   @ look here\n"
+    "  o sends   -> arrives   x is dropped   * local event   # fault   @ violation or marked event\n"
     "  | runs    (blank) down    . paused    : network fault    ; disk fault"
 )
-KEY_INSIDE: Final = "  I inside    ! inside while another node is"
+KEY_INSIDE: Final = "  I holds the lock    ! holds it together with another node"
 
 
 def text_diagram(diagram: SpaceTime) -> str:
@@ -47,7 +47,7 @@ def text_diagram(diagram: SpaceTime) -> str:
         step = f"{steps[index] if is_new else '':>{6 * has_steps}}"
         lines.append(f"{focus}{step}{now if now != before else '':>10}  {track}  {label}".rstrip())
         if index in dividers:
-            name = "too late" if index == diagram.too_late else ""
+            name = "turning" if index == diagram.too_late else ""
             lines.append(f"  {name:>{10 + 6 * has_steps}}  {'~' * width}  {dividers[index]}")
         before = now
     inside = any(band.look == INSIDE for band in diagram.bands)

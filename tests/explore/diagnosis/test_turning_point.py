@@ -115,8 +115,8 @@ def test_the_diagram_shows_it_and_the_result_says_it():
     diagram = found.turning_point().space_time()
     assert diagram == found.space_time()
     assert diagram.rows[diagram.too_late].words == 'sends "yes at: [2, n2]" to n2'
-    assert "From here on it is too late." in diagram.svg()
-    assert "too late  ~~~" in diagram.text()
+    assert "From here on, the violation is unavoidable." in diagram.svg()
+    assert "turning  ~~~" in diagram.text()
     assert "It was too late after step 7: n1 receives" in found._repr_html_()
 
 

@@ -56,7 +56,7 @@ def test_a_run_has_the_same_step_numbers_everywhere(both_inside: Any) -> None:
     assert marks_of(point.space_time().debugger()) == expected
     assert marks_of(player) == expected
     assert len(player.steps) == expected["violation"] == 12
-    assert f"Step {point.step}. From here on it is too late." in point.space_time().svg()
+    assert f"Step {point.step}. From here on, the violation is unavoidable." in point.space_time().svg()
     assert re.search(rf"^ +{point.step} .*{point.node} ", point.space_time().text(), re.MULTILINE)
 
 
@@ -74,7 +74,7 @@ def test_a_finished_save_is_not_a_timer(both_inside: Any) -> None:
     with_logs = both_inside.events.play()
     without_logs = space_time(list(both_inside.events)).whole_run()
     assert [frame["kind"] for frame in with_logs.frames] == [row.kind for row in without_logs.rows]
-    assert 'n2 has saved 7 B, sends "yes" to n1' in [frame["words"] for frame in with_logs.frames]
+    assert 'n2 persists 7 B, sends "yes" to n1' in [frame["words"] for frame in with_logs.frames]
     assert not any("timer" in frame["words"] for frame in with_logs.frames)
 
 
@@ -115,7 +115,7 @@ def test_an_altered_message_shows_what_arrived_in_the_run_its_replay_and_its_gam
     again = gs.replay(cluster.recording_sync(), Copies, check="register")
     diagrams = [gs.check(cluster, "register").space_time(), again.space_time()]
     for diagram in diagrams:
-        assert f'n2 receives "{arrived}" from n1, altered on the way' in diagram.text()
+        assert f'n2 receives "{arrived}" from n1, altered in transit' in diagram.text()
     player = gs.play(Copies, run=cluster, check="register")
     assert player.view["wrong"]
     for widget in (*(diagram.debugger() for diagram in diagrams), player):
@@ -132,7 +132,7 @@ def test_a_large_message_is_complete_even_if_it_is_lost() -> None:
     assert [change[-1] for change in document["states"]["changes"] if len(change) > 7] == [
         [(0, str(list(range(1000))))]
     ]
-    assert document["texts"][document["lost"][0]] == "the link is cut"
+    assert document["texts"][document["lost"][0]] == "the link is partitioned"
 
 
 def test_a_lab_shows_the_late_message_and_what_it_removes_from_the_sandbox() -> None:

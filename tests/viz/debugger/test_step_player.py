@@ -47,7 +47,10 @@ def steps() -> Steps:
 def test_each_step_has_its_message_and_what_it_changed(steps: Steps) -> None:
     told = [(frame["words"], frame["nodes"]) for frame in steps.frames if frame["kind"] != "node_started"]
     assert told == [
-        ('n1 is asked: add 1, sends "add 5" to n2, answers add: done', {"n1": {"attributes": [["heard", "[0]"]]}}),
+        (
+            'n1 receives request add(1), sends "add 5" to n2, replies to add: done',
+            {"n1": {"attributes": [["heard", "[0]"]]}},
+        ),
         ('n2 receives "add 5" from n1', {"n2": {"attributes": [["heard", "[5]"]]}}),
         ("n2: a timer expires", {"n2": {"attributes": [["heard", "[]"]]}}),
         ("n1 is killed", {"n1": {"state": "down"}}),

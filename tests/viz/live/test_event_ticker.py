@@ -48,9 +48,9 @@ def test_a_users_node_is_told_of_in_sentences(feed: ModuleType) -> None:
     ]
     assert told == [
         "n1 receives request add('milk', 2)",
-        "n1 refuses add: full",
-        "n1 may enter",
-        "n1 answers leave",
+        "n1 rejects add: full",
+        "n1 acquires the lock",
+        "n1 replies to leave",
         "n1 failed in on_timer: KeyError: 'n2', line 4",
     ]
 

@@ -234,7 +234,7 @@ def test_what_happened_just_before_the_end_is_told(cluster: Cluster, feed: Modul
     assert watch.messages == []
     cluster.found = feed.snapshot(5, running=False, time_s=150.0)
     view._snapshots.nudge()
-    watch.until(lambda: [line["text"] for m in watch.messages for line in m["lines"]] == ["n1 may enter"])
+    watch.until(lambda: [line["text"] for m in watch.messages for line in m["lines"]] == ["n1 acquires the lock"])
     view.close()
 
 

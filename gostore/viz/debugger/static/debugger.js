@@ -51,9 +51,9 @@ class Debugger {
     this.root.append(
       make("div", { class: "gd-bar" }, this.title,
         button("analyse", "Find the turning point", "Find the step after which the violation was unavoidable", () => this.request({ type: "analyse" }, "Looking for the turning point …")),
-        button("take-over", "Take over from here", "Be the network from this step on (O)", () => this.request({ type: "branch", step: this.trace.stepAt(this.cursor) }, "Starting the game …")),
-        button("search-failure", "Show me how it breaks", "Search the orders of steps for a short failure", () => this.request({ type: "search" }, "Searching …")),
-        button("again", "Start again", "Forget all branches", () => this.request({ type: "again" })),
+        button("take-over", "Take over from here", "Choose the messages, timeouts and crashes yourself from this step on (O)", () => this.request({ type: "branch", step: this.trace.stepAt(this.cursor) }, "Starting the game …")),
+        button("search-failure", "Find a counterexample", "Search the interleavings for a short violation", () => this.request({ type: "search" }, "Searching …")),
+        button("again", "Restart", "Discard all branches", () => this.request({ type: "again" })),
         button("return", "Back to the run", "Leave the game", () => this.request({ type: "return" })),
         button("save", "Save", "Save as one HTML file that works without the notebook", () => ((this.isSaving = true), this.say("Writing the page …"), this.model.send({ type: "save" }))),
         button("full", "Full screen", "Use the whole screen (F)", () => (document.fullscreenElement ? document.exitFullscreen() : this.root.requestFullscreen())),
@@ -212,7 +212,7 @@ class Debugger {
     const wanted = Number(text.replace(/[, ]/g, ""));
     const row = text.trim() && Number.isInteger(wanted) && wanted >= 0 ? step.findIndex((number) => number >= wanted) : -1;
     if (row >= 0) return this.go(row);
-    this.say(`There is no step ${text}; the last one is ${this.trace.stepAt(step.length - 1)}.`);
+    this.say(`Step ${text} does not exist; the last step is ${this.trace.stepAt(step.length - 1)}.`);
     this.draw();
   }
 
@@ -283,7 +283,11 @@ class Debugger {
   }
 
   sentenceOf(row) {
-    return this.trace.sentence(row).map(([text, look, type]) => (look === "type" ? this.typeLabel(type) : make("span", look ? { class: `gd-${look}` } : {}, text.slice(0, 500))));
+    return this.elementsOf(this.trace.sentence(row));
+  }
+
+  elementsOf(parts) {
+    return parts.map(([text, look, type]) => (look === "type" ? this.typeLabel(type) : make("span", look ? { class: `gd-${look}` } : {}, text.slice(0, 500))));
   }
 
   // Draw everything, after a change of the run, the filters, the theme or the size.
@@ -319,7 +323,7 @@ class Debugger {
       const chip = this.button("mark", kind === "landmark" ? `Step ${trace.stepAt(row)}: ${label}` : `${label} ${trace.stepAt(row)}`, (kind === "turning" && trace.turning) || `Go to step ${trace.stepAt(row)}`, () => this.go(row));
       chip.dataset.kind = kind;
       return chip;
-    }).filter((chip) => chip.dataset.kind !== "fact");
+    }).filter((chip) => !["fact", "origin"].includes(chip.dataset.kind));
     const count = (remark) => [...trace.remarks.values()].filter((other) => other === remark).length;
     const clues = [
       [count("late"), "late", "receives late", "Messages that a later one of the same sender has overtaken"],

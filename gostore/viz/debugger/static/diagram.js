@@ -1,6 +1,8 @@
 // The space-time diagram and the overview strip. Only the rows in sight are drawn, so a long run costs no more.
 
 const ROW_HEIGHTS = [22, 16, 8, 4, 2, 1]; // the levels of zoom, in pixels
+const TWO_LINES_HEIGHT = 32;
+const ONE_LINE_WIDTH = 1000; // in a narrower diagram, a label takes two lines
 const LABELLED_HEIGHT = 16;
 const NAMES_HEIGHT = 22;
 const BAND_OPACITY = { down: 0.3, paused: 0.2, network: 0.1, disk: 0.1, inside: 0.4 };
@@ -33,7 +35,12 @@ class Diagram {
   }
 
   get rowHeight() {
-    return ROW_HEIGHTS[this.zoom];
+    return this.hasTwoLines ? TWO_LINES_HEIGHT : ROW_HEIGHTS[this.zoom];
+  }
+
+  // A game has too little height for labels of two lines.
+  get hasTwoLines() {
+    return this.zoom === 0 && this.width < ONE_LINE_WIDTH && !this.app.trace.game;
   }
 
   // Return the first and the last place (index among the rows that pass the filters) in sight.
@@ -50,6 +57,7 @@ class Diagram {
 
   // Scroll so that the cursor is in sight, and draw.
   follow() {
+    this.width = this.element.clientWidth;
     const { element, rowHeight, app } = this;
     this.extent.style.height = `${NAMES_HEIGHT + app.shown.length * rowHeight + 6}px`;
     const room = element.clientHeight - NAMES_HEIGHT;
@@ -67,9 +75,9 @@ class Diagram {
     this.drawnTop = element.scrollTop;
     const isLabelled = rowHeight >= LABELLED_HEIGHT;
     const lanes = trace.lanes.filter((node) => !app.hiddenNodes.has(node));
-    const hasTime = isLabelled && trace.clock === "seconds" && width > 560;
+    const hasTime = isLabelled && trace.clock === "seconds" && width > 700;
     const left = 16 + 7 * String(trace.stepAt(trace.length - 1)).length + (hasTime ? 58 : 0);
-    const pitch = Math.min(isLabelled ? 52 : 160, ((width - left) * (isLabelled ? 0.34 : 0.98)) / Math.max(lanes.length, 1));
+    const pitch = Math.min(isLabelled ? 52 : 160, ((width - left) * (isLabelled ? 0.28 : 0.98)) / Math.max(lanes.length, 1));
     this.x = new Map(lanes.map((node, lane) => [node, left + pitch * (lane + 0.5)]));
     this.y = (row) => NAMES_HEIGHT + (app.places[row] + 0.5) * rowHeight - this.drawnTop;
     [this.pitch, this.left, this.right] = [pitch, left, left + pitch * lanes.length];
@@ -90,14 +98,14 @@ class Diagram {
     const { trace } = app;
     const step = trace.rows.step[row];
     const marks = trace.marks.filter((mark) => mark[1] === row);
-    const message = trace.received[row];
-    const fields = message < 0 ? "" : fieldsOf(trace.textOf(message, true), trace.types[trace.messages.type[message]]);
-    const element = make("div", { class: "gd-row", "data-row": row, style: `top: ${this.y(row) - this.rowHeight / 2}px; line-height: ${this.rowHeight}px` });
+    const [lead, rest] = trace.label(row).map((parts) => app.elementsOf(parts));
+    const element = make("div", { class: "gd-row", "data-row": row, style: `top: ${this.y(row) - this.rowHeight / 2}px; height: ${this.rowHeight}px` });
     const flags = marks.map(([kind, , label]) => make("span", { class: "gd-flag", "data-kind": kind }, label));
     element.append(
       make("span", { class: "gd-number", style: `width: ${this.left - (hasTime ? 66 : 8)}px` }, step < 0 || step === trace.rows.step[row - 1] ? "" : String(step)),
       hasTime ? make("span", { class: "gd-time" }, trace.rows.time[row].toFixed(trace.rows.time[row] < 100 ? 4 : 2)) : "",
-      make("span", { class: "gd-words", style: `margin-left: ${this.right - this.left + 12}px` }, ...flags, ...app.sentenceOf(row), " ", fields && make("code", {}, fields)),
+      make("span", { class: "gd-words", "data-lines": this.hasTwoLines ? 2 : 1, style: `margin-left: ${this.right - this.left + 8}px` },
+        make("span", { class: "gd-lead" }, ...flags, ...lead), " ", make("span", { class: "gd-rest" }, ...rest)),
     );
     element.title = element.lastChild.textContent.slice(0, 400);
     Object.assign(element.dataset, { current: this.isCurrent(row), found: app.isFound(row), mark: marks[0]?.[0] ?? "", ahead: Boolean(trace.game) && row > app.cursor });
@@ -202,7 +210,7 @@ class Diagram {
       context.fill();
     }
     for (const [kind, row] of trace.marks) {
-      if (places[row] < 0 || kind === "fact" || kind === "event") continue;
+      if (places[row] < 0 || ["fact", "event", "origin"].includes(kind)) continue;
       const y = this.y(row) + rowHeight / 2;
       context.setLineDash(kind === "violation" ? [] : [5, 3]);
       this.line(kind === "violation" ? colors.bad : colors.turning, 1.5, 0, y, width, y);
@@ -262,7 +270,7 @@ class Overview {
     context.globalAlpha = 1;
     for (const [kind, row] of trace.marks) {
       const x = Math.min(Math.max((row + 0.5) * wide, 5), width - 5);
-      context.fillStyle = kind === "turning" || kind === "landmark" ? colors.turning : colors.bad;
+      context.fillStyle = kind === "turning" || kind === "landmark" ? colors.turning : kind === "origin" ? colors.accent : colors.bad;
       context.fill(new Path2D(`M${x - 5} 0h10l-5 8z`));
     }
   }

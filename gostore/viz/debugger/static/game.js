@@ -36,7 +36,7 @@ class Moves {
     this.drawBranches();
     const notice = (text, look = "gd-notice") => this.options.replaceChildren(make("p", { class: look, role: "status" }, text));
     if (isCurrent && game.wrong) notice(`${game.wrong}. ${game.says.match(/You broke it in .*/)?.[0] ?? ""}`, "gd-wrong");
-    else if (trace.offline) notice("This is a saved page. Playing on needs the notebook.");
+    else if (trace.offline) notice("This is a saved page. Continuing the game needs the notebook.");
     else if (position < 0) notice("This step was recorded before the game begins.");
     else if (isCurrent) this.drawOptions();
     if (hadFocus && !hadFocus.isConnected) (this.options.querySelector(`[data-node="${column}"] button:enabled`) ?? this.options.querySelector("button:enabled") ?? this.app.root).focus({ preventScroll: true });

@@ -3,6 +3,10 @@
 
 const [SEND, RECEIVE, TEXT, VALUE] = [0, 1, 2, 3];
 const CHECKPOINT_EVERY = 64; // changes of a node between two complete copies of its state
+const LABEL_CHANGES = 4; // new values in the label of a row
+const COMPARED_CHARACTERS = 20000; // a label names a longer attribute without finding the part that has changed
+
+const joined = (clauses) => clauses.flatMap((clause, index) => (index ? [[", "], ...clause] : clause));
 
 async function unpack(text) {
   const binary = atob(text);
@@ -40,6 +44,7 @@ function applySplices(attributes, splices) {
 class Trace {
   constructor(data) {
     Object.assign(this, data);
+    this.outcomes = new Set(data.outcomes);
     const { node, first } = this.rows;
     this.length = node.length;
     this.rows.time = this.rows.time.map((microseconds) => microseconds / 1e6);
@@ -158,32 +163,81 @@ class Trace {
   // Return the label of a node's most severe condition after `row`, such as "down", or "".
   statusOf(node, row) {
     const looks = this.bands.filter(([of, , first, last]) => of === node && first <= row && row < last).map((band) => band[1]);
-    return ["down", "paused", "inside"].find((look) => looks.includes(look)) ?? "";
+    return ["down", "paused", "inside"].find((look) => looks.includes(look))?.replace("inside", "has lock") ?? "";
   }
 
-  // Return a row's sentence as parts: [text], [text, style] or [text, "type", index of the message type].
-  sentence(row) {
+  // Return the clauses of a row: what triggers it, the outcomes that clients see, and what it sends. A clause is a list
+  // of parts: [text], [text, style] or [text, "type", index of the message type]. `withFields` adds messages' values.
+  clauses(row, withFields = false) {
     const { texts, types, messages } = this;
-    const node = this.rows.node[row];
-    const change = this.changeIn.get(row);
-    const clauses = [];
-    if (texts[this.rows.kind[row]] === "timer") clauses.push([[`timer ${change?.timer ? `${change.timer} ` : ""}expires`]]);
-    const sent = new Map();
+    const [node, kind, change] = [this.rows.node[row], texts[this.rows.kind[row]], this.changeIn.get(row)];
+    const [inputs, outcomes, sent] = [[], [], new Map()];
+    const label = (message, asArrived) => {
+      const type = messages.type[message];
+      const values = withFields ? valuesOf(this.textOf(message, asArrived), types[type]) : "";
+      return [[types[type], "type", type], ...(values ? [[` ${values}`, "values"]] : [])];
+    };
+    if (kind === "timer") inputs.push([[`timer ${change?.timer ? `${change.timer} ` : ""}expires`]]);
     for (const [what, ref] of this.itemsOf(row)) {
-      const type = messages.type[ref];
-      if (what === SEND) (sent.get(type) ?? sent.set(type, new Set()).get(type)).add(texts[messages.to[ref]]);
-      else if (what === TEXT) clauses.push([[texts[ref], /^(failed|loses|stops)/.test(texts[ref]) || node < 0 ? "bad" : ""]]);
-      else if (what === VALUE) clauses.push([[texts[ref].replace(/\n\((.*?),?\)$/s, " $1").replace("\n", " ").trimEnd()]]);
+      const list = this.outcomes.has(ref) ? outcomes : inputs;
+      if (what === SEND) {
+        const key = withFields ? `${messages.type[ref]} ${messages.text[ref]}` : messages.type[ref];
+        (sent.get(key) ?? sent.set(key, [ref, new Set()]).get(key))[1].add(texts[messages.to[ref]]);
+      } else if (what === TEXT && kind === "saved" && change?.timer && !inputs.length) list.push([["persists "], [brief(change.timer), "values"]]);
+      else if (what === TEXT) list.push([[texts[ref], /^(failed|loses|stops)/.test(texts[ref]) || node < 0 ? "bad" : ""]]);
+      else if (what === VALUE) list.push([[texts[ref].replace(/(?<=^receives.*)\n\((.*?),?\)$/s, (_, values) => values && `(${values})`).replace("\n", " ")]]);
       else {
         const remark = this.remarks.has(row) ? [[this.remarks.get(row), "badge"], [" "]] : [];
-        clauses.push([["receives "], ...remark, [types[type], "type", type], [` from ${this.nodes[messages.sender[ref]]}`]]);
+        inputs.push([["receives "], ...remark, ...label(ref, true), [` from ${this.nodes[messages.sender[ref]]}`]]);
       }
     }
-    const removals = Object.entries(change?.removed ?? {}).map(([path, count]) => [[`removes ${count} from ${path}`, "bad"]]);
-    clauses.splice(1, 0, ...removals);
-    for (const [type, receivers] of sent) clauses.push([["sends "], [types[type], "type", type], [` to ${[...receivers].join(" ")}`]]);
-    const parts = clauses.flatMap((clause, index) => (index ? [[", "], ...clause] : clause));
-    return node < 0 ? parts : [[this.nodes[node], "node"], [texts[this.rows.kind[row]] === "timer" ? ": " : " "], ...parts];
+    const receivers = (names) => (withFields && names.size > 2 && names.size >= this.nodes.length - 1 && !(names.size < this.nodes.length && names.has(this.nodes[node])) ? "all" : [...names].join(" "));
+    const sends = [...sent.values()].map(([message, names]) => [["sends "], ...label(message, false), [` to ${receivers(names)}`]]);
+    const removals = Object.entries(change?.removed ?? {}).map(([path, count]) => [[`removes ${count} from ${path}`]]);
+    return { inputs, outcomes, removals, sends };
+  }
+
+  // Return the parts of these clauses as a sentence, with the row's node as its subject.
+  withSubject(row, clauses) {
+    const node = this.rows.node[row];
+    const hasVerb = /^[a-z]+(s|ed)\b(?![(.[]| =)/.test(clauses[0]?.[0][0] ?? "");
+    return node < 0 ? joined(clauses) : [[this.nodes[node], "node"], [hasVerb ? " " : ": "], ...joined(clauses)];
+  }
+
+  // Return a row's sentence, in the order in which things happened.
+  sentence(row) {
+    const { inputs, outcomes, removals, sends } = this.clauses(row);
+    return this.withSubject(row, [...inputs, ...removals, ...outcomes, ...sends]);
+  }
+
+  // Return a row's label as [lead, rest]. The lead has what matters most: outcomes, else new values, else messages.
+  label(row) {
+    const { inputs, outcomes, sends } = this.clauses(row, true);
+    const values = outcomes.length ? [] : this.newValues(row);
+    const kind = this.texts[this.rows.kind[row]];
+    if (outcomes.length) return [this.withSubject(row, outcomes), joined([...inputs, ...sends])];
+    if (values.length && kind !== "request") return [this.withSubject(row, values), joined([...inputs, ...sends])];
+    if (kind === "saved" && sends.length) return [this.withSubject(row, sends), joined(inputs)];
+    return [this.withSubject(row, inputs.length ? inputs : sends), joined([...values, ...(inputs.length ? sends : [])])];
+  }
+
+  // Return a clause for each part of the state that a row changes. Texts come first, as they are usually the payload.
+  newValues(row) {
+    const node = this.rows.node[row];
+    const names = (this.changeIn.get(row)?.splices ?? []).map(([name]) => name).filter((name) => !name.startsWith("me."));
+    if (!names.length || this.isStart(row)) return [];
+    const [before, after] = [this.stateAfter(node, row - 1), this.stateAfter(node, row)];
+    const changes = names.flatMap((name) => {
+      const [old, now] = [before.get(name), after.get(name)];
+      return Math.max(old?.length ?? 0, now?.length ?? 0) > COMPARED_CHARACTERS ? [[name, "", "…"]] : differences(name, old, now, LABEL_CHANGES);
+    });
+    const rank = ([, , now]) => (now === undefined ? 3 : /^['"]/.test(now) ? 0 : /^(None|set\(\)|\{\}|\[\]|<.*)$/.test(now) ? 4 : now.includes("'") ? 1 : 2);
+    changes.sort((one, other) => rank(one) - rank(other));
+    return changes.slice(0, LABEL_CHANGES).map(([path, old, now]) => {
+      if (now === undefined) return [["removes "], [brief(old, 40), "values"], [` from ${path.replace(/\[[^\]]*\]$/, "")}`]];
+      const isMember = old === undefined && /^\{|^set/.test(before.get(path) ?? "");
+      return isMember ? [["adds "], [brief(now, 40), "values"], [` to ${path}`]] : [[`${path} = `], [brief(now, 40), "values"]];
+    });
   }
 
   // Return the text of a message as it was sent or, with `asArrived`, as a fault has altered it.

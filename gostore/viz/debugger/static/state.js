@@ -66,7 +66,7 @@ class Inspector {
     const { trace } = app;
     const [first, last] = this.rows;
     const parts = trace.marks.filter(([, row]) => first <= row && row <= last).map(([kind, , label]) => {
-      const why = label === "Violation" ? (trace.violation ?? trace.title) : kind === "turning" ? trace.turning || "after this step, no order of messages avoids the violation" : "";
+      const why = label === "Violation" ? (trace.violation ?? trace.title) : kind === "turning" ? trace.turning || "after this step, every interleaving violates the property" : "";
       return make("p", { class: "gd-banner", "data-kind": kind }, make("b", {}, label), why && `: ${why}`);
     });
     for (let row = first; row <= Math.min(last, first + 40); row++) {
@@ -253,12 +253,14 @@ class Inspector {
     const notice = (text) => make("p", { class: "gd-notice" }, text);
     if (!source || !ran.size) {
       const isSave = trace.texts[trace.rows.kind[row]] === "saved";
-      return this.body.replaceChildren(notice(isSave ? "A finished save runs no code. It releases what the node's earlier steps have sent since me.save." : "No lines are known for this step."));
+      return this.body.replaceChildren(notice(isSave ? "The completion of a save runs no code. It releases what the node's earlier steps have sent since me.save." : "No lines are known for this step."));
     }
     const name = this.traced?.name;
     const lines = source.lines.map((text, index) => {
       const marks = { "data-ran": ran.has(index + 1), "data-uses": ran.has(index + 1) && usesAttribute(text, name) };
-      return make("div", marks, make("span", {}, String(source.numbers[index] || "")), text);
+      const indent = text.length - text.trimStart().length; // halved, and kept by the wrapped part of a long line
+      const code = make("div", { style: `padding-left: ${indent / 2 + 2}ch` }, text.trimStart());
+      return make("div", marks, make("span", {}, `${source.numbers[index] || ""} `), code);
     });
     const uses = lines.filter((line) => line.dataset.uses === "true");
     const code = make("div", { class: "gd-code" }, ...lines);

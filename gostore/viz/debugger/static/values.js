@@ -41,14 +41,22 @@ function brief(text, characters = 160) {
   return plain.length > characters || text.length > 2 * characters ? `${plain.slice(0, characters - 1)}…` : plain;
 }
 
+const isTypeField = ([key, value], index, type) => brief(value) === type && (key === "'type'" || index === 0);
+
 // Return a message's fields on one line, without its type.
 function fieldsOf(text, type) {
   const parts = partsOf(text.length > 2000 ? `${text.slice(0, 2000)}…` : text);
   if (!parts) return brief(text) === type ? "" : brief(text);
-  const isType = ([key, value], index) => brief(value) === type && (key === "'type'" || index === 0);
   const hasNames = parts.kind === "dict" || parts.kind === "object";
-  const fields = parts.items.filter((item, index) => !isType(item, index));
+  const fields = parts.items.filter((item, index) => !isTypeField(item, index, type));
   return brief(fields.map(([key, value]) => (hasNames ? `${key}: ${value}` : value)).join(", "));
+}
+
+// Return only the values of a message's fields, for a place without room for their names.
+function valuesOf(text, type) {
+  const parts = partsOf(text.length > 2000 ? `${text.slice(0, 2000)}…` : text);
+  if (!parts) return fieldsOf(text, type);
+  return brief(parts.items.filter((item, index) => !isTypeField(item, index, type)).map(([, value]) => value).join(" "), 60);
 }
 
 // Return an element that shows `heading` and a preview, and opens into the complete value.
