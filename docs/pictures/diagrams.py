@@ -29,6 +29,7 @@ PURPOSES: Final = {
     "explore": "model checker", "play": "game", "workloads": "Maelstrom", "viz": "live view, diagrams, debugger",
     "launch": "real processes", "sim": "deterministic simulation", "testbed": "one interface to every cluster",
     "check": "consistency checkers", "client": "files and objects", "faults": "fault injection",
+    "replay": "record and replay",
     "trace": "event journal", "node": "composes a node", "services": "membership, database, file system",
     "consensus": "Raft", "comm": "RPC", "cluster": "ring, views", "storage": "log, chunks",
     "env": "clock, randomness, disk", "config": "settings", "usercode": "loads users' classes",

@@ -190,12 +190,14 @@ def _zoom_with_the_wheel(page: DebuggerPage) -> None:
         return int(page.driver.execute_script("return document.querySelector('.gd-row').offsetHeight"))
 
     page.act("first")
-    for pixels, height in ((100, 16), (-100, 22)):
+    full = row_height()
+    assert full in (22, 32)  # one or two lines, depending on the width
+    for pixels, height in ((100, 16), (-100, full)):
         page.turn_wheel(pixels, control=True)
         page.wait(f"rows of {height} pixels", lambda height=height: row_height() == height)
     page.turn_wheel(100, control=False)
     page.wait("the diagram to scroll", lambda: page.element(".gd-diagram").get_property("scrollTop"))
-    assert row_height() == 22
+    assert row_height() == full
 
 
 GAME = """
