@@ -1,0 +1,317 @@
+"""Runs, in simulation, each claim that a notebook's solutions make about what a cluster does.
+
+The classes and functions come from the notebook itself, and the exercise's change is made in their text.
+"""
+
+import ast
+import asyncio
+import functools
+import importlib
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+import gostore as gs
+from gostore.client.objects import DbHandle
+from gostore.experiments.lessons import find, run_scenario
+from gostore.experiments.simulation import run_seed
+from gostore.faults import Step
+
+NOTEBOOKS = Path(__file__).parents[1] / "notebooks"
+DEFINITIONS = (ast.Import, ast.ImportFrom, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
+SPLIT = [Step(1.0, 5.5, "partition", {"group": ["n1"]})]
+PATHS = [f"/folder{number}/file" for number in range(12)]
+
+
+def cells(number, kind):
+    book = json.loads(next(NOTEBOOKS.glob(f"{number}_*.ipynb")).read_text(encoding="utf-8"))
+    return ["".join(cell["source"]) for cell in book["cells"] if cell["cell_type"] == kind]
+
+
+def solutions(number):
+    return "\n".join(text.partition("<summary>Solution")[2] for text in cells(number, "markdown")).strip()
+
+
+def in_event_loop(test):
+    @functools.wraps(test)
+    def run(notebook):
+        asyncio.run(test(notebook))
+
+    return run
+
+
+@pytest.fixture
+def notebook(tmp_path, monkeypatch):
+    """Return a function that imports a notebook's definitions and constants, after replacing texts in them."""
+    monkeypatch.syspath_prepend(tmp_path)
+
+    def load(number, *changes):
+        statements = [statement for cell in cells(number, "code") for statement in ast.parse(cell).body]
+        text = "\n".join(
+            ast.unparse(one)
+            for one in statements
+            if isinstance(one, DEFINITIONS) or re.match(r"[A-Z]+ = ", ast.unparse(one))
+        )
+        for old, new in changes:
+            assert old in text
+            text = text.replace(old, new)
+        name = f"notebook_{tmp_path.name}"
+        (tmp_path / f"{name}.py").write_text(text, encoding="utf-8")
+        return importlib.import_module(name)
+
+    return load
+
+
+def test_every_notebook_with_solutions_has_tests_here():
+    solved = {file.name[:2] for file in NOTEBOOKS.glob("*.ipynb") if solutions(file.name[:2])}
+    assert solved == {name[5:7] for name in globals() if re.match(r"test_\d\d_", name)}
+
+
+@pytest.fixture
+def store():
+    with gs.simulate(5, seed=1) as cluster:
+        for number, path in enumerate(PATHS):
+            cluster.fs.write_sync(path, bytes([number]) * 70_000)
+        cluster.wait_settled_sync()
+        yield cluster
+
+
+def succeeds(cluster, node, function, path, **arguments):
+    try:
+        cluster.call_sync(node, "fs", function, path, timeout_s=1, **arguments)
+    except gs.GoStoreError:
+        return False
+    return True
+
+
+def test_01_two_dead_nodes_lose_no_file_but_make_some_unavailable(store):
+    holders = [set(store.fs.stat_sync(path)["place"]["chunks"][0]["held"]) for path in PATHS]
+    assert {len(nodes) for nodes in holders} == {3}
+    for node in ("n2", "n3"):
+        store.faults.kill_sync(node)
+    store.sleep_sync(5)
+    assert not all(succeeds(store, "n1", "header", path) for path in PATHS)
+    store.faults.restart_sync("n2")
+    store.sleep_sync(5)
+    assert [store.fs.read_sync(path, via="n1")[0] for path in PATHS] == list(range(len(PATHS)))
+
+
+def test_01_three_dead_nodes_stop_the_membership(store):
+    epoch = store.snapshot_sync()["epoch"]
+    for node in ("n1", "n2", "n3"):
+        store.faults.kill_sync(node)
+    store.sleep_sync(15)
+    assert store.snapshot_sync()["epoch"] == epoch
+
+
+def test_01_each_shard_has_its_own_majority_in_a_partition(store):
+    before = store.snapshot_sync()
+    held = {node["name"]: set(node["shards_held"]) for node in before["nodes"]}
+    assert held["n4"] & held["n5"]
+    store.faults.partition_sync(["n1", "n2", "n3"], ["n4", "n5"])
+    store.sleep_sync(15)
+    assert {succeeds(store, "n1", "write", f"{path}.new", data=b"new") for path in PATHS} == {True, False}
+    after = store.snapshot_sync()
+    assert after["epoch"] > before["epoch"]
+    assert after["master"] in ("n1", "n2", "n3")
+
+
+def test_02_a_write_waits_only_for_a_majority_of_its_shard():
+    with gs.simulate(3, seed=7, db={"shards": 1}) as cluster:
+        cluster.fs.write_sync("/notes/hello.txt", b"hello")
+        nodes = sorted(cluster.snapshot_sync()["nodes"], key=lambda node: not node["shards"])
+        leader, *followers = (node["name"] for node in nodes)
+        for follower, is_majority in zip(followers, (True, False), strict=True):
+            cluster.faults.pause_sync(follower)
+            assert succeeds(cluster, leader, "write", "/notes/again.txt", data=b"again") == is_majority
+
+
+def test_02_a_client_that_drops_rare_values_is_not_caught(monkeypatch):
+    honest = DbHandle.set
+
+    async def forgetful(self, container, key, value, *path):
+        if container == "registers" and isinstance(value, int) and value % 1000 == 999:
+            return 1
+        return await honest(self, container, key, value, *path)
+
+    monkeypatch.setattr(DbHandle, "set", forgetful)
+    assert not run_seed(2, seconds=4, profile="none").violations
+
+
+def test_03_reading_one_and_writing_all_is_not_linearizable():
+    assert find(SPLIT, first=2, seeds=10, say=print, replication="quorum", read_quorum=1, write_quorum=3)
+
+
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (2, 3))])
+def test_03_majority_quorums_have_no_stale_read_in_these_partitions(seed):
+    assert not run_scenario(seed, SPLIT, db={"replication": "quorum"}).drawable
+
+
+def test_03_a_stale_read_needs_a_partition_that_outlasts_the_choice_of_a_new_primary():
+    lesson = find(SPLIT, seeds=10, say=print, replication="primary_backup")
+    write = next(operation for operation in lesson.guilty if operation.kind == "write" and operation.process != "n1")
+    short = [Step(1.0, 1.2, "partition", {"group": ["n1"]})]
+    assert write.returned_s > 1.2
+    assert not run_scenario(lesson.seed, short, db={"replication": "primary_backup"}).is_violated
+
+
+class LeaseHolder:
+    """The holder of a lease of 10 s, which it gives up after 8 s by its own clock."""
+
+    def on_start(self):
+        self.until = self.me.now() + 8
+
+    def on_request(self, request):
+        return self.me.now() < self.until
+
+
+@pytest.mark.parametrize(("offset_s", "drift", "overstays"), [(0, 0, False), (-30, 0, True), (0, -0.3, True)])
+def test_03_a_lease_breaks_if_its_holders_clock_is_slow_or_set_back(offset_s, drift, overstays):
+    with gs.simulate(1, protocol=LeaseHolder) as cluster:
+        cluster.faults.skew_sync("n1", offset_s, drift=drift)
+        cluster.sleep_sync(10)
+        assert cluster.ask_sync("n1", "holds") == overstays
+
+
+def test_06_the_given_histories_are_linearizable_until_a_bar_moves():
+    first, second = map(ast.literal_eval, re.findall(r"`(\[.*?\])`", solutions("06")))
+    assert gs.lab.bars(first).answer
+    assert gs.lab.bars(second).answer
+    client, kind, value, begin, end = first[0]
+    assert not gs.lab.bars([(client, kind, value, begin - 1, end - 1), *first[1:]]).answer
+
+
+def test_10_the_given_schedule_exposes_the_third_class():
+    schedule = ast.literal_eval(re.search(r"SCHEDULE_3 = (\[.*?\n\])", solutions("10"), re.DOTALL)[1])
+    assert gs.lab("07").break_it(3, schedule)
+    assert not gs.lab("07").break_it(3, [(0.0, "ask", "n1", "enter"), (1.0, "ask", "n2", "enter")])
+
+
+def test_12_saving_before_sending_makes_the_invariant_hold(notebook):
+    send, save = "self.me.send(sender, {'type': 'yes'})", "self.me.save(sender)"
+    book = notebook("12", (f"{send}\n            {save}", f"{save}\n            {send}"))
+    assert gs.explore(book.SavesFirst, 3, ask={"n1": ["stand"], "n2": ["stand"]}, always=book.one_leader, crashes=1)
+
+
+def test_21_primary_backup_violates_read_your_writes(notebook):
+    script = ast.literal_eval(re.search(r"`(\[.*?\])`", solutions("21"))[1])
+    history = notebook("21").run("primary_backup", script)
+    assert [(operation.known, operation.result) for operation in history] == [(True, None), (True, None)]
+    assert gs.check(history, consistency="read-your-writes").outcome == "violated"
+
+
+def test_21_majority_quorums_give_up_availability_and_an_available_store_gives_up_sequential_consistency(notebook):
+    book = notebook("21")
+    book.POLICIES["majority"] = {"replication": "quorum", "read_quorum": 2, "write_quorum": 2}
+    script = [("Alice", "n1", "write", "x", 1), ("Alice", "n1", "read", "x"), ("Bob", "n3", "read", "x")]
+    assert [operation.known for operation in book.run("majority", script)] == [True, True, False]
+    writes = [("Alice", "n1", "write", "x", 1), ("Bob", "n3", "write", "y", 2)]
+    history = book.run("quorum", [*writes, ("Alice", "n1", "read", "y"), ("Bob", "n3", "read", "x")])
+    assert [(operation.known, operation.result) for operation in history] == [(True, None)] * 4
+    assert gs.check(history, consistency="sequential").outcome == "violated"
+
+
+def test_21_a_chain_that_ignores_versions_goes_back_in_time(notebook):
+    chain = notebook("21", ("if update.version > self.version:", "if True:")).Chain
+    ask = {"alice": [("n1", "write", 1)], "bob": [("n1", "write", 2)], "carol": [("n3", "read"), ("n3", "read")]}
+    result = gs.explore(chain, 3, ask=ask, check="register")
+    assert "carol read 1 after carol had read 2" in result.violation
+
+
+@in_event_loop
+async def test_22_a_minimum_delay_tightens_the_bound(notebook):
+    book = notebook("22", ("return 1000 * half_rtt", "return 1000 * half_rtt - 2"))
+    results = await book.synchronize(book.Cristian, book.TimeServer, book.jitter, 100)
+    assert max(abs(error) - bound for error, bound in results) == pytest.approx(-0.5, abs=0.5)
+
+
+def test_22_two_drifting_clocks_move_apart_by_a_millisecond_in_ten_seconds(notebook):
+    book = notebook("22")
+    with gs.simulate(2, protocol=book.Clock) as cluster:
+        cluster.faults.skew_sync("n1", 0, drift=50e-6)
+        cluster.faults.skew_sync("n2", 0, drift=-50e-6)
+        cluster.sleep_sync(10)
+        assert book.skew_ms(cluster, "n1", "n2") == pytest.approx(1, abs=0.01)
+
+
+@in_event_loop
+async def test_22_half_the_commit_wait_loses_the_second_write(notebook):
+    book = notebook("22", ("sleep(2 * self.epsilon_s)", "sleep(self.epsilon_s)"))
+    cluster = await book.start(gs.role(book.CommitWait, epsilon_s=0.007), skew_s=0.005)
+    assert await book.write_twice(cluster) == 1
+    await cluster.stop()
+
+
+@in_event_loop
+async def test_22_waiting_after_the_write_is_visible_loses_a_later_write(notebook):
+    stored = "request.args[0]))\n"
+    book = notebook(
+        "22",
+        ("await self.me.sleep(2 * self.epsilon_s)", ""),
+        (stored, f"{stored}{' ' * 12}await self.me.sleep(0.014)\n"),
+    )
+    cluster = await book.start(gs.role(book.CommitWait, epsilon_s=0.007), skew_s=0.005)
+
+    async def read_then_write():
+        await cluster.sleep(0.002)
+        seen = await cluster.ask("slow", "read", client="Bob")
+        await cluster.ask("slow", "write", 2, client="Bob")
+        return seen, await cluster.ask("slow", "read", client="Bob")
+
+    _, reads = await asyncio.gather(cluster.ask("fast", "write", 1, client="Alice"), read_then_write())
+    assert reads == (1, 1)
+    assert gs.check(cluster.history, "register").outcome == "violated"
+    await cluster.stop()
+
+
+REMOVALS = {"n1": [("remove", "n4")], "n2": [("remove", "n3")]}
+
+
+@pytest.mark.slow
+def test_23_five_servers_have_no_violation(notebook):
+    book = notebook("23")
+    timers = {"n1": 1, "n2": 1}
+    assert gs.explore(book.Raft, 5, ask=REMOVALS, always=book.leader_completeness, timers=timers, limit_s=400)
+
+
+@pytest.mark.slow
+def test_23_the_change_begins_at_the_stated_step_before_any_acknowledgement(notebook):
+    book = notebook("23")
+    steps = gs.explore(book.Raft, 4, ask=REMOVALS, always=book.leader_completeness, timers=2, limit_s=400).steps
+    number = int(re.search(r"Step (\d+):", solutions("23"))[1])
+    assert re.search("n2.*remove", steps[number - 1]), steps
+    assert not any("Ack" in step for step in steps[:number])
+
+
+def search_chord(book, protocol):
+    options = {"ask": {"n10": ["fail"]}, "channels": "fifo", "timers": 5, "limit_s": 400}
+    return gs.explore(protocol, list(book.RING), always=book.at_least_one_ring, **options)
+
+
+def test_23_chord_must_also_copy_the_list_of_its_new_successor(notebook):
+    book = notebook("23", ("(node, *pointers.successors[:1])", "(node, *self.successors[1:])"))
+    result = search_chord(book, book.FixedChord)
+    assert result.outcome == "violated"
+    assert "n10" in result.steps[-1]
+    assert "fail" in result.steps[-1]
+    with gs.simulate(dict.fromkeys(book.RING, book.FixedChord), channels="fifo", seed=1) as cluster:
+        cluster.faults.delay_sync(0.2, source="n6")
+        cluster.faults.delay_sync(0.5, source="n10", target="n6")
+        cluster.sleep_sync(1.6)  # The reply of n10 is now in flight.
+        cluster.ask_sync("n10", "fail")
+        assert cluster.instances()["n6"].successors == ("n12",)
+        cluster.sleep_sync(10)
+        assert book.best_successors(cluster.instances())["n6"] is None
+
+
+@pytest.mark.slow
+def test_23_a_second_successor_only_makes_the_counterexample_longer(notebook):
+    book = notebook("23")
+    shorter = search_chord(book, book.Chord)
+    lists = {"n6": ("n12", "n20"), "n10": ("n12", "n20"), "n12": ("n20", "n6"), "n20": ("n6", "n12")}
+    book.RING.update({name: book.Pointers(old.predecessor, lists[name]) for name, old in book.RING.items()})
+    longer = search_chord(book, book.Chord)
+    assert longer.outcome == "violated"
+    assert len(longer.steps) > len(shorter.steps)
