@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import traceback
 import weakref
 from abc import abstractmethod
 from collections.abc import Callable, Mapping
@@ -15,13 +14,12 @@ from gostore.core.sync_wrappers import sync_twin
 from gostore.faults import Nemesis, Step, draw
 from gostore.sim.client_runner import SimRunner
 from gostore.sim.errors import SimulationError, seed_time_suffix
-from gostore.sim.loop import ERRORS_KEPT_MAX, Processor
+from gostore.sim.loop import Processor
 from gostore.sim.net import NetConfig
 from gostore.sim.scheduler import EPOCH_S
 from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, World, check_world
 from gostore.tab_completion import hidden_members
 from gostore.testbed.base import Cluster, check_number
-from gostore.usercode.runtime.error_reports import describe_user_error, line_below
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +77,6 @@ class SimulatedCluster(Cluster):
         self.start_timeout_s = options.timeout_s
         scheduler = self.sim.scheduler
         self.nodes.where = lambda: seed_time_suffix(scheduler.seed, scheduler.now)
-        self._uncaught: dict[str, None] = {}
         scheduler.on_uncaught = weak_method_callback(self._on_uncaught)
 
     @abstractmethod
@@ -112,18 +109,6 @@ class SimulatedCluster(Cluster):
         """
         if not isinstance(error, GoStoreError | SimulationError):
             self._report_exception(node, error)
-
-    def _report_exception(self, node: str, error: BaseException) -> None:
-        """Add an exception of ``node`` to :meth:`node_failures`."""
-        frames = traceback.extract_tb(error.__traceback__, limit=-1)
-        where = "".join(line_below(f"{frame.filename}:{frame.lineno}", frame.line or "") for frame in frames)
-        report = f"{node} has an unhandled exception [seed {self.seed!r}]: {describe_user_error(error)}{where}"
-        if len(self._uncaught) < ERRORS_KEPT_MAX:
-            self._uncaught[report] = None
-            self._unseen_failures.add(report, node)
-
-    def _failure_reports(self) -> list[str]:
-        return [*super()._failure_reports(), *self._uncaught]
 
     # process faults
 

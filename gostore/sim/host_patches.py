@@ -16,6 +16,7 @@ from __future__ import annotations
 import builtins
 import functools
 import genericpath
+import glob
 import importlib
 import inspect
 import io
@@ -202,9 +203,13 @@ def _of_stat(name: str) -> Callable[..., Any]:
     return _of_files(lambda files, path: getattr(genericpath, name)(path))
 
 
-_PATCHES: Final = {
+_PATCHES: Final[dict[tuple[Any, str], Any]] = {
     (owner, name): _patch(owner, name, simulated) for owner, name, simulated in _replacements() if hasattr(owner, name)
 }
+# From Python 3.13 on, Path.glob keeps functions of os in a class.
+for _name, _member in vars(_GLOBBER := getattr(glob, "_StringGlobber", object)).items():
+    if _name in ("scandir", "lstat") and getattr(_member, "__func__", None) is getattr(os, _name):
+        _PATCHES[_GLOBBER, _name] = staticmethod(_PATCHES[os, _name])
 
 
 # names that modules have bound at import
@@ -301,7 +306,7 @@ def installed(bindings: Iterable[Binding]) -> Iterator[None]:
     """Patch the standard library and ``bindings`` until no thread runs hosts. Use it inside the determinism guard."""
     with _lock:
         for (owner, name), new in () if _users else _PATCHES.items():
-            _undo.callback(setattr, owner, name, getattr(owner, name))
+            _undo.callback(setattr, owner, name, vars(owner)[name])
             setattr(owner, name, new)
         _bind(bindings)
         _users.append(bindings)

@@ -123,11 +123,13 @@ class Journal(SyncTwins):
             self._feeds[subscription, node] = _SubscriptionProgress(incarnation, seq)
 
     def deliver(
-        self, subscription: str, node: str, incarnation: int, after: int, upto: int, sampled: int, events: list[Any]
-    ) -> None:
+        self, subscription: str, node: str, incarnation: int, after: int, upto: int, sampled: int, events: list[Any],
+        *, on_error: Callable[[Exception], None] | None = None,
+    ) -> None:  # fmt: skip
         """Add a batch that a node has sent to the journal: all subscribed events with ``after < seq <= upto``.
 
-        Known events are ignored. Raises :class:`BadRequest` if the batch is invalid.
+        Known events are ignored. ``on_error`` receives the exceptions of subscribers, which then cost no event. Raises
+        :class:`BadRequest` if the batch is invalid.
         """
         if subscription.startswith(CAPTURE_PREFIX):
             if (capture := self.captures.get(subscription)) is not None:
@@ -145,8 +147,13 @@ class Journal(SyncTwins):
         if after > feed.upto:
             self._gaps.append(Gap(node, incarnation, feed.upto, after, "the node's buffer was full"))
         for event in batch:
-            if event.seq > feed.upto:
-                self.append(event)
+            try:
+                if event.seq > feed.upto:
+                    self.append(event)
+            except Exception as error:
+                if on_error is None:
+                    raise
+                on_error(error)
         if upto > feed.upto:
             self.sampled += sampled
             feed.upto = upto

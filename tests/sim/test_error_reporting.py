@@ -119,6 +119,17 @@ def test_an_error_of_an_observer_stops_a_run_of_the_store():
         cancel()
 
 
+@pytest.mark.processes
+def test_an_error_of_an_observer_of_real_nodes_loses_no_event_and_warns():
+    cluster = gs.launch(2, protocol=Fragile).start_sync()
+    cluster.events.subscribe(broken_observer, ["recv"])
+    cluster.ask_sync("n1", "hello")
+    cluster.run(cluster.events.wait_for("deliver", since=0))
+    with pytest.warns(NodeFailureWarning, match="a subscriber of the journal .* in the observer"):
+        cluster.stop_sync()
+    assert (cluster.delivered("n2"), len(cluster.events.of_kind("recv"))) == (["hello"], 1)
+
+
 def test_an_exception_in_a_task_that_nobody_awaits_warns():
     async def fail():
         raise KeyError("lost")
