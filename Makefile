@@ -33,7 +33,7 @@ help:
 	@echo 'make spawn     the tests of real processes, with nodes started as on Windows and macOS (SAMPLE=10: every tenth)'
 	@echo 'make kills     kill -9 on real clusters under load (ROUNDS=200)'
 	@echo 'make bench     the launch benchmark against dask'
-	@echo 'make soak      simulated runs with swarm faults on all CPUs; resumes where it stopped (SEEDS=1000 SECONDS=30)'
+	@echo 'make soak      simulated runs with random faults on all CPUs; resumes where it stopped (SEEDS=1000 SECONDS=30)'
 	@echo 'make mutation  mutants of the pure cores: writes docs/mutation.md (an hour of one core; resumes where it stopped)'
 
 $(SETUPS): setup-%:
@@ -153,7 +153,7 @@ kills: setup-core
 
 SEEDS ?= 1000
 SECONDS ?= 30
-FAULTS ?= swarm
+FAULTS ?= full
 NODES ?= 5
 SHARDS ?= 16
 

@@ -150,7 +150,7 @@ def torn_tail_stays() -> Any:
     return patch.object(wal.Wal, "_end_tail", end_tail)
 
 
-@bug("storage.segments", "checksums are not compared, so a torn record is accepted", blackout)
+@bug("storage.wal_format", "checksums are not compared, so a torn record is accepted", blackout)
 def checksum_ignored() -> Any:
     return patch.object(wal_format, "crc32", lambda *_: 0)
 
@@ -226,7 +226,7 @@ class Everywhere:
 # the client
 
 
-@bug("client.keyvalue", "a commit without an answer is sent again under a new request id", slow_disks)
+@bug("client.remote_keyvalue", "a commit without an answer is sent again under a new request id", slow_disks)
 def new_id_for_a_retry() -> Any:
     original = RemoteKeyValue.commit
 
@@ -240,7 +240,12 @@ def new_id_for_a_retry() -> Any:
     return patch.object(RemoteKeyValue, "commit", commit)
 
 
-@bug("core.transaction", "a transaction that only read is not validated (read skew)", dense("delay"), seconds=6.0)
+@bug(
+    "core.optimistic_transaction",
+    "a transaction that only read is not validated (read skew)",
+    dense("delay"),
+    seconds=6.0,
+)
 def reads_not_validated() -> Any:
     original = Transaction.commit
 
@@ -256,7 +261,7 @@ def reads_not_validated() -> Any:
 # db: transactions
 
 
-@bug("services.db.machine", "the read set of a transaction is not validated (lost update)", profile("none"))
+@bug("services.db.state_machine", "the read set of a transaction is not validated (lost update)", profile("none"))
 def lost_update() -> Any:
     original = transaction_validation.find_validation_conflict
     return patch.object(
@@ -267,7 +272,7 @@ def lost_update() -> Any:
 
 
 @bug(
-    "services.db.machine",
+    "services.db.state_machine",
     "only keys that are also written are validated (write skew)",
     profile("none"),
     tune=in_a_hurry,
@@ -282,17 +287,17 @@ def write_skew() -> Any:
     return patch.object(state_machine, "find_validation_conflict", find_clash)
 
 
-@bug("services.db.transaction", "ranges are not validated (phantoms)", profile("none"))
+@bug("services.db.transaction_validation", "ranges are not validated (phantoms)", profile("none"))
 def phantoms() -> Any:
     return patch.object(transaction_validation, "_range_clash", lambda store, locks, read: None)
 
 
-@bug("services.db.machine", "a request that is in the log twice is applied twice: no sessions", slow_turnover)
+@bug("services.db.state_machine", "a request that is in the log twice is applied twice: no sessions", slow_turnover)
 def no_sessions() -> Any:
     return patch.object(state_machine.ShardMachine, "_once", lambda self, request, execute, *args: execute(*args))
 
 
-@bug("services.db.machine", "a prepared transaction writes before the decision (dirty read)", profile("none"))
+@bug("services.db.state_machine", "a prepared transaction writes before the decision (dirty read)", profile("none"))
 def dirty_read() -> Any:
     original = state_machine.ShardMachine._prepare
 
@@ -308,7 +313,9 @@ def dirty_read() -> Any:
     return patch.object(state_machine.ShardMachine, "_prepare", prepare)
 
 
-@bug("services.db.transaction", "the locks of a transaction across shards are never released", profile("none"))
+@bug(
+    "services.db.transaction_validation", "the locks of a transaction across shards are never released", profile("none")
+)
 def locks_stay() -> Any:
     return patch.object(transaction_validation.LockTable, "release", lambda self, name: None)
 
@@ -336,7 +343,7 @@ def decision_forgotten() -> Any:
 
 
 @bug(
-    "services.db.machine",
+    "services.db.state_machine",
     "the decision of a transaction across shards is applied in its first shard only",
     profile("none"),
 )
@@ -352,7 +359,7 @@ def half_a_commit() -> Any:
 # db: replication and snapshots
 
 
-@bug("services.db.machine", "a snapshot holds the objects, but not the sessions", dense("kill"), seconds=6.0)
+@bug("services.db.state_machine", "a snapshot holds the objects, but not the sessions", dense("kill"), seconds=6.0)
 def snapshot_without_sessions() -> Any:
     original, digest = state_machine.ShardMachine.snapshot, state_machine.ShardMachine.digest
 
@@ -396,7 +403,7 @@ def minority_decides() -> Any:
     return patch.object(configuration, "_majority", majority)
 
 
-@bug("consensus.journal", "term and vote are not written, so a replica votes twice in a term", blackout)
+@bug("consensus.persistent_state", "term and vote are not written, so a replica votes twice in a term", blackout)
 def vote_forgotten() -> Any:
     return patch.object(ReplicaJournal, "write_hard", lambda self, hard: None)
 
@@ -431,7 +438,7 @@ def snapshot_without_members() -> Any:
     return patch.object(Group, "_here", lambda self: (original(self)[0], NOBODY))
 
 
-@bug("consensus.journal", "a snapshot drops the entries that follow it in the log", dense("kill"))
+@bug("consensus.persistent_state", "a snapshot drops the entries that follow it in the log", dense("kill"))
 def snapshot_loses_the_rest() -> Any:
     def begin(self: ReplicaJournal, point: Point, made: Configuration, tail_max: int) -> Any:
         compaction = self._compaction = self._open(BEGIN, point, made)
@@ -451,7 +458,7 @@ def configuration_in_force_late() -> Any:
 
 
 @bug(
-    "services.cls.leader",
+    "services.membership.master_loop",
     "the master changes the membership without a quorum",
     dense("isolate", gap_s=(0.5, 1.5), lasting_s=(5.0, 8.0)),
     seconds=9.0,
@@ -473,7 +480,7 @@ def master_decides_alone() -> Iterator[None]:
         yield
 
 
-@bug("services.cls.service", "a node that restarts comes back in its former incarnation", dense("kill"))
+@bug("node", "a node that restarts comes back in its former incarnation", dense("kill"))
 def incarnation_reused() -> Any:
     original = node.next_incarnation
 
@@ -484,7 +491,7 @@ def incarnation_reused() -> Any:
     return patch.object(node, "next_incarnation", first)
 
 
-@bug("services.cls.admission", "a restarted node trusts the membership view that it has saved", dense("kill"))
+@bug("services.membership.join", "a restarted node trusts the membership view that it has saved", dense("kill"))
 def saved_view_is_trusted() -> Any:
     def all_offline(view: Any) -> Any:
         return replace(join.all_offline(view), digest=view.digest)
@@ -515,7 +522,7 @@ def stale_ring() -> Any:
 
 
 @bug(
-    "services.fs.collector",
+    "services.fs.maintenance.gc",
     "garbage collection ignores uploads in progress",
     dense("delay", "slow_disk"),
 )
@@ -531,7 +538,7 @@ def intents_ignored() -> Any:
 
 
 @bug(
-    "services.fs.collector",
+    "services.fs.maintenance.gc",
     "garbage collection reads the headers before it lists the chunks, so new files lose chunks",
     dense("delay"),
 )
@@ -556,7 +563,7 @@ def collected_too_early() -> Any:
 
 
 @bug(
-    "services.fs.directory",
+    "services.fs.namespace.transactions",
     "a file is created without validating that its directory still exists",
     slow_disks,
     tune=one_directory,
@@ -571,7 +578,11 @@ def directory_not_validated() -> Any:
     return patch.object(fs_transactions.Transactions, "commit", commit)
 
 
-@bug("services.fs.repair", "repair counts an owner that does not answer as one that holds the chunk", dense("kill"))
+@bug(
+    "services.fs.maintenance.repair",
+    "repair counts an owner that does not answer as one that holds the chunk",
+    dense("kill"),
+)
 def silence_is_consent() -> Any:
     original = repair.Repair._look
 

@@ -22,7 +22,7 @@ import random
 import re
 import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
@@ -243,45 +243,49 @@ def save(found: dict[str, Found], tried: dict[str, int]) -> None:
     FOUND.write_text(json.dumps(data, indent=1) + "\n")
 
 
+INTRODUCTION = """\
+# Planted bugs
+
+Well-known bugs are planted in the store one at a time (`tests/power/bugs.py`), and searched for in two ways. A seed
+counts if its run violates a property with the bug, and none without it. Each search stops at its first detection.
+
+| search | detected | command | last run |
+|---|--:|---|---|
+| **soak**: the unchanged [soak test](soak.md), from seed 1 | **{soak} of {bugs}** \
+| `python tests/power/soak_search.py` | {soak_runs} |
+| **targeted**: a fault schedule chosen for the bug, for some with changed constants or faults that only tests have \
+| {targeted} of {bugs} | `python tests/power/hunt.py --refresh` | {targeted_runs} |
+
+Only the first row measures the soak test. The second shows that the checks can see each bug.
+
+The last two columns give the number of seeds until the detection; "> 6" means none in the 6 seeds tried. The failed
+checks are those of the soak, or else of the targeted search.
+
+| bug | module | defect | checks that fail | soak | targeted |
+|---|---|---|---|--:|--:|"""
+
+
 def table(found: dict[str, Found], tried: dict[str, int]) -> str:
-    """The page of ``docs/test-power.md``."""
-    made = sorted({(one.date, one.commit) for one in found.values()})
+    """Return the page ``docs/test-power.md``, which also has the results of ``soak_search.py``."""
+    soak = load_soak()
+
+    def runs(rows: Iterable[dict[str, Any]]) -> str:
+        dates = {row["commit"]: row["date"] for row in sorted(rows, key=lambda row: row["date"])}
+        return "; ".join(f"{date}, `{commit}`" for commit, date in dates.items())
+
     lines = [
-        "# Planted bugs",
-        "",
-        "This report measures how well simulation testing finds bugs in the store. Well-known bugs are "
-        "planted one at a",
-        "time, by patches in `tests/power/bugs.py`, and simulated with seeds from 0 on. A seed counts if "
-        "its run violates",
-        "a property with the bug, and none without it. Its fault schedule is then shrunk, and the run is "
-        "replayed twice.",
-        "",
-        f"**{len(found)} of {len(BUGS)} bugs are found**, each within {SEEDS_MAX} seeds. The failing runs were last",
-        f"repeated on {'; '.join(f'{date}, with commit `{commit}`' for date, commit in made)}.",
-        "",
-        "`python tests/power/hunt.py --refresh` repeats them, searches again for a bug that no longer "
-        "appears, and writes",
-        "this page. `--again` searches for all bugs from seed 0, and `BUG --replay` prints the violations of one run.",
-        "",
-        "| bug | module | defect | checks that fail | seeds | faults | events |",
-        "|---|---|---|---|--:|---|---|",
-    ]
+        INTRODUCTION.format(
+            bugs=len(BUGS), soak=sum(bool(row["check"]) for row in soak.values()), soak_runs=runs(soak.values()),
+            targeted=len(found), targeted_runs=runs(map(asdict, found.values())),
+        )
+    ]  # fmt: skip
     for name, bug in BUGS.items():
-        one = found.get(name)
-        if one is None:
-            lines.append(f"| `{name}` | {bug.where} | {bug.what} | not found | {tried.get(name, 0)} | | |")
-            continue
-        faults = f"{one.faults_before} → {len(one.schedule)}"
-        events = f"{one.events_before:,} → {one.events:,}"
-        lines.append(f"| `{name}` | {bug.where} | {bug.what} | {one.check} | {one.seeds} | {faults} | {events} |")
-    lines += [
-        "",
-        "*Seeds* is the number of seeds that the last search for the bug needed. *Faults* and *events* "
-        "give the size of",
-        "the fault schedule and the number of simulated callbacks, before and after shrinking.",
-        "",
-    ]
-    return "\n".join(lines)
+        row, one = soak.get(name, {"seeds": 0, "check": ""}), found.get(name)
+        by_soak = row["seeds"] if row["check"] else f"> {row['seeds']}" if row["seeds"] else "not run"
+        targeted = one.seeds if one else f"> {tried.get(name, 0)}"
+        checks = row["check"] or (one.check if one else "")
+        lines.append(f"| `{name}` | {bug.where} | {bug.what} | {checks} | {by_soak} | {targeted} |")
+    return "\n".join([*lines, ""])
 
 
 def main() -> int:

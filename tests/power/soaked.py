@@ -24,8 +24,10 @@ DOCUMENTS = {
         "soak.md",
         "Soak test",
         "A soak test simulates the store for many seeds, each with its own workload and random faults, "
-        "and checks every "
-        "[guarantee](concepts.md#what-gostore-guarantees) in each run. `make soak` runs it and writes this page.",
+        "and checks every run against the [guarantees](concepts.md#what-gostore-guarantees) of durability, "
+        "consistency, integrity, at-most-once calls and no split brain. The faults include power failures of all "
+        "nodes, failed syncs and flipped bits in chunks. It [misses some planted bugs](test-power.md). "
+        "`make soak` runs it and writes this page.",
     ),
     SoakPlan(3, 5.0, "disks", shards=2): (
         "soak-disks.md",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib.util
 import sys
 from pathlib import Path
 
@@ -10,6 +11,7 @@ import pytest
 sys.path.insert(0, str(Path(__file__).parent))
 
 import hunt
+import soak_search
 import soaked
 from bugs import BUGS
 
@@ -56,12 +58,20 @@ def test_all_bugs_are_found_and_the_page_says_how() -> None:
     assert hunt.TABLE.read_text() == hunt.table(FOUND, TRIED), "run tests/power/hunt.py"
 
 
+def test_every_bug_names_an_existing_module() -> None:
+    assert [bug.where for bug in BUGS.values() if not importlib.util.find_spec(f"gostore.{bug.where}")] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["ack_before_sync", "promised_before_sync"])
+def test_the_soak_itself_detects_an_acknowledgement_before_the_sync(name: str) -> None:
+    assert any(soak_search.failed_checks(name, seed) and soak_search.is_clean(seed) for seed in range(1, 51))
+
+
 def test_a_patch_ends_with_its_run() -> None:
     for bug in BUGS.values():
         with hunt.planted(bug), hunt.planted(bug):
             pass
-    with hunt.planted(BUGS["lost_update"]):
-        assert hunt.BUGS["lost_update"].where == "services.db.machine"
     from gostore.services.db import state_machine, transaction_validation
 
     assert state_machine.find_validation_conflict is transaction_validation.find_validation_conflict
