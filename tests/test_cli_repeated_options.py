@@ -1,10 +1,41 @@
 """No command silently drops the value of an option that is given twice."""
 
+import json
+
 import click
 import pytest
 from click.testing import CliRunner
 
 from gostore.cli import main
+
+DOOR = """
+class Door:
+    inside = False
+
+    def on_request(self, request):
+        self.inside = True
+        return True
+
+
+def one_inside(nodes):
+    return sum(node.inside for node in nodes.values()) <= 1
+
+
+def no_messages(nodes, messages):
+    return not messages
+
+
+def nobody(nodes):
+    return False
+
+
+def somebody(nodes):
+    return any(node.inside for node in nodes.values())
+
+
+def everybody(nodes):
+    return all(node.inside for node in nodes.values())
+"""
 
 
 def options_of(command, path=()):
@@ -50,6 +81,25 @@ def test_the_error_names_the_option_and_the_command():
     assert result.exit_code == 2
     assert "check [OPTIONS]" in result.output
     assert "is given more than once, but takes one value" in result.output
+
+
+@pytest.mark.parametrize(
+    ("options", "outcome", "named"),
+    [
+        ("--always one_inside --always no_messages", "violated", ["one_inside"]),
+        ("--always no_messages --always one_inside", "violated", ["one_inside"]),
+        ("--sometimes nobody --sometimes somebody", "violated", ["nobody"]),
+        ("--eventually somebody --eventually nobody", "violated", ["nobody"]),
+        ("--sometimes somebody --sometimes everybody --always no_messages", "holds", ["somebody", "everybody"]),
+    ],
+)
+def test_explore_checks_each_repeated_property(tmp_path, options, outcome, named):
+    (tmp_path / "door.py").write_text(DOOR)
+    scenario = ["explore", f"{tmp_path / 'door.py'}:Door", "--nodes", "2", "--ask", "n1:enter", "--ask", "n2:enter"]
+    result = CliRunner().invoke(main, [*scenario, *options.split()])
+    assert result.output.startswith(outcome.capitalize())
+    assert all(name in result.output.partition("\n")[0] for name in named)
+    assert json.loads(CliRunner().invoke(main, [*scenario, *options.split(), "--json"]).output)["outcome"] == outcome
 
 
 def test_every_option_of_explore_has_a_help_text():

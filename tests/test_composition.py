@@ -273,7 +273,7 @@ def played_recording(scenario, spec):
 
 def played_situation(scenario, spec):
     """The game that a situation opens has the nodes and the property of the check."""
-    player = gs.check(simulated(scenario, spec), spec).situations().make("a node lost its power, and started again")
+    player = gs.check(simulated(scenario, spec), spec).coverage().example("a node lost its power, and started again")
     return gs.explore(player.game.found.spec.replace(timers=0, crashes=0)).outcome
 
 
@@ -282,7 +282,7 @@ def with_turning_point(result):
     if result.outcome == "violated":
         point = result.turning_point()
         assert point.step > 0
-        assert point.later <= 2, point
+        assert point.steps_to_violation <= 2, point
     return result.outcome
 
 
@@ -344,7 +344,7 @@ def test_reachability_liveness_and_the_random_mode_work_in_every_scenario(featur
     assert gs.replay(gs.explore(wrong, mode="random").token, wrong).outcome == "violated"
     live = right.replace(sometimes=is_written, eventually=is_written, channels="fifo")
     result = gs.explore(live)
-    assert (result.outcome, gs.replay(result.witness.token, live).same) == ("holds", True)
+    assert (result.outcome, gs.replay(result.witness.token, live).reproduced) == ("holds", True)
     cut_off = live.replace(check=None, consistency=None, always=None, sometimes=None, partition=[["n1"]])
     assert gs.replay(gs.explore(cut_off).token, cut_off).violation.startswith("is_written stays false for ever")
 
@@ -355,8 +355,10 @@ def test_an_altered_message_breaks_the_right_class_in_a_replay_and_in_a_game():
     clusters = (simulated(scenario, spec, partial(gs.simulate, seed=seed)) for seed in range(20))
     cluster = next(cluster for cluster in clusters if not gs.check(cluster, spec))
     answer, again = gs.check(cluster, spec), gs.replay(cluster.recording_sync(), spec)
-    assert (answer.outcome, again.outcome, again.parted) == ("violated", "violated", None)
-    assert answer.turning_point().sentence.startswith("No single step is to blame: the request in step 10 reveals")
+    assert (answer.outcome, again.outcome, again.diverged_at) == ("violated", "violated", None)
+    assert answer.turning_point().sentence.startswith(
+        "There is no single turning point: the request in step 10 reveals"
+    )
     assert gs.play(cluster.recording_sync(), spec).view["wrong"]
     assert gs.play(spec, run=cluster).view["wrong"]
     with pytest.raises(ConfigError, match="never alters messages"):

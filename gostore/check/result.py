@@ -36,7 +36,7 @@ class MultilineText(str):
 
 
 @hidden_members("description", "finding", "holds", "properties", "run")
-@renamed_members(sentence="description", fine="holds", figures="metrics")
+@renamed_members(situations="coverage", sentence="description", fine="holds", figures="metrics")
 @dataclass(frozen=True, slots=True, repr=False)
 class CheckResult(Verdict):
     """The result of ``gs.check``. It is true if the property holds, and false if it is violated or was not decided.
@@ -121,7 +121,7 @@ class CheckResult(Verdict):
             raise BadRequest("turning_point() needs the run of a protocol class; use gs.check(cluster, model)")
         return self.run.turning_point(self.spec)
 
-    def situations(self) -> Any:
+    def coverage(self) -> Any:
         """Report which conditions that trigger common bugs occurred in this run, and which never did.
 
         For example, a protocol class that forgets its vote passes every run without a crash. In a notebook, each
@@ -129,8 +129,8 @@ class CheckResult(Verdict):
         history.
         """
         if not hasattr(self.run, "situations"):
-            raise BadRequest("situations() needs the run of a protocol class; use gs.check(cluster, model)")
-        return self.run.situations(self.spec)
+            raise BadRequest("coverage() needs the run of a protocol class; use gs.check(cluster, model)")
+        return self.run.coverage(self.spec)
 
     def diagram(self) -> Any:
         """Draw the operations that contradict each other: one row for each client, with time running to the right.

@@ -31,6 +31,7 @@ from gostore.compat.renames import renamed_keywords
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest
 from gostore.core.events import CATEGORIES, Event
+from gostore.core.plural import plural
 from gostore.core.replay_token import TokenKind
 from gostore.core.verdict import CheckCoverage
 from gostore.experiments.code_version import commit
@@ -213,7 +214,7 @@ def _line(event: Event) -> str:
 class Replay(ReplayResult):
     """A reproduction of a ``gostore sim`` run from its replay token; see :func:`replay`.
 
-    ``differences`` lists version mismatches that may change the trace; :attr:`same` tells whether they did. The
+    ``differences`` lists version mismatches that may change the trace; :attr:`reproduced` tells whether they did. The
     simulation runs when a result is first needed.
     """
 
@@ -248,7 +249,7 @@ class Replay(ReplayResult):
         return self._performed[0]
 
     @property
-    def same(self) -> bool:
+    def reproduced(self) -> bool:
         """Whether the replay reproduced the original run exactly, as shown by equal hashes of their event traces."""
         return self.run.trace_sha256 == self.token.trace_sha256
 
@@ -262,11 +263,20 @@ class Replay(ReplayResult):
         """The properties that the run's checks evaluated, its parameters, and its numbers of events and operations."""
         return self.run.checked
 
+    def _subjects(self) -> Sequence[str]:
+        return ["the store's guarantees"] if self.violation else self.checked.properties
+
+    def _length(self) -> str:
+        return plural(self.run.events, "event")
+
+    def __str__(self) -> str:
+        return self._describe()
+
     def _gaps(self) -> list[str]:
-        if self.same:
+        if self.reproduced:
             return list(self.run.unknown)
         causes = f" ({', '.join(self.differences)})" if self.differences else ""
-        return [*self.run.unknown, f"the run diverges: its trace differs from the one in the token{causes}"]
+        return [*self.run.unknown, f"the replay diverges: its trace differs from the one in the token{causes}"]
 
     @renamed_keywords(worlds_max="max_states")
     def turning_point(self, *, max_states: int = 0, limit_s: float = 0.0) -> NoReturn:

@@ -121,11 +121,11 @@ def replay_run(token: str, moment: int | None, save: Path | None, say: Say) -> d
     if moment is None or save is not None:
         _show(explain(again.token, tries_max=0, progress=say), save, say)
     run = again.run
-    same = "the replay reproduced the original run" if again.same else "the replay diverged from the original run"
+    same = "the replay reproduced the original run" if again.reproduced else "the replay diverged from the original run"
     say(f"seed {run.seed}: {same}, {run.virtual_s:.1f} virtual s, {run.events:,} events")
     return {
         "seeds": 1, "virtual_s": round(run.virtual_s, 3), "wall_s": round(run.wall_s, 3), "events": run.events,
-        "trace_sha256": run.trace_sha256, "same": again.same, "violations": int(bool(run.violations)),
+        "trace_sha256": run.trace_sha256, "same": again.reproduced, "violations": int(bool(run.violations)),
         "unknown": int(bool(run.unknown)), "runs": [run.to_dict()], **again.verdict_fields(),
     }  # fmt: skip
 

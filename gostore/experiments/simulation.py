@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, Self
 
+from gostore.check.shrinking import minimal_subset
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import CATEGORIES, Event
 from gostore.core.verdict import CheckCoverage
@@ -240,26 +241,21 @@ def _leaves(errors: ExceptionGroup[Exception]) -> Iterator[Exception]:
 def minimise(run: Run, *, tries_max: int = 64, progress: Callable[[str], None] = lambda text: None) -> list[Step]:
     """Shrink a run's fault schedule by delta debugging, and return a schedule with which the same seed still fails.
 
-    It uses at most ``tries_max`` runs. See Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input"
-    (TSE 2002).
+    It uses at most ``tries_max`` runs.
     """
-    schedule, parts, tries = list(run.schedule), 2, 0
-    while len(schedule) >= 1 and tries < tries_max:
-        size = max(1, len(schedule) // parts)
-        for start in range(0, len(schedule), size):
-            rest = schedule[:start] + schedule[start + size :]
-            tries += 1
-            again = run_seed(
-                run.seed, nodes=run.nodes, seconds=run.seconds, profile=run.profile, schedule=rest, **run.settings
-            )
-            if again.violations:
-                schedule, parts = rest, max(2, parts - 1)
-                progress(f"{len(schedule)} faults reproduce the failure ({tries} runs)")
-                break
-            if tries >= tries_max:
-                break
-        else:
-            if size == 1:
-                break
-            parts = min(len(schedule), parts * 2)
-    return schedule
+    tries = 0
+
+    def fails(schedule: list[Step]) -> bool | None:
+        nonlocal tries
+        if tries >= tries_max:
+            return None
+        tries += 1
+        again = run_seed(
+            run.seed, nodes=run.nodes, seconds=run.seconds, profile=run.profile, schedule=schedule, **run.settings
+        )
+        if again.violations:
+            progress(f"{len(schedule)} faults are enough ({tries} runs)")
+        return bool(again.violations)
+
+    schedule, _ = minimal_subset(run.schedule, fails)
+    return [] if len(schedule) == 1 and fails([]) else schedule

@@ -5,10 +5,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
-from gostore.check.predicates import functions_in, name_of, subject_of
+from gostore.check.predicates import name_of, subject_of
+from gostore.check.property_names import (
+    DEADLOCK_FREEDOM,
+    NO_EXCEPTIONS,
+    describe_check,
+    describe_properties,
+    describe_property,
+)
 from gostore.check.specification import Specification
 from gostore.core.plural import plural
-from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, consistency_term, verdict_line
+from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, verdict_line
 from gostore.explore.findings import FailureKind, Findings, Violation
 from gostore.explore.limits import INTERRUPTED
 from gostore.explore.model.approximations import Approximations, Cause, derive_outcome
@@ -25,13 +32,6 @@ _NETWORKS: Final = {
     Network.RELIABLE: "messages arrive exactly once, in any order",
     Network.FIFO: "messages arrive in order",
 }
-
-_SUBJECTS: Final = {
-    "always": ("invariant", "the invariant"),
-    "sometimes": ("reachability of", "reachability"),
-    "eventually": ("liveness property", "the liveness property"),
-}
-"""The words before the name of a user's function, and those for a lambda."""
 
 _DUPLICATES: Final = {Network.GROWING: "unlimited", Network.ONCE: DOUBLES, Network.RELIABLE: 0, Network.FIFO: 0}
 
@@ -86,7 +86,7 @@ class _Report:
         spec, parts = self._spec, self._parts
         if (violation := parts[-1].violation) is not None:
             return f"{self._violated(violation)} {violation.hint}".rstrip()
-        reachable = _subjects(spec, "sometimes")
+        reachable = describe_properties(spec, "sometimes")
         if reason := self._record.text():
             sentences = [verdict_line(INCONCLUSIVE, [*_universal_subjects(spec), *reachable], reason)]
             sentences.append(f"Bounds: {self._scope()}.")
@@ -105,17 +105,17 @@ class _Report:
     def _violated(self, violation: Violation) -> str:
         kind, name, text = violation[:3]
         if kind is FailureKind.UNREACHABLE:
-            subject = _subject("sometimes", name)
+            subject = describe_property("sometimes", name)
             return verdict_line(VIOLATED, subject, f"{text} ({self._scope()})")
         subjects = {
-            FailureKind.INVARIANT: _subject("always", name),
-            FailureKind.LIVENESS: _subject("eventually", name),
-            FailureKind.EXCEPTION: "absence of exceptions",
-            FailureKind.DEADLOCK: "deadlock freedom",
+            FailureKind.INVARIANT: describe_property("always", name),
+            FailureKind.LIVENESS: describe_property("eventually", name),
+            FailureKind.EXCEPTION: NO_EXCEPTIONS,
+            FailureKind.DEADLOCK: DEADLOCK_FREEDOM,
         }
         if kind is FailureKind.DEADLOCK:
             text = text[0].upper() + text[1:]
-        return verdict_line(VIOLATED, subjects.get(kind) or _check_subject(self._spec), text)
+        return verdict_line(VIOLATED, subjects.get(kind) or describe_check(self._spec), text)
 
     def _size(self, *, is_exhaustive: bool) -> str:
         size = plural(self.states, "global state")
@@ -181,22 +181,4 @@ def _requests_in(spec: Specification) -> int:
 
 def _universal_subjects(spec: Specification) -> list[str]:
     """Return the words for the properties that must hold in every execution."""
-    return [
-        *([_check_subject(spec)] if spec.check is not None else []),
-        *_subjects(spec, "always"),
-        *_subjects(spec, "eventually"),
-    ]
-
-
-def _check_subject(spec: Specification) -> str:
-    return spec.check_name if spec.consistency is None else consistency_term(spec.consistency)
-
-
-def _subjects(spec: Specification, argument: str) -> list[str]:
-    return [_subject(argument, name_of(function)) for function in functions_in(getattr(spec, argument))]
-
-
-def _subject(argument: str, name: str) -> str:
-    """Return the words for the function ``name`` that the user has passed as ``argument``."""
-    named, unnamed = _SUBJECTS[argument]
-    return unnamed if name == "<lambda>" else f"{named} {name}"
+    return describe_properties(spec, "check", "always", "eventually")

@@ -22,7 +22,7 @@ from gostore.explore.witness import Witness
 from gostore.lazy_views import load_view
 
 
-@renamed_members(worlds="states")
+@renamed_members(situations="coverage", worlds="states")
 @dataclass(frozen=True, slots=True, repr=False, kw_only=True)
 class Exploration(Verdict):
     """The result of :func:`gostore.explore`. It is true only if ``outcome`` is ``"holds"``.
@@ -130,15 +130,15 @@ class Exploration(Verdict):
             self.trace.token, self.trace.setup, violation=self.violation, max_states=max_states, limit_s=limit_s
         )
 
-    def situations(self) -> Any:
+    def coverage(self) -> Any:
         """Report which situations, such as a lost message or a restart, occur in the search and which never do.
 
         For example, a search without crashes has not tested what the class forgets in a restart. In a notebook, each
         situation has a button that reproduces it. Raises :class:`BadRequest` for a search with ``start``.
         """
         if self._setup is None or self._setup.start is not None:
-            raise BadRequest("situations() is not available for a search that began in the middle of a run (start=)")
-        return load_view("situations_of_search", "situations")(self._setup, self._budget)
+            raise BadRequest("coverage() is not available for a search that began in the middle of a run (start=)")
+        return load_view("situations_of_search", "coverage")(self._setup, self._budget)
 
     def play(self) -> Any:
         """Open the counterexample in the interactive player. Raises :class:`BadRequest` if there is none."""

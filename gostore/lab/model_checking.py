@@ -168,7 +168,7 @@ def _continued_failure(result: Exploration, start: Any) -> Wrong:
     point = result.turning_point(max_states=FUTURES_MAX, limit_s=UNLIMITED_S)
     return Wrong(
         f"{result.violation}, {plural(len(result.steps), 'step')} later", time_s=continued.about[-1].time_s,
-        about=continued.about, late=_describe_point(point), too_late=continued.event_of(point.step),
+        about=continued.about, late=_describe_point(point), too_late=continued.event_of(point.marked_step or 0),
     )  # fmt: skip
 
 
@@ -187,7 +187,7 @@ def _replayed_failure(subject: ProtocolSubject, spec: Specification, result: Exp
     hint = UNANSWERED if result.kind is FailureKind.DEADLOCK else ""
     return Wrong(
         text, time_s=replay.cluster.sim.now, hint=hint, about=about,
-        late=_describe_point(point), too_late=replay.event_of(point.step),
+        late=_describe_point(point), too_late=replay.event_of(point.marked_step or 0),
     )  # fmt: skip
 
 

@@ -15,7 +15,7 @@ from gostore.check.predicates import Invariants, Predicate, SkippedState, functi
 from gostore.core.errors import BadRequest, PolicyError
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.shortening import shrink_counterexample
-from gostore.explore.diagnosis.step_text import cut_text, draws_text, text_of
+from gostore.explore.diagnosis.step_text import draws_text, text_of
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.liveness.trace_verdict import stall_at_end
 from gostore.explore.model.fixed_random import BRANCHING
@@ -89,7 +89,7 @@ class Option:
     step: Step
     off: str = ""
     hint: str = ""
-    """For a crash during a save, the sentence that says when the power fails."""
+    """For a crash during a save, the sentence that says when the node crashes."""
 
 
 def _path_to(position: Position, positions: list[Position]) -> list[Position]:
@@ -146,7 +146,7 @@ class Game:
         If the step was already tried here, the game moves to the existing position. Raises :class:`BadRequest`.
         """
         if self.now.wrong:
-            raise BadRequest("this run has ended: go back, and try something else")
+            raise BadRequest("this execution has ended with a violation: go back, and choose another step")
         for child in self.now.children:
             if self.positions[child].told == told:
                 self.at = child
@@ -192,7 +192,7 @@ class Game:
         if step.kind == "request" and step.what not in rules.clients.can_ask(before.clients):
             raise BadRequest(f"a client of {self.names[step.node]} sends a request before it has its previous reply")
         position = Position(
-            number, parent.number, told, self._sentence(rules, before, step), before, step,
+            number, parent.number, told, text_of(rules, before, step, shows_copy=True), before, step,
             rules.effects(before, step), walk, self._words(rules, before, step),
             after_loss=parent.after_loss or step.kind == "lose",
         )  # fmt: skip
@@ -258,7 +258,9 @@ class Game:
                 raise PolicyError(str(error)) from None
             raise BadRequest(f"there is nothing to play, as the check fails when the nodes start: {error}") from None
         walk = Walk(rules)
-        words = "All nodes have started." if self.found.start is None else "So far, all is as in the recording."
+        words = (
+            "All nodes have started." if self.found.start is None else "The execution so far is that of the recording."
+        )
         first = Position(0, None, None, words, walk.world, None, (), walk)
         self._goals = [(goal, FairModel(rules, goal)) for goal in functions_in(self.found.spec.eventually)]
         self._judge(first)
@@ -298,12 +300,12 @@ class Game:
         steps = list(rules.steps(world))
         for step in () if self.now.after_loss else rules.start_cuts(self.steps()):
             words = ("⚡ in the first start" if step.cut else "first start") + draws_text(rules.outcome(world, step))
-            yield Option(step.node, "start", words, step, hint=self._sentence(rules, world, step))
+            yield Option(step.node, "start", words, step, hint=text_of(rules, world, step, shows_copy=True))
         for step in steps:
             words = self._words(rules, world, step) + draws_text(rules.outcome(world, step))
             if step.cut:
                 kind = "cut_copy" if step.kind == "double" else "cut"
-                yield Option(step.node, kind, words, step, hint=self._sentence(rules, world, step))
+                yield Option(step.node, kind, words, step, hint=text_of(rules, world, step, shows_copy=True))
             elif step.kind == "lose":
                 if (delivery := step._replace(kind="message")) not in steps:
                     is_up = rules.nodes.states[world.nodes[step.node]].is_up
@@ -316,9 +318,9 @@ class Game:
                 off = (
                     ""
                     if double in steps
-                    else "messages arrive once here"
+                    else "these channels do not duplicate messages"
                     if not rules.network.is_lossy
-                    else "no more copies"
+                    else "no more duplicates in this game"
                 )
                 yield Option(step.node, "double", words, double, off)
                 if rules.network.is_lossy and not step.draws:
@@ -335,21 +337,11 @@ class Game:
             if state.app >= 0 and is_spent:
                 for index in state.due():
                     if (step := Step("timer", node, name := state.timers[index][0])) not in steps:
-                        yield Option(node, "timer", f"timer {name}", step, "no more timers in this game")
+                        yield Option(node, "timer", f"timer {name}", step, "no more timeouts in this game")
             if state.app >= 0 and not world.left.crashes:
                 yield Option(
-                    node, "restart", "lose power, start again", Step("restart", node), "nodes do not fail in this game"
+                    node, "restart", "crash and restart", Step("restart", node), "no more crashes in this game"
                 )
-
-    def _sentence(self, rules: Rules, world: GlobalState, step: Step) -> str:
-        if step.kind not in ("message", "double", "lose"):
-            return text_of(rules, world, step)  # this mentions a crash during a save, if there is one
-        text, _, sender = self._words(rules, world, step).rpartition(" ← ")
-        verb = {"message": "gets", "double": "gets", "lose": "never gets"}[step.kind]
-        copy = ", and a copy stays in flight" if step.kind == "double" else ""
-        outcome = rules.outcome(world, step)
-        cut = draws_text(outcome) + cut_text(outcome, step.cut)
-        return f'{self.names[step.node]} {verb} "{text}" from {sender}{copy}{cut}'
 
     def _words(self, rules: Rules, world: GlobalState, step: Step) -> str:
         match step.kind:
@@ -360,11 +352,11 @@ class Game:
                 return f"timer {step.what}"
             case "request":
                 ask = rules.clients.next_request(world.clients, step.what)
-                return " ".join(["ask:", ask.kind, *map(str, ask.args)])
+                return " ".join(["request:", ask.kind, *map(str, ask.args)])
             case "crash":
-                return "lose power"
+                return "crash"
         running = rules.nodes.states[world.nodes[step.node]].app >= 0
-        return "lose power, start again" if running else "start again"
+        return "crash and restart" if running else "restart"
 
     # the path to the current position
 

@@ -8,7 +8,6 @@ from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
 from gostore.explore.counterexample_token import Token
 from gostore.explore.search_config import parse_client_requests
-from gostore.play.property_status import has_property
 from gostore.protocol import prepare_nodes
 from gostore.protocol.request_discovery import ROUNDS, find_request_kinds
 from gostore.replay.check_inference import infer_check
@@ -22,7 +21,7 @@ def completed_by_replay(spec: Specification, replayed: Specification) -> Specifi
     """
     if spec.protocol is None:
         spec = spec.replace(protocol=replayed.protocol, others=replayed.others)
-    return spec if has_property(spec) else replayed.replace(protocol=spec.protocol, others=spec.others)
+    return spec if spec.has_property else replayed.replace(protocol=spec.protocol, others=spec.others)
 
 
 def with_token(spec: Specification, token: Token) -> Specification:
@@ -45,7 +44,7 @@ def with_defaults(spec: Specification, *, infers_check: bool) -> Specification:
     kinds = next(filter(None, by_node.values()), [])
     if spec.ask is None and kinds:
         spec = spec.replace(ask={name: own * ROUNDS for name, own in by_node.items() if own})
-    return spec.replace(check=infer_check(kinds)) if infers_check and not has_property(spec) else spec
+    return spec.replace(check=infer_check(kinds)) if infers_check and not spec.has_property else spec
 
 
 def fault_limit(name: str, value: Any, default: int) -> int:

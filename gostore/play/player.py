@@ -13,6 +13,7 @@ from gostore.check.predicates import Invariant, Predicate
 from gostore.check.specification import BUDGET_MAX, Specification, specification_of
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import Event
+from gostore.core.plural import plural
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.diagnosis.turning_point import TurningPoint, turning_point
 from gostore.explore.liveness.trace_verdict import CYCLE_LANDMARK, REACHED_LANDMARK
@@ -30,7 +31,7 @@ from gostore.play.game_specification import (
     with_defaults,
     with_token,
 )
-from gostore.play.property_status import describe_checked, has_property, lights_of
+from gostore.play.property_status import describe_checked, lights_of
 from gostore.play.steps_to_events import GameJournal
 from gostore.play.violation_search import find_violation
 from gostore.protocol.class_loading import Runnable
@@ -59,6 +60,7 @@ BEFORE: Final = 30
 FUTURE: Final = 200
 """The number of recorded steps that a game keeps as its first branch when the user takes over a run."""
 TAKEN_OVER: Final = "You are the network now. Choose a move, or press the right arrow to follow the original run."
+NO_VIOLATION: Final = "this run does not violate the checked properties"
 TURNING_S: Final = 2.0
 """The time limit of the search for the turning point, which the debugger starts by itself."""
 
@@ -144,12 +146,12 @@ class Player(DebuggerWidget):
     def __repr__(self) -> str:
         if self._wrong:
             return f"<{self.title}: {self._wrong}>"
-        if not has_property(self.spec):
+        if not self.spec.has_property:
             status = "no property is checked"
         elif self.view["pending"]:
             status = f"not evaluated yet: {', '.join(self.view['pending'])}"
         else:
-            status = "what the game checks holds" if self.not_checked else "nothing is wrong"
+            status = "all checked properties hold" if self.not_checked else "no violation so far"
         return f"<{self.title}: {len(self.steps)} steps, {status}>"
 
     # messages from the front end
@@ -202,22 +204,22 @@ class Player(DebuggerWidget):
             try:
                 if self._replay is not None and self._replay.violation and last in game.recorded:
                     point = self._replay.turning_point(limit_s=TURNING_S)
-                    self._turning[last] = point.step, point.sentence
+                    self._turning[last] = point.marked_step, point.sentence
                 else:
                     self._turning[last] = self._renumbered(turning_point(game.token(), game.found, limit_s=TURNING_S))
             except GoStoreError as error:
                 self._turning[last] = None, f"The turning point is unknown: {error.message}"
 
-    def _renumbered(self, point: TurningPoint) -> tuple[int, str]:
+    def _renumbered(self, point: TurningPoint) -> tuple[int | None, str]:
         """Return the game's number for a turning point, and a sentence. A token lacks the losses of a lossy network."""
         game = self.game
         numbers = [
             number for position, number in zip(game.path(), game.step_numbers(), strict=True)
             if position.step is None or position.step.kind != "lose" or game.keeps_drops
         ]  # fmt: skip
-        if numbers == list(range(len(numbers))):
-            return point.step, point.sentence
-        return numbers[point.step], f"It was too late after step {numbers[point.step]}: {point.text}"
+        since = point.unavoidable_after
+        point = replace(point, step=point.step and numbers[point.step], unavoidable_after=since and numbers[since])
+        return point.marked_step, point.sentence
 
     def _search(self) -> str:
         """Search for a short counterexample, load it into the game, and return a message for the player."""
@@ -242,13 +244,13 @@ class Player(DebuggerWidget):
         self.game.load(steps)
         end, steps_taken = self._last_position(), self.game.step_numbers()[-1]
         now = self.game.now
-        wrong = GameJournal(self.game).sentence() or ("The state is reached" if now.reached else "No violation")
+        wrong = GameJournal(self.game).sentence() or ("The predicate is true" if now.reached else "No violation")
         if now.cycle:
             self.landmarks[self.game.path()[-1 - now.cycle].number] = CYCLE_LANDMARK
         self.game.at = 0
         if not end:
             return f"{wrong}, before the first step."
-        return f"{wrong}, after {steps_taken} steps. Press the right arrow to see them."
+        return f"{wrong}, after {plural(steps_taken, 'step')}. Press the right arrow to see them."
 
     # drawing
 
@@ -266,7 +268,7 @@ class Player(DebuggerWidget):
             note = f"{note} No step follows, because prune is true here.".strip()
         if now.wrong and steps and now.kind != "eventually":
             fewer = len(game.fewest())
-            says += f". You broke it in {steps} {'moves' if game.recorded else 'steps'}." + (
+            says += f". You reached a violation in {plural(steps, 'move' if game.recorded else 'step')}." + (
                 f" {fewer} are enough." if fewer < steps else " Each of them is needed."
             )
         before = game.positions[now.parent] if now.parent is not None else now
@@ -317,7 +319,7 @@ class Player(DebuggerWidget):
         if now.step is None or now.step.kind not in ("message", "double", "request"):
             return [None, None, ""]
         text, _, sender = now.arrives.rpartition(" ← ") if " ← " in now.arrives else (now.arrives, "", "")
-        return [sender or None, self.names[now.step.node], text.removeprefix("ask: ")]
+        return [sender or None, self.names[now.step.node], text.removeprefix("request: ")]
 
     # the static image that is saved in the notebook
 
@@ -372,14 +374,14 @@ def play_recording(
     loaded = recording.recording if isinstance(recording, RecordingReplay) else as_recording(recording)
     if loaded.missing:
         node, why = next(iter(loaded.missing.items()))
-        raise BadRequest(f"this run can be repeated, but not played, as the inputs of {node} are missing: {why}")
+        raise BadRequest(f"this run can be replayed, but not played, as the inputs of {node} are missing: {why}")
     spec = specification_of(protocol, check=check, always=always, others=others)
     if isinstance(recording, RecordingReplay):
         spec = completed_by_replay(spec, recording.spec)
-    if not has_property(spec):
+    if not spec.has_property:
         spec = spec.replace(check=infer_check([request.kind for request in loaded.asked]))
     run = recording if isinstance(recording, RecordingReplay) else replay_recording(loaded, spec)
-    end = run.broken_at or run.step
+    end = run.violated_at or run.step
     for begin in _beginnings(run.steps, end, run.cluster.altered_steps) if step is None else [step]:
         player, note = _recorded_game(run, spec, begin, end, len(run.steps))
         if player.game.now.wrong or not run.violation:
@@ -400,14 +402,14 @@ def take_over(
     if check is None:
         check = infer_check([request.kind for request in recording.asked])
     run = repeat_run(recording, programs, check)
-    if run.parted is not None and run.parted.step <= step:
-        raise BadRequest(f"this run cannot be taken over, because it cannot be repeated: {run.parted}")
+    if run.diverged_at is not None and run.diverged_at.step <= step:
+        raise BadRequest(f"this run cannot be taken over, because {run.diverged_at.clause}")
     if run.violation and step >= (violating := violating_step(run)):
         raise BadRequest(f"the violation has happened in step {violating}; take over before that step")
     started = max(run.cluster.membership.first_step[name] for name in run.cluster.membership.founders)
     begin = max(step, started)
     player, _ = _recorded_game(
-        run, run.spec, begin, min(run.broken_at or run.step, begin + FUTURE), begin + FUTURE, not_checked
+        run, run.spec, begin, min(run.violated_at or run.step, begin + FUTURE), begin + FUTURE, not_checked
     )
     player.game.go(0)
     player._draw(TAKEN_OVER)
@@ -465,7 +467,7 @@ def _shrunk_run(player: Player, run: Any) -> tuple[GameTokenStep, ...]:
         raise BadRequest(f"only a run that depends on nothing but its messages can be played: {error}") from None
     if game.now.wrong:
         return game.fewest()
-    if not has_property(player.spec):
+    if not player.spec.has_property:
         raise BadRequest("no node raised an exception in this run, and no property was checked: pass check= or always=")
     # The game may have missed a violation that needs timers or altered messages, so ask a faithful replay.
     replayed = replay_recording(run.recording_sync(), player.spec.replace(others=run.programs()))
@@ -474,9 +476,7 @@ def _shrunk_run(player: Player, run: Any) -> tuple[GameTokenStep, ...]:
             f"only a run that depends on nothing but its messages can be played, and {replayed.violation!r} needs "
             "more: use gs.play(cluster.recording_sync(), ...)"
         )
-    raise BadRequest(
-        replayed.reason or "nothing is wrong in this run, as far as this check can tell: name another check"
-    )
+    raise BadRequest(replayed.reason or f"{NO_VIOLATION}; pass another property")
 
 
 def play(
@@ -510,7 +510,7 @@ def play(
 
     ``protocol`` is a class or a :class:`~gostore.check.specification.Specification`. The arguments from ``nodes`` to
     ``channels`` are the fields of a specification, and replace those of a given one. For a class, the defaults are
-    three nodes, 50 timer expiries, 5 power failures, and the requests that the class handles; a class that handles
+    three nodes, 50 timer expiries, 5 crashes, and the requests that the class handles; a class that handles
     "enter" and "leave" is then checked as a lock. ``not_checked`` tells the player what the properties leave out.
 
     ``token`` loads a counterexample that :func:`gostore.explore` has found. ``run`` loads the violation of a simulated
@@ -546,7 +546,7 @@ def play(
     if run is not None and run.events.of_kind("altered"):
         player = play_recording(run.recording_sync(), spec)
         if not player.game.now.wrong:
-            raise BadRequest(player.view["note"] or "nothing is wrong in this run, as far as this check can tell")
+            raise BadRequest(player.view["note"] or NO_VIOLATION)
         return player
     if run is not None:
         spec = spec.replace(nodes=list(run.nodes), channels=run.channels, ask=asks_of_run(run))

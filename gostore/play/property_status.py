@@ -55,7 +55,7 @@ def lights_of(game: Game, journal: GameJournal) -> list[Light]:
     lights = []
     if spec.check is not None:
         violated = kind in ("check", "waits")
-        lights.append(Light(_readable(spec.check_name), violated, violated or _has_judged(spec, journal)))
+        lights.append(Light(_readable(spec.check_name), violated, violated or _has_judged(game, journal)))
     if spec.always is not None:
         answered = spec.peek is None or any(answer is not None for answer in game.invariant_argument().values())
         for name in spec.invariant_names:
@@ -68,17 +68,17 @@ def lights_of(game: Game, journal: GameJournal) -> list[Light]:
     return [*lights, Light(NO_EXCEPTION, kind == "failed")]
 
 
-def _has_judged(spec: Specification, journal: GameJournal) -> bool:
-    """Return whether the execution has a delivery or a completed request to which ``spec.check`` applies."""
+def _has_judged(game: Game, journal: GameJournal) -> bool:
+    """Return whether the execution has a delivery or a completed request to which the check applies.
+
+    The run from which the game has taken over is a part of the execution.
+    """
+    spec, start = game.found.spec, game.found.start
     if is_delivery_check(spec.check):
-        return any(event.kind == "deliver" for event in journal.events)
+        inherited = start is not None and bool(start.deliveries)
+        return inherited or any(event.kind == "deliver" for event in journal.events)
     ignored = {kind for kind, meaning in (spec.kinds or {}).items() if meaning is None}
     return any(operation.outcome is Outcome.OK and operation.kind not in ignored for operation in journal.history)
-
-
-def has_property(spec: Specification) -> bool:
-    """Return whether ``spec`` has anything to check."""
-    return spec.has_property
 
 
 def describe_checked(spec: Specification) -> str:
@@ -86,7 +86,7 @@ def describe_checked(spec: Specification) -> str:
 
     A user's property is described by its docstring.
     """
-    if not has_property(spec):
+    if not spec.has_property:
         return NO_PROPERTY
     sentences = [] if spec.check is None else [_describe_check(spec)]
     sentences += [_summary(function) or f"The invariant {name_of(function)} holds." for function in spec.invariants]

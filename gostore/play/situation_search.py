@@ -79,5 +79,5 @@ def find_situation_steps(found: Setup, situation: str) -> list[GameTokenStep]:
         if path and contains_it(path[-1]):
             shortest = path[: bisect_left(path, True, key=contains_it) + 1]
     if not shortest:
-        raise BadRequest(f"in {RUNS_EACH} random runs of up to {STEPS} steps it did not happen that {situation}")
+        raise BadRequest(f"{RUNS_EACH} random executions of up to {STEPS} steps have no example of: {situation}")
     return [position.told for position in shortest if position.told is not None]

@@ -4,7 +4,7 @@ function show(model, element) {
   const table = make("table", {});
   const gameArea = make("div", { "aria-live": "polite" }); // where the game appears
   const buttons = model.get("rows").map(([situation, count], row) => {
-    const button = make("button", { title: `A short run in which ${situation}, to play on from there` }, "Make it happen");
+    const button = make("button", { title: `A short run in which ${situation}, from which you can continue` }, "Show an example");
     button.disabled = !model.get("playable");
     button.addEventListener("click", () => {
       for (const other of buttons) other.disabled = true;

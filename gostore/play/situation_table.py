@@ -15,6 +15,7 @@ from typing import Any, Final
 import traitlets
 
 from gostore.check.specification import Specification
+from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.plural import plural
 from gostore.explore.model.clients import route_request
@@ -37,6 +38,7 @@ ASKED: Final = 6
 CLIENTS: Final = 8
 
 
+@renamed_members(never="missing", make="example")
 @dataclass(frozen=True, slots=True, repr=False)
 class Situations:
     """A coverage report: how often each situation, such as a lost message or a restart, occurred in some runs.
@@ -47,23 +49,23 @@ class Situations:
     counts: Mapping[str, int]
     runs: int
     _config: Setup | None = None
-    _refusal: str = "only the class of a simulated cluster can be led into a situation"
+    _refusal: str = "only the class of a simulated cluster has examples of a situation"
     """The reason why no game can be opened, if ``_config`` is None."""
 
     @property
-    def never(self) -> tuple[str, ...]:
+    def missing(self) -> tuple[str, ...]:
         """The situations (such as a lost message or a restart) that could have occurred in the runs, but did not."""
         return tuple(situation for situation, count in self.counts.items() if not count)
 
     @property
     def playable(self) -> bool:
-        """Whether :meth:`make` can open an interactive game that reproduces a row of this coverage report.
+        """Whether :meth:`example` can open an interactive game that reproduces a row of this coverage report.
 
         The protocol class must be in this process, and the model checker must be able to run it.
         """
         return self._config is not None
 
-    def make(self, situation: str | int) -> Player:
+    def example(self, situation: str | int) -> Player:
         """Open an interactive game with a short execution in which ``situation``, such as a lost message, occurs.
 
         ``situation`` is its text, or its position in ``counts``, counted from 1. See ``docs/play.md``. Raises
@@ -73,12 +75,12 @@ class Situations:
         if isinstance(situation, int) and not isinstance(situation, bool) and 1 <= situation <= len(names):
             situation = names[situation - 1]
         if situation not in names:
-            raise BadRequest(f"make({situation!r}): name a situation, or its number from 1 to {len(names)}")
+            raise BadRequest(f"example({situation!r}): name a situation, or its number from 1 to {len(names)}")
         if self._config is None:
             raise BadRequest(self._refusal)
         steps = find_situation_steps(self._config, str(situation))
         player = make_player(self._config)
-        player.begin(steps, f"Now {situation}. Is your class still correct? Go on from here.")
+        player.begin(steps, f"Now {situation}. Is your class still correct? Continue from here.")
         return player
 
     def __repr__(self) -> str:
@@ -86,7 +88,7 @@ class Situations:
             f"{number:3}. {situation}: {plural(count, 'time') if count else 'never'}"
             for number, (situation, count) in enumerate(self.counts.items(), 1)
         ]
-        more = ["make(1) makes the first one happen."] if self.playable else []
+        more = ["example(1) opens a game in which the first one occurs."] if self.playable else []
         return "\n".join([f"In {plural(self.runs, 'run')}:", *rows, *more])
 
     def _ipython_display_(self) -> None:
@@ -110,7 +112,7 @@ class SituationTable(FallbackWidget):
     def __init__(self, situations: Situations) -> None:
         self._situations = situations
         super().__init__(
-            head=f"What happened in {plural(situations.runs, 'run')}, and what never did",
+            head=f"Fault coverage of {plural(situations.runs, 'run')}",
             playable=situations.playable,
             rows=[[situation, count] for situation, count in situations.counts.items()],
         )
@@ -120,7 +122,7 @@ class SituationTable(FallbackWidget):
         match content:
             case {"type": "make", "row": int(row)} if 0 <= row < len(self.rows):
                 try:
-                    html = self._situations.make(row + 1).still()
+                    html = self._situations.example(row + 1).still()
                 except GoStoreError as error:
                     html = f"<p>{escape(error.message)}</p>"
                 self.shown = {"row": row, "html": html}

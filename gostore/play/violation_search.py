@@ -12,8 +12,10 @@ import time
 from dataclasses import dataclass, replace
 from typing import Final
 
+from gostore.check.property_names import describe_properties
 from gostore.check.specification import BUDGET_MAX, Specification
 from gostore.core.plural import plural
+from gostore.core.verdict import INCONCLUSIVE, verdict_line
 from gostore.explore.counterexample_token import Token
 from gostore.explore.limits import SearchLimits
 from gostore.explore.model.global_state import Budget
@@ -22,7 +24,6 @@ from gostore.explore.result import Exploration
 from gostore.explore.run import search
 from gostore.explore.sampling.session import sample
 from gostore.explore.search_config import Setup
-from gostore.play.property_status import has_property
 
 SEARCHED: Final = 3
 """The maximum number of clients, of requests per client, and of timer expiries in the first stage."""
@@ -33,6 +34,8 @@ WHOLE_WORLDS: Final = 30_000
 
 RANDOM_SHARE: Final = 0.3
 """The share of the time limit that is reserved for random executions."""
+
+PARTIAL: Final = "The class may also be wrong in what the game does not check."
 
 RANDOM_STEPS: Final = 100_000
 """The number of steps of all random executions together."""
@@ -53,8 +56,7 @@ def find_violation(found: Setup, budget: Budget, limit_s: float, *, is_partial: 
     """Search an interactive game for a violation for about ``limit_s`` seconds at most; return a :class:`SearchAnswer`.
 
     ``found`` is the game's configuration, and ``budget`` limits its timer expiries and faults. ``is_partial`` says that
-    the protocol class has requirements beyond the game's properties. The answer then never claims that the class is
-    correct.
+    the protocol class has requirements beyond the game's properties. The answer then says so.
     """
     end_s = time.monotonic() + limit_s
     exhaustive_end_s = end_s - RANDOM_SHARE * limit_s
@@ -66,23 +68,18 @@ def find_violation(found: Setup, budget: Budget, limit_s: float, *, is_partial: 
     covers_game = result.complete and part is whole
     if result.complete and not covers_game and (left_s := exhaustive_end_s - time.monotonic()) > 0:
         wider = search(whole, start=found.start, limit_s=left_s, max_states=WHOLE_WORLDS)
-        if wider.complete or wider.found is not None:
+        if wider.complete or wider.violation:
             result, covers_game = wider, wider.complete
-    if result.found is not None:
+    if result.violation:
         return SearchAnswer(result.counterexample)
-    sentences = [_describe(result, whole, is_partial)]
-    token = None
-    if not covers_game and whole.message_invariants:  # random executions cannot evaluate these
-        sentences.append("That is only a part of this game.")
-    elif not covers_game:
+    searched = plural(result.states, "state")
+    if not covers_game and not whole.message_invariants:  # random executions cannot evaluate these
         sampled = random_search(found, budget, RANDOM_STEPS, end_s)
-        token, runs = sampled.counterexample, plural(sampled.checked.seen.get("executions", 0), "random execution")
-        sentences.append(f"That is only a part of this game; {runs} of all of it found nothing either.")
-    if not has_property(whole):
-        sentences.append("No property was checked, so the class may still be wrong.")
-    elif is_partial:
-        sentences.append("The class may still be wrong in what the game does not check.")
-    return SearchAnswer(token, " ".join(sentences))
+        if sampled.violation:
+            return SearchAnswer(sampled.counterexample)
+        searched += f" and {plural(sampled.checked.seen.get('executions', 0), 'random execution')}"
+    sentence = _describe(result, whole, searched, covers_game)
+    return SearchAnswer(None, f"{sentence} {PARTIAL}" if is_partial and whole.has_property else sentence)
 
 
 def _small_part(spec: Specification) -> Specification:
@@ -98,18 +95,15 @@ def _small_part(spec: Specification) -> Specification:
     return spec.with_timers(timers).replace(ask=ask, crashes=crashes)
 
 
-def _describe(result: Exploration, spec: Specification, is_partial: bool) -> str:
-    """Return the sentence that reports a search without a violation to the user.
-
-    The sentence claims less if ``spec`` has no property, or if it covers only some of the requirements
-    (``is_partial``).
-    """
-    states = plural(result.states, "state")
-    if not has_property(spec):
-        return f"The class raised no exception in {states}."
-    if is_partial and result:
-        return f"What the game checks holds in {states}."
-    return result.summary
+def _describe(result: Exploration, spec: Specification, searched: str, covers_game: bool) -> str:
+    """Return the verdict for a search without a violation. It names no argument, because a player can change none."""
+    if not spec.has_property:
+        return f"The class raised no exception in {searched}. No property was checked, so it may still be wrong."
+    properties = describe_properties(spec)
+    if not covers_game:
+        reason = f"the checked property may still be violated; {searched} cover only a part of this game"
+        return verdict_line(INCONCLUSIVE, properties, reason)
+    return verdict_line(result.outcome, properties, result.reason or f"in every execution of this game ({searched})")
 
 
 def random_search(found: Setup, budget: Budget, steps_max: int, end_s: float = math.inf) -> Exploration:

@@ -14,6 +14,9 @@ from gostore.protocol.stand_ins import EnumStandIn
 from gostore.protocol.value_text import stable_repr
 from gostore.protocol.values import pack, short, unpack
 
+ARGUMENTS_CHARACTERS: Final = 10_000
+"""The most characters with which a step shows the arguments of a request."""
+
 CHARACTERS: Final = 80
 LABEL_CHARACTERS: Final = 40
 LARGE_BYTES: Final = 500
@@ -119,3 +122,9 @@ def attributes_of(app: Any) -> list[list[str]]:
     attributes: Mapping[str, Any] = getattr(app, "__dict__", {})
     shown = [(name, value) for name, value in attributes.items() if type(value).__name__ != "Me"]
     return [[str(name), short(value)] for name, value in shown[:ATTRIBUTES_MAX]]
+
+
+def describe_request(client: str, kind: str, args: list[Any], node: str) -> str:
+    """Describe a request as a step: ``client alice sends write(1) to n1``. ``client`` is "" if it has no name."""
+    call = f"{kind}({stable_repr(args, ARGUMENTS_CHARACTERS)[1:-1]})" if args else kind
+    return f"{f'client {client}' if client else 'a client'} sends {call} to {node}"

@@ -18,7 +18,7 @@ from typing import Any, BinaryIO, Final, NamedTuple, Self, cast
 
 from gostore.core.errors import BadRequest, ConfigError, Corrupt
 from gostore.core.record_file import RecordFileReader, RecordFileWriter
-from gostore.protocol.message_labels import text_of
+from gostore.protocol.message_labels import describe_request, text_of
 from gostore.protocol.values import unpack_foreign as unpack
 from gostore.recordings.input_log import InputLogFile, entries_in
 from gostore.recordings.recorder import COPY, DID, timer_of
@@ -51,13 +51,13 @@ class RecordedStep(NamedTuple):
         node, what = self.node, self.what
         match self.kind:
             case 0:
-                return f"{node} starts" if what[0] == 1 else f"{node} starts again"
+                return f"{node} starts" if what[0] == 1 else f"{node} restarts"
             case 1:
                 return f'{node} receives "{text_of(unpack(what[2]))}" from {what[0]}'
             case 2:
                 return f"{node}: the timer {timer_of(what[0])!r} expires"
             case 3:
-                return f"a client asks {node}: {' '.join([what[2], *map(str, unpack(what[3]))])}"
+                return describe_request("", what[2], unpack(what[3]), node)
             case 4:
                 return f"{node}: save completed"
             case 5:

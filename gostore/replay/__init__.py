@@ -67,7 +67,7 @@ def replay(
 
     ``gs.replay("run.gsrec", Turn)`` replays a recording from ``cluster.recording()`` step by step, in a simulated
     cluster with the same history. A recording stores no property; if only a class is given and all requests are "enter"
-    and "leave", it is checked as a lock. If the class has changed since the recording, ``parted`` reports where it
+    and "leave", it is checked as a lock. If the class has changed since the recording, ``diverged_at`` reports where it
     diverges.
 
     A token from :func:`gostore.explore` stores the specification of its search, but no code. Pass the class too, as in

@@ -70,4 +70,4 @@ def main(path: str) -> None:
     recording = Recording.load(path)
     classes = {node: prepare(PolicySource(*source)) for node, source in recording.sources.items()}
     again = replay_recording(recording, next(iter(classes.values())), others=classes)
-    sys.exit(0 if again.parted is None else 1)
+    sys.exit(0 if again.diverged_at is None else 1)

@@ -14,9 +14,11 @@ from typing import Any
 from gostore.check.history import Operation
 from gostore.check.inconclusive_reasons import why_nodes_failed
 from gostore.check.predicates import name_of
+from gostore.check.property_names import NO_EXCEPTIONS
 from gostore.check.specification import Specification, specification_of
-from gostore.compat.renames import renamed_keywords
+from gostore.compat.renames import renamed_keywords, renamed_members
 from gostore.core.errors import BadRequest, Corrupt
+from gostore.core.plural import plural
 from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint
 from gostore.explore.replay.property_checks import PropertyChecks
@@ -30,13 +32,14 @@ from gostore.replay.replay_cluster import MOMENT_S, Divergence, RecordedCluster
 from gostore.replay.turning_point import turning_point_of
 
 
+@renamed_members(parted="diverged_at", why="divergence_cause", broken_at="violated_at")
 class RecordingReplay(ReplayResult):
     """The result of replaying a recorded run in a simulated cluster; see :func:`gostore.replay`.
 
     ``cluster`` is paused after the last replayed step; you can read its ``history``, ``deliveries``, ``instances()``,
     ``events`` and ``failures``. ``steps`` lists all steps of the recording, and ``step`` is the number that were
-    replayed. ``parted`` is the point at which the class diverged from the recording, or None if it never did. ``spec``
-    is the specification, with the recording's nodes and channels.
+    replayed. ``diverged_at`` is the point at which the class diverged from the recording, or None if it never did.
+    ``spec`` is the specification, with the recording's nodes and channels.
     """
 
     def __init__(
@@ -70,7 +73,7 @@ class RecordingReplay(ReplayResult):
             )
             raise raised
         self._violation = ""
-        self.broken_at: int | None = None
+        self.violated_at: int | None = None
         """The number of the step after which the violation is present, or None."""
         self.about: tuple[Any, ...] = ()
         """The operations, deliveries or events that together show the violation."""
@@ -91,8 +94,8 @@ class RecordingReplay(ReplayResult):
     def _gaps(self) -> list[str]:
         failed = why_nodes_failed(self.cluster.node_failures())
         gaps = [failed] if failed else self._checks.gaps()
-        if self.parted is not None:
-            gaps.append(f"the run diverges from the recording: {self.parted}")
+        if self.diverged_at is not None:
+            gaps.append(self.diverged_at.clause)
         elif self.step < len(self.steps):
             gaps.append(f"only {self.step:,} of the {len(self.steps):,} recorded steps were replayed")
         gaps += [f"the inputs of {node} are missing: {why}" for node, why in self.recording.missing.items()]
@@ -100,25 +103,33 @@ class RecordingReplay(ReplayResult):
             gaps.append(f"the recording lacks the first steps of {', '.join(sorted(self.cluster.truncated))}")
         return gaps
 
+    def _subjects(self) -> list[str]:
+        if self.cluster.failures and not self.cluster.wrong:
+            return self._checks.subjects("") if self._only_died else [NO_EXCEPTIONS]
+        return self._checks.subjects(self.violation)
+
+    def _length(self) -> str:
+        return plural(self.violated_at or self.step, "step")
+
     @property
     def step(self) -> int:
         """The number of recorded steps that were replayed."""
         return self.cluster.taken
 
     @property
-    def parted(self) -> Divergence | None:
+    def diverged_at(self) -> Divergence | None:
         """The point at which the replay diverged from the recording, or None if it did not."""
-        return self.cluster.parted
+        return self.cluster.diverged_at
 
     @property
-    def same(self) -> bool:
+    def reproduced(self) -> bool:
         """Whether the protocol class behaved exactly as in the recording, without diverging."""
-        return self.parted is None
+        return self.diverged_at is None
 
     @property
     def reason(self) -> str:
         """The reason why the outcome is inconclusive, or "" for any other outcome."""
-        return f"a node died of an exception: {self._violation}" if self._only_died else super().reason
+        return f"a node crashed with an exception: {self._violation}" if self._only_died else super().reason
 
     @property
     def outcome(self) -> CheckOutcome:
@@ -131,18 +142,18 @@ class RecordingReplay(ReplayResult):
     def _judge(self) -> None:
         cluster = self.cluster
         if cluster.wrong:
-            self._violation, self.broken_at = cluster.wrong, cluster.taken
+            self._violation, self.violated_at = cluster.wrong, cluster.taken
             return
         if cluster.failures:
             first = cluster.failures[0]
             self._violation, self.about = str(first), (first.event,)
-            self.broken_at = self._step_at(first.time_s)
+            self.violated_at = self._step_at(first.time_s)
             self._only_died = self._checks.find_violation(cluster) is None
             return
         if (result := self._checks.find_violation(cluster)) is not None:
             self._violation, self.about = result.violation, result.about
             times = [time for fact in result.about if (time := _time_of(fact)) is not None]
-            self.broken_at = self._step_at(max(times, default=result.time_s or cluster.sim.now))
+            self.violated_at = self._step_at(max(times, default=result.time_s or cluster.sim.now))
 
     def _step_at(self, time_s: float) -> int:
         """Return the number of steps that had been replayed by the time ``time_s``."""
@@ -156,9 +167,9 @@ class RecordingReplay(ReplayResult):
 
     @renamed_keywords(worlds_max="max_states")
     def turning_point(self, *, max_states: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
-        """Return the step of the run after which no message order could prevent the violation.
+        """Return the step of the run after which every interleaving violates the property.
 
-        After ``max_states`` states or ``limit_s`` seconds, the analysis falls back to sampling random orders. Raises
+        After ``max_states`` states or ``limit_s`` seconds, the analysis falls back to sampling interleavings. Raises
         :class:`BadRequest` if there is no violation, or if the model checker cannot start from the states of this run.
         """
         return turning_point_of(self, max_states, limit_s)
@@ -172,18 +183,16 @@ class RecordingReplay(ReplayResult):
         return self.cluster.space_time(**options)
 
     @functools.cached_property
-    def why(self) -> str:
+    def divergence_cause(self) -> str:
         """An explanation of why an unmodified protocol class diverged from the recording; otherwise ""."""
-        if self.parted is None or not self.cluster.begun:
+        if self.diverged_at is None or not self.cluster.begun:
             return ""
         facts = next(iter(self.cluster.begun.values())).what[4]
         return explain_divergence(self.recording, self._programs, facts)
 
     def __repr__(self) -> str:
-        text = self._summary(self.broken_at or self.step)
-        if self.violation and self.parted is not None:
-            text += f"; the run diverges from the recording: {self.parted}"
-        return f"{text}. {self.why}" if self.why else text
+        divergence = f"{self.diverged_at}." if self.violation and self.diverged_at is not None else ""
+        return self._describe(divergence, self.divergence_cause)
 
     def _repr_html_(self) -> str:
         return f"<p>{html.escape(repr(self))}</p>{self.space_time()._repr_html_()}"

@@ -6,7 +6,7 @@ recorded step that delivers or fires it. Clock readings and random numbers come 
 
 As long as the class behaves as it did, each callback issues the same actions, which are compared with a recorded
 checksum. The first mismatch is where the replay diverges; see
-:attr:`gostore.replay.recording_replay.RecordingReplay.parted`.
+:attr:`gostore.replay.recording_replay.RecordingReplay.diverged_at`.
 """
 
 from __future__ import annotations
@@ -77,8 +77,13 @@ class Divergence:
     node: str
     sentence: str
 
+    @property
+    def clause(self) -> str:
+        """The step and the description, as part of a longer sentence."""
+        return f"the replay diverges at step {self.step}: {self.sentence}"
+
     def __str__(self) -> str:
-        return self.sentence
+        return f"The{self.clause.removeprefix('the')}"
 
 
 class _ReplayEnded(Exception):
@@ -198,7 +203,7 @@ class RecordedCluster(SimProtocolCluster):
         self.sent: dict[tuple[str, int], list[_HeldMessage]] = {}
         """Maps (sender, message number) to the messages sent. Each incarnation of a sender restarts the numbers at 1.
         """
-        self.parted: Divergence | None = None
+        self.diverged_at: Divergence | None = None
         self.taken = 0
         """The number of recorded steps that have been replayed."""
         self.wrong = ""
@@ -387,7 +392,7 @@ class RecordedCluster(SimProtocolCluster):
         if driver is None or driver.core.failed:
             if slot.life is ProcessState.CRASHED and step.kind not in (MESSAGE, REQUEST):
                 return  # a failed process takes a moment to exit, and may still have logged this
-            raise self._end(f"{name} has ended")
+            raise self._end(f"{name} is not running")
         match step.kind:
             case recorder.MESSAGE:
                 sent = self._message(name, *fields)
@@ -425,7 +430,7 @@ class RecordedCluster(SimProtocolCluster):
             case recorder.REFUSED:
                 self._post(name, self.refusing[name], what[0])
             case recorder.ENDED:
-                raise self._end(f"the notes of {name} end here: {what[0]}")
+                raise self._end(f"the input log of {name} ends: {what[0]}")
             case _:
                 raise BadRequest(f"the recording has a step of kind {step.kind}, which this release does not know")
 
@@ -481,14 +486,14 @@ class RecordedCluster(SimProtocolCluster):
         actions = function(*args)
         step = self._step
         if (
-            self.parted is None
+            self.diverged_at is None
             and step is not None
             and step.kind != COPY
             and checksum_actions(actions, core) != step.did[0]
         ):
             if step.did[0] == 0 and self._is_last(step):
                 return []  # the node was killed during this callback, before any of its actions took effect
-            self.parted = Divergence(self.taken, name, f"{name} answers differently at step {self.taken}: {step}")
+            self.diverged_at = Divergence(self.taken, name, f"{name} behaves differently from the recording ({step})")
         if step is not None and step.kind != COPY and core.saves_repeat:
             self._compare_timeouts(step, [action for action in actions if isinstance(action, SetTimer)])
         return actions
@@ -500,9 +505,9 @@ class RecordedCluster(SimProtocolCluster):
         for timer, recorded_s in zip(timers, step.timeouts, strict=True):
             for key in keys_of_timer(timer.name):
                 (self._postponed.add if timer.seconds > recorded_s else self._postponed.discard)((step.node, key))
-            if timer.seconds != recorded_s and self.parted is None:
+            if timer.seconds != recorded_s and self.diverged_at is None:
                 change = f"the timer {timer.name!r} to {timer.seconds:g} s instead of {recorded_s:g} s"
-                self.parted = Divergence(self.taken, step.node, f"{step.node} sets {change} at step {self.taken}")
+                self.diverged_at = Divergence(self.taken, step.node, f"{step.node} sets {change}")
 
     def _is_last(self, step: RecordedStep) -> bool:
         """Return whether ``step`` is the last recorded step of its node's incarnation."""
@@ -511,8 +516,8 @@ class RecordedCluster(SimProtocolCluster):
 
     def _end(self, why: str) -> _ReplayEnded:
         """Record that the current step cannot be executed, and return the exception that ends the replay."""
-        if self.parted is None:
-            self.parted = Divergence(self.taken, self._step.node if self._step else "", why)
+        if self.diverged_at is None:
+            self.diverged_at = Divergence(self.taken, self._step.node if self._step else "", why)
         self.taken -= 1
         del self._replayed[self.taken :]
         return _ReplayEnded()

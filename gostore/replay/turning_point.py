@@ -147,9 +147,9 @@ def _refusal(why: str) -> BadRequest:
 
 def violating_step(repeated: RecordingReplay) -> int:
     """Return the step that completes the violation. A client may receive the reply of that step several steps later."""
-    replied, broken_at = repeated.cluster.reply_steps, repeated.broken_at or 0
+    replied, violated_at = repeated.cluster.reply_steps, repeated.violated_at or 0
     steps = [replied.get(fact.id) if isinstance(fact, Operation) else None for fact in repeated.about]
-    return min(broken_at, max((broken_at if step is None else step for step in steps), default=broken_at))
+    return min(violated_at, max((violated_at if step is None else step for step in steps), default=violated_at))
 
 
 def _step_of(rules: Rules, world: GlobalState, given: RecordedStep) -> Step | None:
@@ -168,10 +168,10 @@ def turning_point_of(repeated: RecordingReplay, max_states: int, limit_s: float)
 
     Raises :class:`BadRequest` if the run has no violation, or if the model checker cannot examine the steps before it.
     """
-    last, violation = repeated.broken_at, repeated.violation.partition("\n")[0]
+    last, violation = repeated.violated_at, repeated.violation.partition("\n")[0]
     if not last or not violation:
-        advice = repeated.reason or "name another check"
-        raise BadRequest(f"nothing is wrong in this run, as far as this check can tell: {advice}")
+        advice = repeated.reason or "pass another property"
+        raise BadRequest(f"this run has no violation, so it has no turning point: {advice}")
     last = violating_step(repeated)
     steps, membership = repeated.steps, repeated.cluster.membership
     earliest = min(last, max(membership.first_step[name] for name in membership.founders))
@@ -191,9 +191,10 @@ def turning_point_of(repeated: RecordingReplay, max_states: int, limit_s: float)
     elif steps[lost - 1].kind == REQUEST:
         step = moments.first_fatal(lost, last)
     recorded = repeated.steps[step - 1]
+    picture = partial(repeated.space_time, too_late=step if step < last else None)
     return TurningPoint(
         step, recorded.node, str(recorded), text_of(unpack(recorded.what[2])) if recorded.kind == MESSAGE else "",
         0, "", last - step, violation, moments.complete,
-        1.0 if moments.complete else proportion_interval([1.0], DRAWN)[1], partial(repeated.space_time, too_late=step),
+        1.0 if moments.complete else proportion_interval([1.0], DRAWN)[1], picture,
         unavoidable_after=lost if lost < step == last else None, is_request=recorded.kind == REQUEST,
     )  # fmt: skip

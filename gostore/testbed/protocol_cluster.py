@@ -123,7 +123,7 @@ class Failure:
 
 
 @hidden_members("classes", "late_nodes", "original_programs", "printed", "state_history")
-@renamed_members(apps="instances")
+@renamed_members(situations="coverage", apps="instances")
 class ProtocolCluster(Cluster):
     """A cluster that runs the user's protocol. ``gs.simulate`` and ``gs.launch`` create it for a class.
 
@@ -328,12 +328,12 @@ class ProtocolCluster(Cluster):
         """
         return load_view("take_over", "take_over")(self.recording_sync(), self.original_programs(), check, step)
 
-    def situations(self, check: Any = None) -> Any:
+    def coverage(self, check: Any = None) -> Any:
         """Report which common triggers of bugs, such as a power cut, occurred in this run and which never did.
 
         ``check`` is the property that the user's protocol class must satisfy, as for ``gs.check``.
         """
-        return load_view("situations_of", "situations")(self, check)
+        return load_view("situations_of", "coverage")(self, check)
 
     def instances(self) -> dict[str, Any]:
         """Return the user's protocol objects, by node. Only a simulation supports this."""

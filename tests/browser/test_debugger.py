@@ -291,7 +291,7 @@ def _play_by_keyboard(page: DebuggerPage) -> None:
         page.wait(words, lambda: page.element(idle, words) and not page.element(idle, words).send_keys(Keys.ENTER))
         page.reach(step)
 
-    choose("ask: enter", 1)
+    choose("request: enter", 1)
     assert page.driver.switch_to.active_element.get_attribute("data-option"), "the focus stays at a choice"
     choose("from n1: enter", 2)
     assert page.texts(".gd-change") == ["heard added enter"]
@@ -299,5 +299,5 @@ def _play_by_keyboard(page: DebuggerPage) -> None:
     page.reach(1)
     page.press(Keys.ARROW_RIGHT)
     page.reach(2)
-    choose("ask: enter", 3)
+    choose("request: enter", 3)
     page.wait("the violation", lambda: page.text(".gd-wrong").startswith("n1 and n2 both hold the lock. You broke it"))

@@ -213,7 +213,7 @@ def test_the_turning_point_and_the_situations_receive_the_specification() -> Non
         situations = turning_point
 
     answer = gostore.check(Receiving(), "counter", initial=100, kinds={"pay": "add"})
-    assert answer.turning_point() is answer.situations() is answer.spec
+    assert answer.turning_point() is answer.coverage() is answer.spec
     assert (answer.spec.check, answer.spec.initial, answer.spec.kinds) == ("counter", 100, {"pay": "add"})
 
 

@@ -46,7 +46,7 @@ def test_what_led_to_a_violation(tmp_path: Path) -> None:
     assert found.before == 2
     assert said, "each smaller schedule is told"
     again = replay(str(found.token))
-    assert again.same
+    assert again.reproduced
     assert again.run.violations == list(found.violations)
 
     # The look is at the answer that a client should not have got.

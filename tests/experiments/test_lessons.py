@@ -88,6 +88,6 @@ def test_a_token_remembers_the_settings() -> None:
     token = Token.of(run, drawn=True)
     again = replay(str(token))
     assert again.token.settings == {"db": {"replication": "quorum", "write_quorum": 1}}
-    assert again.same
+    assert again.reproduced
     with pytest.raises(BadRequest, match="damaged"):
         Token.parse(str(token)[:-4])

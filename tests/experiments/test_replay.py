@@ -30,7 +30,7 @@ def again() -> Replay:
 
 def test_a_replay_is_the_same_run_though_its_journal_has_every_message(again: Replay) -> None:
     assert again.differences == []
-    assert again.same
+    assert again.reproduced
     kinds = {event.kind for event in again.events}
     assert {"send", "recv", "wal_sync", "commit", "fault", "view"} <= kinds
     assert again.run.schedule == SCHEDULE

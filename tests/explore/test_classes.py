@@ -76,7 +76,7 @@ class Careless:
 def test_a_class_needs_no_preparation():
     found = gs.explore(Careless, 3, ask={"n1": VISIT, "n2": VISIT}, check="lock")
     assert found.found == "n1 and n2 both hold the lock"
-    assert found.replay().same
+    assert found.replay().reproduced
     assert gs.replay(found.token, Careless).violation == found.found
 
 

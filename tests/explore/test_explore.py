@@ -39,7 +39,7 @@ def test_a_vote_that_is_not_saved_is_found_in_eleven_steps(unsaved):
 
 def test_the_token_shows_the_same_in_a_simulation(unsaved):
     again = gs.replay(unsaved.token, FORGETS, always=one_leader)
-    assert again.same
+    assert again.reproduced
     assert again.violation == unsaved.found
     assert {app.leader for app in again.cluster.instances().values()} >= {"n1", "n2"}
     text = again.space_time().text()

@@ -228,7 +228,7 @@ def found(lab, source, searches):
     for search in searches:
         result = searched(protocol, search)
         if result.found:
-            assert result.token is None or result.replay().same, f"a simulation shows it, too: {result.found}"
+            assert result.token is None or result.replay().reproduced, f"a simulation shows it, too: {result.found}"
             return result.found
     return None
 

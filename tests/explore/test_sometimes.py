@@ -26,7 +26,7 @@ def test_the_witness_is_shown_replayed_and_played(bounds):
     assert witness.steps[-1] in str(result)
     assert "<img" in result._repr_html_()
     again = gs.replay(witness.token, Election, sometimes=has_leader)
-    assert (again.outcome, again.same, has_leader(again.cluster.instances())) == ("holds", True, True)
+    assert (again.outcome, again.reproduced, has_leader(again.cluster.instances())) == ("holds", True, True)
     assert result.replay().at(2).outcome == "inconclusive"
     assert [bool(position.reached) for position in result.play().game.positions] == [False, False, False, True]
     with pytest.raises(BadRequest, match="pass sometimes="):
@@ -56,7 +56,7 @@ def test_it_finds_a_state_that_needs_different_draws():
 def test_it_works_with_peek_beside_a_check_and_from_a_simulation():
     result = gs.explore(OneShot, 2, sometimes=confirms, peek="ask", check="register", ask={"n2": ["read"]})
     assert (result.outcome, len(result.witness.steps)) == ("holds", 2), result
-    assert result.replay().same
+    assert result.replay().reproduced
     with gs.simulate(3, protocol=Election) as cluster:
         witness = gs.explore(Election, 3, sometimes=has_leader, start=cluster).witness
     assert (witness.token, len(witness.steps)) == (None, 3)

@@ -47,7 +47,7 @@ def test_a_token_carries_the_steering_to_replay_game_and_turning_point():
     result = gs.explore(Election, 3, always=no_leader, timers={"n2": 1}, partition=[["n1"]], prune=has_leader)
     assert result.steps[:2] == ("n2: the timer 'timeout' expires", 'n3 receives "candidate 1" from n2')
     again = gs.replay(result.token, Election, always=no_leader)
-    assert (again.same, again.spec.sides, again.spec.timers["n2"]) == (True, (("n1",), ("n2", "n3")), 1)
+    assert (again.reproduced, again.spec.sides, again.spec.timers["n2"]) == (True, (("n1",), ("n2", "n3")), 1)
     assert result.turning_point().step > 0
     game = gs.play(Election, token=result.token, always=no_leader).game
     assert {step.node for step in game.possible() if step.kind == "timer"} == {1}

@@ -74,8 +74,8 @@ def shows(result: Any, point: Any, changed: set[int]) -> bool:
     def look() -> bool:
         course = FailureTrace.of(found.rules(Network.of(token.channels), Budget(), token.answers), token.steps)
         places = [step - 1]
-        if point.undone:
-            places.append(point.undone - 1)
+        if point.stale_overwrite:
+            places.append(point.stale_overwrite - 1)
         if step - 1 in course.sources:
             places.append(course.sources[step - 1][0])
         cut = point.power_cut - 1 if point.power_cut else step - 1
@@ -96,7 +96,7 @@ def check(numbers: list[str], most: int) -> list[tuple[str, bool]]:
         for mistake, wrong, result in failures(number, text, most):
             point = result.turning_point()
             assert 0 <= point.step <= len(result.steps), mistake.name
-            assert point.later == (len(result.steps) - point.step if point.step else 0), mistake.name
+            assert point.steps_to_violation == (len(result.steps) - point.step if point.step else 0), mistake.name
             if result.token is not None and point.step and not mistake.source:
                 shown.append((f"{number} {mistake.name}", shows(result, point, changed_lines(right, wrong))))
     return shown

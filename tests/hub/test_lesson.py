@@ -45,7 +45,7 @@ me.fs.write_sync("/ana.gsrec", Path("run.gsrec"))
 """
 REPEAT = f"""{ECHO}
 room.fs.get_sync("/ana.gsrec", "ana.gsrec")
-print(gs.replay("ana.gsrec", Echo).same)
+print(gs.replay("ana.gsrec", Echo).reproduced)
 """
 JOIN = "import gostore as gs\nme = gs.join({!r})\nprint(me.name)"
 

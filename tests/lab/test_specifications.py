@@ -23,22 +23,22 @@ FOLDER = Path(__file__).parents[2] / "labs"
 LABS = {lab.number: lab for lab in find_labs(FOLDER) if lab.kind == "protocol"}
 
 EXPECTED = {
-    "02": (3, "ask: send n2 n1: first", "keeps only the highest number seen"),
-    "04": (5, "ask: tell rain", "writes a text down each time"),
-    "05": (5, "ask: alive", "lists what it knows instead of the names"),
-    "06": (3, "ask: picture", "a second marker records again"),
-    "07": (3, "ask: enter", "says yes while inside"),
-    "09": (3, "ask: write x 1", "answers the client first, then tells the others"),
-    "11": (3, "ask: transfer {'n2': -600, 'n3': 600}", "a repeated decision is applied again"),
-    "12": (3, "ask: leader", "the term isn't saved"),
-    "13": (3, "ask: append a", "a retried command gets in twice"),
-    "14": (4, "ask: say the bridge holds", "delivers what it hears first"),
-    "15": (3, "ask: add ann 1 money 1", "a repeated request gets the total of today"),
-    "16": (6, "ask: move 1 a 2", "the totals stay behind"),
-    "17": (3, "ask: propose apple", "ignores the accepted value"),
-    "18": (3, "ask: broadcast a", "keeps only FIFO order"),
-    "19": (4, "ask: run word count", "reuses the numbers of finished jobs"),
-    "20": (6, "ask: append k a", "has no duplicate table"),
+    "02": (3, "request: send n2 n1: first", "keeps only the highest number seen"),
+    "04": (5, "request: tell rain", "writes a text down each time"),
+    "05": (5, "request: alive", "lists what it knows instead of the names"),
+    "06": (3, "request: picture", "a second marker records again"),
+    "07": (3, "request: enter", "says yes while inside"),
+    "09": (3, "request: write x 1", "answers the client first, then tells the others"),
+    "11": (3, "request: transfer {'n2': -600, 'n3': 600}", "a repeated decision is applied again"),
+    "12": (3, "request: leader", "the term isn't saved"),
+    "13": (3, "request: append a", "a retried command gets in twice"),
+    "14": (4, "request: say the bridge holds", "delivers what it hears first"),
+    "15": (3, "request: add ann 1 money 1", "a repeated request gets the total of today"),
+    "16": (6, "request: move 1 a 2", "the totals stay behind"),
+    "17": (3, "request: propose apple", "ignores the accepted value"),
+    "18": (3, "request: broadcast a", "keeps only FIFO order"),
+    "19": (4, "request: run word count", "reuses the numbers of finished jobs"),
+    "20": (6, "request: append k a", "has no duplicate table"),
 }
 """For each lab: its number of nodes, the main move of its game, and a planted bug that violates its property."""
 
@@ -171,7 +171,7 @@ def in_any_order(echo, rng):
     checks.write_text(checks.read_text().replace("SPECIFICATION =", "SCENARIO =") + search)
     player = game_of(echo)
     assert (player.names, player.spec.check_name) == (["n1", "n2"], "Echoes")
-    assert [option.words for option in player.game.options() if option.kind == "request"] == ["ask: say hi"]
+    assert [option.words for option in player.game.options() if option.kind == "request"] == ["request: say hi"]
 
 
 def test_the_specification_of_a_lab_names_no_class(echo: Path) -> None:

@@ -242,7 +242,7 @@ def test_a_recording_puts_each_message_after_its_cause() -> None:
             cluster.ask_sync("n2", "enter")
             cluster.ask_sync("n2", "leave")
     replay = gs.replay(cluster.recording_sync(), Door)
-    assert replay.parted is None
+    assert replay.diverged_at is None
     times = [step.time_s for step in replay.steps][-80:]
     assert len(set(times)) == 80
 

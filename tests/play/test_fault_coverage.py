@@ -38,23 +38,23 @@ def calm():
                 cluster.ask_sync(node, request)
         answer = gs.check(cluster, "lock")
         assert answer
-        yield answer.situations()
+        yield answer.coverage()
 
 
 def test_a_calm_run_has_seen_nothing_that_a_mistake_needs(calm):
-    assert calm.never == tuple(one for one in SITUATIONS if one != UNSAVED)  # a class that saves nothing
+    assert calm.missing == tuple(one for one in SITUATIONS if one != UNSAVED)  # a class that saves nothing
     assert "1. two clients asked at the same time: never" in repr(calm)
 
 
 @pytest.mark.parametrize("situation", seeds.a_third_of(one for one in SITUATIONS if one != UNSAVED))
 def test_each_situation_is_made_to_happen(calm, situation):
-    player = calm.make(situation)
+    player = calm.example(situation)
     assert count_situations(player.game).found[situation]
     assert player.view["note"].startswith(f"Now {situation}.")
 
 
 def test_the_player_who_goes_on_from_there_finds_the_mistake(calm):
-    player = calm.make(INSIDE)
+    player = calm.example(INSIDE)
     for _ in range(20):
         arrivals = [option for option in player.game.options() if option.kind == "message"]
         if player.game.now.wrong or not arrivals:
@@ -85,10 +85,10 @@ def test_a_run_with_trouble_is_counted_from_what_was_recorded():
 
 def test_a_search_without_power_cuts_has_not_tried_what_a_class_forgets():
     found = gs.explore(FORGETS, 3, always=lambda nodes: None, timers=1)
-    situations = found.situations()
-    assert {RESTARTED, UNSAVED, OUTLIVED} <= set(situations.never)
-    assert not {TWICE, LOST, CROSSED, OVERTAKEN} & set(situations.never)
-    player = situations.make(UNSAVED)
+    situations = found.coverage()
+    assert {RESTARTED, UNSAVED, OUTLIVED} <= set(situations.missing)
+    assert not {TWICE, LOST, CROSSED, OVERTAKEN} & set(situations.missing)
+    player = situations.example(UNSAVED)
     assert "loses its power before this is saved" in player.steps[-1]
 
 
@@ -100,7 +100,7 @@ def test_the_table_has_a_button_for_each(calm):
     assert "<gostore-view" in table.shown["html"]
     assert "never" in table.still()
     with pytest.raises(BadRequest, match="its number from 1 to"):
-        calm.make("nothing")
+        calm.example("nothing")
 
 
 class OpenDoor:
@@ -121,6 +121,6 @@ def test_the_requests_of_a_lock_are_known_by_the_names_that_the_check_accepts(ac
     with gs.simulate(2, protocol=OpenDoor) as cluster:
         for node, request in [("n1", acquire), ("n1", release), ("n2", acquire), ("n1", acquire)]:
             cluster.ask_sync(node, request)
-        situations = gs.check(cluster, "lock", kinds=kinds).situations()
+        situations = gs.check(cluster, "lock", kinds=kinds).coverage()
     assert situations.counts[INSIDE] == 1
-    assert count_situations(situations.make(INSIDE).game).found[INSIDE]
+    assert count_situations(situations.example(INSIDE).game).found[INSIDE]

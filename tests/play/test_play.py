@@ -84,11 +84,11 @@ def both_inside(player: Player) -> None:
 
 
 def test_what_can_happen_is_offered_and_what_happened_is_told(player: Player) -> None:
-    assert offered(player) == [(0, "request", "ask: enter"), (1, "request", "ask: enter")]
+    assert offered(player) == [(0, "request", "request: enter"), (1, "request", "request: enter")]
     act(player, 0, "request")
     assert (1, "message", "may I? n1 ← n1") in offered(player)
     act(player, 1, "message")
-    assert player.view["says"] == 'n2 gets "may I? n1" from n1'
+    assert player.view["says"] == 'n2 receives "may I? n1" from n1'
     assert player.view["flight"] == ["n1", "n2", "may I? n1"]
     act(player, 0, "message")
     assert ["oks", "1"] in player.view["nodes"]["n1"]["attributes"]
@@ -99,7 +99,7 @@ def test_breaking_it_is_told_with_the_steps_that_are_enough(player: Player) -> N
     act(player, 0, "restart")  # which the failure does not need
     both_inside(player)
     assert player.view["wrong"] == "n1 and n2 both hold the lock"
-    assert player.view["says"].endswith("You broke it in 7 steps. 6 are enough.")
+    assert player.view["says"].endswith("You reached a violation in 7 steps. 6 are enough.")
     assert player.view["lights"] == [["lock", False], ["no exception", True]]
     assert player.view["options"] == []
     diagram = player.space_time()
@@ -244,7 +244,7 @@ def test_a_player_cuts_the_power_in_the_middle_of_a_save() -> None:
     player = gs.play(Voter, 2, ask={"n1": ["stand"]})
     act(player, 0, "request")
     act(player, 1, "cut", "vote?")
-    assert player.steps[-1] == 'n2 gets "vote?" from n1, but loses its power before this is saved, and starts again'
+    assert player.steps[-1] == 'n2 receives "vote?" from n1; n2 crashes before its state is saved, and restarts'
     assert player.view["nodes"]["n2"]["attributes"] == [["voted", "None"]]
     words = [row.words for row in player.space_time().rows if row.event.time_s == 2.0]
     assert words == [

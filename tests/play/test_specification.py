@@ -161,8 +161,8 @@ def test_a_run_and_its_recording_open_with_the_properties_of_a_specification(
 def test_the_game_of_a_situation_has_the_properties_of_the_check() -> None:
     with gs.simulate(2, protocol=Stock) as cluster:
         cluster.ask_sync("n1", "look")
-    situations = gs.check(cluster, "counter", initial=100, kinds=COUNTER["kinds"]).situations()
-    player = situations.make("a node lost its power, and started again")
+    situations = gs.check(cluster, "counter", initial=100, kinds=COUNTER["kinds"]).coverage()
+    player = situations.example("a node lost its power, and started again")
     act(player, 0, "request", "look")
     assert (player.view["wrong"], player.view["pending"]) == ("", [])
 
@@ -171,19 +171,19 @@ def test_every_situation_can_be_made_after_a_run_with_one_client() -> None:
     with gs.simulate(3, protocol=Turn) as cluster:
         cluster.ask_sync("n1", "enter")
         cluster.ask_sync("n1", "leave")
-    situations = gs.check(cluster, "lock").situations()
-    assert OVERLAP in situations.never
+    situations = gs.check(cluster, "lock").coverage()
+    assert OVERLAP in situations.missing
     for situation in situations.counts:
-        assert count_situations(situations.make(situation).game).found[situation]
+        assert count_situations(situations.example(situation).game).found[situation]
 
 
 def test_a_run_that_is_too_large_for_a_game_says_so() -> None:
     with gs.simulate(17, protocol=Turn) as cluster:
         cluster.ask_sync("n1", "enter")
-    situations = gs.check(cluster, "lock").situations()
+    situations = gs.check(cluster, "lock").coverage()
     assert not situations.playable
     with pytest.raises(BadRequest, match="nodes must be .*got 17"):
-        situations.make(1)
+        situations.example(1)
 
 
 class Announcer:

@@ -77,8 +77,8 @@ def test_nodes_get_names_classes_and_parameters(world: Any) -> None:
             assert cluster.ask_sync(node, "read") == Store({Ack.ALL})
             assert cluster.ask_sync(node, "nodes", "server") == ("server2", "server3")
         recording = cluster.recording_sync()
-    assert gs.replay(recording, roles(initial=Store({Ack.ALL}))).parted is None
-    assert gs.replay(recording, roles(initial=0)).parted is not None
+    assert gs.replay(recording, roles(initial=Store({Ack.ALL}))).diverged_at is None
+    assert gs.replay(recording, roles(initial=0)).diverged_at is not None
 
 
 def test_every_node_lists_a_role_in_numeric_order() -> None:
@@ -157,7 +157,7 @@ def test_a_search_finds_the_stale_read_of_a_client_that_changes_its_node() -> No
     assert gs.explore(roles(Ack.ALL), ask=WRITE_THEN_READ, check="register")
     found = gs.explore(roles(Ack.FIRST), ask=WRITE_THEN_READ, check="register")
     assert found.found
-    assert "alice asks server2 to read" in found.steps[-1]
+    assert "client alice sends read to server2" in found.steps[-1]
     replay = gs.replay(found.token, roles(Ack.FIRST))
     assert replay.violation
     assert [(one.process, one.argument["node"]) for one in replay.cluster.history] == [
@@ -179,7 +179,7 @@ def test_the_failed_run_of_a_moving_client_can_be_played_and_diagnosed() -> None
         game = gs.play(roles(Ack.FIRST), run=cluster, check="register").game
         assert "alice's read" in "".join(position.wrong for position in game.positions)
         assert cluster.turning_point("register").step
-        assert cluster.situations("register")
+        assert cluster.coverage("register")
         assert [node["protocol"] for node in cluster.snapshot_sync()["nodes"]] == ["Server", "Server", "Writer"]
 
 

@@ -317,7 +317,7 @@ def test_local_classes_in_a_run_and_in_its_replay(world: Any) -> None:
         assert list(cluster.totals_sync()["messages"]) == ["Vote"]
         recording = cluster.recording_sync()
     replay = gs.replay(recording, voter)
-    assert replay.parted is None
+    assert replay.diverged_at is None
     assert replay.cluster.history.operations[-1].result is phase.DONE
     (tick,) = replay.cluster.delivered("n2")
     assert (type(tick), type(tick.vote), tick.vote.term) == (voter.Tick, vote, 2)
@@ -447,7 +447,7 @@ def test_the_nesting_limit_in_a_run(world: Any, tmp_path: Path) -> None:
         cluster.events.save(tmp_path / "journal.jsonl")
         assert len(Journal.load(tmp_path / "journal.jsonl").of_kind("deliver")) == 4
         assert len(History.load(cluster.history.dump())) == 4
-        assert gs.replay(cluster.recording_sync(), Chain).parted is None
+        assert gs.replay(cluster.recording_sync(), Chain).diverged_at is None
         with pytest.raises(Unavailable, match=f"nested too deeply .more than {DEPTH_MAX} levels"):
             cluster.ask_sync("n1", "list", DEPTH_MAX + 1)
 

@@ -88,7 +88,7 @@ async def recorded(cls: type, seed: int, path: Path) -> tuple[Any, dict[str, dic
 
 def differences(cluster: Any, attributes: dict[str, dict[str, str]], again: Any) -> list[str]:
     """What is not the same in the repeated run."""
-    found = [f"it parts: {again.parted}"] if again.parted is not None else []
+    found = [f"it parts: {again.diverged_at}"] if again.diverged_at is not None else []
     if len(cluster.history) != len(again.cluster.history):
         found.append(f"{len(cluster.history)} requests are {len(again.cluster.history)}")
     for asked, repeated in zip(cluster.history, again.cluster.history, strict=False):

@@ -42,9 +42,9 @@ def test_a_changed_timeout_is_a_divergence_and_a_longer_one_does_not_expire(reco
     again = gs.replay(recording, alarm(seconds))
     assert len(again.cluster.delivered("n1")) == rings
     if seconds == 0.25:
-        assert again.parted is None
+        assert again.diverged_at is None
     else:
-        assert str(again.parted) == f"n1 sets the timer ('ring', 1) to {seconds} s instead of 0.25 s at step 2"
+        assert str(again.diverged_at) == f"n1 sets the timer ('ring', 1) to {seconds} s instead of 0.25 s at step 2"
 
 
 AGE = """
@@ -68,7 +68,7 @@ if __name__ == "__main__":
             print(cluster.ask_sync("n1", "age"))
         cluster.recording_sync().save("age.gsrec")
     again = gs.replay("age.gsrec", Age)
-    assert again.parted is None, again.parted
+    assert again.diverged_at is None, again.diverged_at
     print(next(iter(again.cluster.history)).result)
 """
 

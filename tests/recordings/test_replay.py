@@ -75,17 +75,17 @@ def test_a_failure_in_real_processes_is_repeated_elsewhere(tmp_path: Path) -> No
     path, cluster, attributes = asyncio.run(scenario())
     wrong = gs.check(cluster, "lock")
     again = gs.replay(path, Always)
-    assert (again.violation, again.parted) == (wrong.violation, None)
+    assert (again.violation, again.diverged_at) == (wrong.violation, None)
     assert facts_of(again.cluster.history) == facts_of(cluster.history)
     assert again.cluster.attributes_sync() == attributes
-    assert not again.at(again.broken_at - 1).violation
-    assert again.at(again.broken_at).violation == wrong.violation
+    assert not again.at(again.violated_at - 1).violation
+    assert again.at(again.violated_at).violation == wrong.violation
     assert "both hold the lock" in again.space_time().svg()
 
     mended = gs.replay(path, Turn)
     assert not mended.violation
-    assert mended.parted.node == "n1"
-    assert "n1 answers differently at step" in str(mended.parted)
+    assert mended.diverged_at.node == "n1"
+    assert "n1 answers differently at step" in str(mended.diverged_at)
 
 
 @pytest.mark.processes
@@ -102,7 +102,7 @@ def test_clocks_chance_saves_and_kills_are_those_of_the_recording() -> None:
 
     recording, cluster, attributes = asyncio.run(scenario())
     again = gs.replay(recording, Restless)
-    assert again.parted is None
+    assert again.diverged_at is None
     assert facts_of(again.cluster.history) == facts_of(cluster.history)
     assert again.cluster.attributes_sync()["n1"]["seen"].split(",")[:3] == attributes["n1"]["seen"].split(",")[:3]
     # What n2 had delivered before it was killed may not have got to the testbed; the recording has it.
@@ -122,7 +122,7 @@ def test_a_simulated_run_has_a_recording_too(channels: str) -> None:
         recording = cluster.recording_sync()
         attributes = cluster.attributes_sync()
     again = gs.replay(recording, Restless)
-    assert again.parted is None
+    assert again.diverged_at is None
     assert delivered(again.cluster) == delivered(cluster)
     assert again.cluster.attributes_sync() == attributes
 
@@ -176,7 +176,7 @@ def test_a_game_opens_at_the_failure_and_another_choice_makes_a_branch(both_insi
 
 def test_a_search_begins_at_any_moment(both_inside: Any) -> None:
     again = gs.replay(both_inside, Always)
-    found = gs.explore(Always, 3, start=again.at(again.broken_at - 2), check="lock")
+    found = gs.explore(Always, 3, start=again.at(again.violated_at - 2), check="lock")
     assert (found.found, len(found.steps)) == ("n1 and n2 both hold the lock", 2)
     assert gs.explore(Turn, 3, ask={"n1": ["enter", "leave"], "n2": ["enter", "leave"]}, check="lock")
 
@@ -186,7 +186,7 @@ def test_a_node_without_notes_is_named_and_the_others_are_repeated(both_inside: 
     notes_left = tuple(file for file in both_inside.notes if file.node != "n3")
     recording = replace(both_inside, notes=notes_left, missing={"n3": "its release takes no notes"})
     again = gs.replay(recording, Always)
-    assert (again.violation, again.parted) == ("n1 and n2 both hold the lock", None)
+    assert (again.violation, again.diverged_at) == ("n1 and n2 both hold the lock", None)
     assert list(again.cluster.instances()) == ["n1", "n2"]
     assert "nothing of n3" in repr(recording)
     with pytest.raises(BadRequest, match="not played, as the inputs of n3 are missing: its release takes no notes"):
@@ -214,7 +214,7 @@ def test_a_program_is_repeated_as_far_as_its_lines_decide(tmp_path: Path) -> Non
         assert cluster.ask_sync("n1", "echo", {"echo": 1})["type"] == "echo_ok"
         recording = cluster.recording_sync()
     again = gs.replay(recording, program)
-    assert again.parted is None
+    assert again.diverged_at is None
     assert facts_of(again.cluster.history) == facts_of(cluster.history)
 
 
@@ -294,7 +294,7 @@ def test_a_long_run_keeps_its_last_part(noting_on_disk: Path) -> None:
     assert sum(len(file.packed()) for file in recording.notes) < 3 * 90_000
     again = gs.replay(recording, Counting, always=lambda apps: None)
     assert [str(step) for step in again.steps[:1]] == ["n1 resumes from a checkpoint"] or again.steps[0].time_s > 1
-    assert again.parted is None
+    assert again.diverged_at is None
     assert again.cluster.attributes_sync() == recording.attributes
     assert facts_of(again.cluster.history) == facts_of(cluster.history)
     for node in cluster.nodes:
@@ -307,8 +307,8 @@ def test_a_class_that_cannot_be_copied_keeps_its_first_part(noting_on_disk: Path
     _, recording = long_run(Closed, noting_on_disk)
     again = gs.replay(recording, Closed, always=lambda apps: None)
     assert again.steps[0].time_s < 1
-    assert "the input log of n" in str(again.parted)
-    assert "Closed.tell holds the function" in str(again.parted)
+    assert "the input log of n" in str(again.diverged_at)
+    assert "Closed.tell holds the function" in str(again.diverged_at)
 
 
 class Unsorted:
@@ -327,7 +327,7 @@ def test_a_run_that_cannot_be_repeated_says_why() -> None:
         cluster.ask_sync("n1", "list")
         recording = cluster.recording_sync()
     again = gs.replay(recording, Unsorted)
-    assert again.parted.step == 2
+    assert again.diverged_at.step == 2
     assert "order in a set of strings" in repr(again)
     assert gs.replay(recording, Turn).why == ""
 
@@ -380,11 +380,11 @@ def test_a_long_run_with_calls_goes_on_from_a_moment_without_suspended_callbacks
     cluster, recording = long_run(Calls, noting_on_disk)
     again = gs.replay(recording, Calls, always=lambda apps: None)
     assert "n1 resumes from a checkpoint" in map(str, again.steps)
-    assert again.parted is None
+    assert again.diverged_at is None
     assert again.cluster.attributes_sync() == recording.attributes
     assert facts_of(again.cluster.history) == facts_of(cluster.history)
 
 
 def test_a_class_that_is_always_suspended_keeps_its_first_part(noting_on_disk: Path) -> None:
     again = gs.replay(long_run(AlwaysSuspended, noting_on_disk)[1], AlwaysSuspended, always=lambda apps: None)
-    assert "always suspended at an await" in str(again.parted)
+    assert "always suspended at an await" in str(again.diverged_at)

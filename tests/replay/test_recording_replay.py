@@ -14,7 +14,12 @@ BOOKINGS = ("n1", "book"), ("n2", "book")
 
 def test_a_replay_without_a_property_is_inconclusive():
     again = gs.replay(stale_read().recording_sync(), Copies)
-    assert (again.outcome, again.violation, again.same, again.checked.properties) == ("inconclusive", "", True, ())
+    assert (again.outcome, again.violation, again.reproduced, again.checked.properties) == (
+        "inconclusive",
+        "",
+        True,
+        (),
+    )
     assert not again
     assert "nothing was checked" in again.reason
     assert again.reason in repr(again)
@@ -37,7 +42,7 @@ def test_a_faithful_replay_holds_and_reports_what_it_has_checked():
             self.value = message
 
     changed = gs.replay(recording, again.spec.replace(protocol=Silent))
-    assert (changed.outcome, changed.same) == ("inconclusive", False)
+    assert (changed.outcome, changed.reproduced) == ("inconclusive", False)
     assert "diverges" in changed.reason
 
 
@@ -115,8 +120,8 @@ def test_an_error_of_the_user_is_not_reported_as_damage(properties):
 def test_peek_asks_copies_of_the_nodes(nodes):
     recording = run_of(Seat, *BOOKINGS, nodes=nodes).recording_sync()
     again = gs.replay(recording, Seat, always=one_counted, peek="count")
-    assert (again.violation, again.same) == ("two guests are counted", True)
-    assert again.broken_at == gs.replay(recording, Seat, always=one_guest).broken_at
+    assert (again.violation, again.reproduced) == ("two guests are counted", True)
+    assert again.violated_at == gs.replay(recording, Seat, always=one_guest).violated_at
     assert [operation.kind for operation in again.cluster.history] == ["book", "book"]
 
 

@@ -10,7 +10,7 @@ from tests.explore.replay.faulty_protocols import Cell, Door, Seat, one_counted,
 def assert_blames_the_consent(point, second):
     """The lock is lost when a node consents to the second client."""
     assert point.text == f'{point.node} receives "ask" from {second}'
-    assert point.later > 0
+    assert point.steps_to_violation > 0
     assert point.unavoidable_after is None
 
 
@@ -57,7 +57,7 @@ def test_kinds_reach_the_turning_point():
 def test_the_stale_read_is_blamed_and_not_the_read_of_the_initial_value(properties):
     run = stale_read()
     point = gs.check(run, **properties).turning_point()
-    assert (point.step, point.text) == (6, "a client asks n2: read")
+    assert (point.step, point.text) == (6, "a client sends read to n2")
 
 
 def test_too_many_nodes_are_refused():
@@ -95,7 +95,9 @@ def test_no_single_step_is_blamed_if_the_requests_alone_decide(properties):
     spec = gs.Specification(Seat, ask={"n1": ["book"], "n2": ["book"]}, **properties)
     recording = run_of(Seat, ("n1", "book"), ("n2", "book")).recording_sync()
     for point in (gs.explore(spec).turning_point(), gs.replay(recording, spec).turning_point()):
-        assert point.sentence.startswith(f"No single step is to blame: after step {point.unavoidable_after}, no order")
+        assert point.sentence.startswith(
+            f"There is no single turning point: after step {point.unavoidable_after}, no order"
+        )
         assert point.unavoidable_after < point.step
 
 
@@ -108,7 +110,7 @@ def test_no_step_is_blamed_if_the_initial_state_is_lost():
 
     replay = gs.replay(run_of(Eager).recording_sync(), Eager, always=one_guest)
     for point in (gs.explore(Eager, always=one_guest).turning_point(), replay.turning_point()):
-        assert point.sentence.startswith("No single step is to blame: from the start")
+        assert point.sentence.startswith("There is no single turning point: from the start")
 
 
 def test_an_invariant_that_never_held_has_no_step():

@@ -8,8 +8,8 @@ from typing import Final
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.walk import Walk
+from gostore.protocol.message_labels import describe_request
 from gostore.protocol.message_labels import text_of as content_of
-from gostore.protocol.value_text import stable_repr
 from gostore.protocol.values import pack, short, unpack
 from gostore.usercode.runtime.error_reports import failure_facts
 
@@ -19,10 +19,6 @@ FORGOTTEN_MAX: Final = 3
 SAID_CHARACTERS: Final = 40
 """The maximum number of characters of a message that the description of a step quotes."""
 
-ARGUMENTS_CHARACTERS: Final = 10_000
-CUT: Final = ", but loses its power before this is saved, and starts again"
-"""The clause for the usual crash during a save; see :func:`cut_text`."""
-
 
 def describe_steps(rules: Rules, steps: Iterable[Step]) -> Iterator[str]:
     """Yield a one-line description of each step, executing the steps from the initial state."""
@@ -31,8 +27,11 @@ def describe_steps(rules: Rules, steps: Iterable[Step]) -> Iterator[str]:
         yield text_of(rules, walk.world, step)
 
 
-def text_of(rules: Rules, world: GlobalState, step: Step) -> str:
-    """Return a one-line description of ``step``, which is taken in the global state ``world``."""
+def text_of(rules: Rules, world: GlobalState, step: Step, *, shows_copy: bool = False) -> str:
+    """Return a one-line description of ``step``, which is taken in the global state ``world``.
+
+    With ``shows_copy``, a delivery that duplicates its message says so.
+    """
     names = rules.nodes.names
     name = names[step.node]
     match step.kind:
@@ -44,19 +43,20 @@ def text_of(rules: Rules, world: GlobalState, step: Step) -> str:
             text = f"{name}: the timer {step.what!r} expires"
         case "request":
             ask = rules.clients.next_request(world.clients, step.what)
-            text = (
-                f"{ask.client} asks {name} to {ask.kind}" if ask.client != name else f"a client asks {name}: {ask.kind}"
+            text = describe_request(
+                ask.client if ask.client != name else "", ask.kind, unpack(pack(list(ask.args))), name
             )
-            text += f"({stable_repr(unpack(pack(list(ask.args))), ARGUMENTS_CHARACTERS)[1:-1]})" if ask.args else ""
         case "crash":
-            text = f"{name} loses its power"
+            text = f"{name} crashes"
         case "start":
             text = f"{name} starts"
         case _:
-            running = rules.nodes.states[world.nodes[step.node]].app >= 0
-            text = f"{name} loses its power and starts again" if running else f"{name} starts again"
+            is_up = rules.nodes.states[world.nodes[step.node]].is_up
+            text = f"{name} crashes and restarts" if is_up else f"{name} restarts"
     outcome = rules.outcome(world, step)
-    return text + draws_text(outcome) + cut_text(outcome, step.cut)
+    copy = ", and a copy stays in flight" if step.kind == "double" and shows_copy else ""
+    crash = f"; {name} {_describe_crash_point(outcome, step.cut)}" if step.cut else ""
+    return text + draws_text(outcome) + copy + crash
 
 
 def draws_text(outcome: Outcome) -> str:
@@ -72,34 +72,30 @@ def describe_first_draws(rules: Rules, steps: Iterable[Step]) -> str:
     return f"At the start, {'; '.join(parts)}." if parts else ""
 
 
-def cut_text(outcome: Outcome, cut: int) -> str:
-    """Return a clause such as ", but loses its power before this is saved" for a step that a crash interrupts.
-
-    ``cut`` selects one of the crash points of ``outcome``, as :attr:`Step.cut` does. If it is 0, the result is "".
-    """
-    if not cut:
-        return ""
-    is_saved = outcome.cuts[abs(cut) - 1].withheld
-    if cut > 0 and not is_saved:
-        return CUT
-    moment = "when this is saved, before it can act on it" if is_saved else "before this is saved"
-    return f", but loses its power {moment}{', and starts again' if cut > 0 else ''}"
+def _describe_crash_point(outcome: Outcome, cut: int) -> str:
+    """Describe the crash at one of the saves of ``outcome``, which ``cut`` selects as :attr:`Step.cut` does."""
+    if outcome.cuts[abs(cut) - 1].withheld:
+        events = ["saves its state", "crashes before it sends anything"]
+    else:
+        events = ["crashes before its state is saved"]
+    *earlier, last = events + ["restarts"] * (cut > 0)
+    return f"{', '.join(earlier)}, and {last}" if earlier else last
 
 
 def is_power_cut(step: Step) -> bool:
-    """Return whether ``step`` involves a power failure: a crash, a restart, or a crash during a save."""
+    """Return whether ``step`` involves a crash: it is a crash, a restart, or a crash during a save."""
     return step.kind in ("crash", "restart") or bool(step.cut)
 
 
 def cuts_power(rules: Rules, world: GlobalState, step: Step) -> bool:
-    """Return whether a node loses its power in ``step``. One that only starts again after a crash does not."""
+    """Return whether a node crashes in ``step``. One that only restarts after an earlier crash does not."""
     return bool(step.cut) or (is_power_cut(step) and rules.nodes.states[world.nodes[step.node]].app >= 0)
 
 
 def describe_step(rules: Rules, world: GlobalState, step: Step) -> str:
     """Describe a step together with the node's reaction.
 
-    Examples: ``n1 receives "ask" from n2, and answers "yes"``; ``n3 loses its power, and forgets voted = n1``.
+    Examples: ``n1 receives "ask" from n2, and answers "yes"``; ``n3 crashes, and forgets voted = n1``.
     """
     name = rules.nodes.names[step.node]
     if cuts_power(rules, world, step):
@@ -107,8 +103,8 @@ def describe_step(rules: Rules, world: GlobalState, step: Step) -> str:
         moment = ""
         if step.cut:
             is_saved = rules.effects(world, step)[0].withheld
-            moment = " just after a value is saved" if is_saved else " before a value is saved"
-        return f"{name} loses its power{moment}{f', and forgets {forgotten}' if forgotten else ''}"
+            moment = " just after its state is saved" if is_saved else " before its state is saved"
+        return f"{name} crashes{moment}{f', and forgets {forgotten}' if forgotten else ''}"
     done = _reaction(rules, step, rules.outcome(world, step))
     text = text_of(rules, world, step)
     if step.kind in ("message", "double"):
@@ -121,9 +117,9 @@ def describe_step(rules: Rules, world: GlobalState, step: Step) -> str:
 
 
 def describe_earlier_crash(rules: Rules, world: GlobalState, step: Step) -> str:
-    """Describe an earlier crash that led to a later step: ``n2 had lost its power, and forgotten copies = {...}``."""
+    """Describe an earlier crash that led to a later step: ``n2 had crashed, and forgotten copies = {...}``."""
     name, forgotten = rules.nodes.names[step.node], _forgotten(rules, world, step)
-    return f"{name} had lost its power{f', and forgotten {forgotten}' if forgotten else ''}"
+    return f"{name} had crashed{f', and forgotten {forgotten}' if forgotten else ''}"
 
 
 def describe_stale_overwrite(rules: Rules, step: Step, newer: tuple[int, ...]) -> str:
@@ -155,7 +151,7 @@ def _reaction(rules: Rules, step: Step, outcome: Outcome) -> str:
         for text, to in sent.items()
     ]
     parts += [f"delivers {short(unpack(data), SAID_CHARACTERS)}" for data in outcome.told.delivered]
-    parts += ["answers its client" for _ in outcome.told.replies[:1]]
+    parts += ["replies to its client" for _ in outcome.told.replies[:1]]
     return " and ".join([", ".join(parts[:-1]), parts[-1]] if len(parts) > 1 else parts)
 
 

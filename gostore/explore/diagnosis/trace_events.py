@@ -69,7 +69,7 @@ class JournalContinuation(StepEvents):
     def event_of(self, step: int) -> Event | None:
         """Return the first log event of the counterexample's step number ``step`` (counted from 1), or None."""
         begun_s = self._begun_s + (step - 0.5) * STEP_S
-        return next((event for event in self.events if event.time_s > begun_s), None)
+        return next((event for event in self.events if step and event.time_s > begun_s), None)
 
     def states(self) -> StateHistory:
         """Return the nodes' states in the original run and in the counterexample, whose steps are the numbered ones."""

@@ -1,4 +1,4 @@
-"""Finds the turning point of a counterexample: the step after which no message order can prevent the violation.
+"""Finds the turning point of a counterexample: the step after which every interleaving violates the property.
 
 A check reports where a property is violated, but the bug usually acts earlier.
 :mod:`gostore.explore.diagnosis.recoverability` defines when a state is *lost*, meaning that a violation has become
@@ -11,11 +11,11 @@ delayed*. To test a step, only its causal predecessors are executed. The other n
 send requests freely. The step qualifies if, whenever it is taken, every fault-free continuation violates the property.
 
 If no step qualifies, the first step that leads to a lost state is reported after all; if that is a client request, the
-last step, in which the violation occurs, is reported instead, with the remark that no single step is to blame. The same
-holds if the initial state is already lost. A crash that leads to the first lost state is always reported, because the
-state that it erases is the bug. A timer expiry is not blamed if it starts the execution, since nothing would happen
-without it. Nor is it blamed if the node only resends a message: any message may be duplicated, and the receiver is
-responsible for detecting that.
+last step, in which the violation occurs, is reported instead, with the remark that there is no single turning point.
+The same holds if the initial state is already lost. A crash that leads to the first lost state is always reported,
+because the state that it erases is the bug. A timer expiry is not blamed if it starts the execution, since nothing
+would happen without it. Nor is it blamed if the node only resends a message: any message may be duplicated, and the
+receiver is responsible for detecting that.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
+from gostore.compat.renames import renamed_members
 from gostore.core.confidence_intervals import proportion_interval
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
@@ -53,18 +54,19 @@ WORLDS_MAX: Final = 50_000
 LIMIT_S: Final = 10.0
 
 
+@renamed_members(later="steps_to_violation", undone="stale_overwrite")
 @dataclass(frozen=True, slots=True, repr=False)
 class TurningPoint:
-    """The step of a counterexample after which no message order can prevent the violation.
+    """The step of a counterexample after which every interleaving violates the property.
 
     ``step`` is its number in the counterexample, counted from 1, or 0 if the initial state already violates the
     property. ``node`` is the node that takes the step, ``text`` describes the step, and ``message`` is the message
     delivered in it, if any. ``line`` and ``source`` give the line of the class that leads to the violation; ``line`` is
-    0 if the class runs in another process or did nothing. ``violation`` describes the violation, which occurs ``later``
-    steps after this one.
+    0 if the class runs in another process or did nothing. ``violation`` describes the violation, which occurs
+    ``steps_to_violation`` steps after this one.
 
-    ``complete`` is true if every order was tried. Otherwise random orders were sampled and all of them violated the
-    property; ``low`` is then a lower bound, at 95 % confidence, on the fraction of all orders that do.
+    ``complete`` is true if every interleaving was checked. Otherwise random ones were sampled and all of them violated
+    the property; ``low`` is then a lower bound, at 95 % confidence, on the fraction of all that do.
     """
 
     step: int
@@ -73,20 +75,20 @@ class TurningPoint:
     message: str
     line: int
     source: str
-    later: int
+    steps_to_violation: int
     violation: str
     complete: bool
     low: float = 1.0
     picture: Callable[..., Any] | None = field(default=None, compare=False)
     power_cut: int = 0
     """The number of an earlier step whose crash, and the state that it erased, led to this step; otherwise 0."""
-    undone: int = 0
+    stale_overwrite: int = 0
     """The number of an earlier step in which a stale message overwrote newer state and led to this step, or 0.
 
     If it is set, ``line`` refers to that earlier step.
     """
     unavoidable_after: int | None = None
-    """If no single step is to blame, the number of steps after which the violation was unavoidable; otherwise None.
+    """The number of steps after which the violation was unavoidable, if there is no single turning point; else None.
 
     If it is set, ``step`` is the step in which the violation occurs.
     """
@@ -94,40 +96,43 @@ class TurningPoint:
     """Whether the step is a client's request, which reveals the violation but is not its cause."""
 
     @property
+    def marked_step(self) -> int | None:
+        """The step that a diagram marks as the turning point, or None if this step is the violation itself."""
+        return self.step if self.steps_to_violation else None
+
+    @property
     def hint(self) -> str:
         """A sentence about this step, which made the violation unavoidable.
 
         It is empty if the violation occurs in this very step or in the initial state.
         """
-        return f"It was too late after step {self.step}: {self.text}" if self.later else ""
+        return f"The violation is unavoidable after step {self.step}: {self.text}" if self.steps_to_violation else ""
 
     @property
     def sentence(self) -> str:
         """A sentence that describes both the step that made the violation unavoidable and the violation itself."""
         if not self.step:
             return f"The initial state already violates the property: {self.violation}"
+        if self.steps_to_violation:
+            return f"{self.hint}; {plural(self.steps_to_violation, 'step')} later, {self.violation}"
         if self.unavoidable_after is not None:
-            since = f"after step {self.unavoidable_after}" if self.unavoidable_after else "from the start"
+            since = f"after step {self.unavoidable_after}" if self.unavoidable_after else "from the initial state"
             return (
-                f"No single step is to blame: {since}, no order of messages could avoid the violation. "
-                f"It occurs in step {self.step}: {self.text}"
+                f"There is no single turning point: every interleaving {since} violates the property. "
+                f"The violation occurs in step {self.step}: {self.text}"
             )
-        if not self.later and self.is_request:
-            return f"No single step is to blame: the request in step {self.step} reveals the violation: {self.text}"
-        if not self.later:
-            return (
-                f"An order of messages could have avoided the violation until the last step, {self.step}: {self.text}"
-            )
-        return f"{self.hint}; {plural(self.later, 'step')} later, {self.violation}"
+        if self.is_request:
+            return f"There is no single turning point: step {self.step} only reveals the violation: {self.text}"
+        return f"The violation is avoidable until the last step, {self.step}: {self.text}"
 
     @property
     def certainty(self) -> str:
-        """A sentence that says whether all message orders after this step were tried, or only a random sample."""
+        """A sentence that says whether all interleavings after this step were checked, or only a random sample."""
         if self.complete:
-            return "Every order from there on was tried."
+            return "All interleavings after this step were checked."
         return (
-            f"There are too many orders to try them all. {DRAWN} random ones were tried, and all of them fail: "
-            f"with 95 % confidence, at least {self.low:.1%} of all orders do."
+            f"The interleavings were sampled: all of {DRAWN} random ones violate the property. "
+            f"With 95 % confidence, at least {self.low:.1%} of all interleavings do."
         )
 
     def __str__(self) -> str:
@@ -139,7 +144,9 @@ class TurningPoint:
     def space_time(self, **options: Any) -> Any:
         """Draw the counterexample as a space-time diagram in which this step is marked."""
         if self.picture is None:
-            raise BadRequest("nothing has recorded this failure, so there is no diagram")
+            raise BadRequest(
+                "this counterexample was not replayed, so it has no diagram; use the result's space_time()"
+            )
         return self.picture(**options)
 
     def _repr_html_(self) -> str:

@@ -12,6 +12,7 @@ from gostore.check.specification import specification_of
 from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
+from gostore.core.plural import plural
 from gostore.core.verdict import CheckCoverage
 from gostore.explore.counterexample_token import Token, hash_of
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint, turning_point
@@ -51,7 +52,7 @@ class CounterexampleReplay(ReplayResult):
         return self._director.violation
 
     @property
-    def same(self) -> bool:
+    def reproduced(self) -> bool:
         """Whether the simulation reproduced the violation that the model checker found.
 
         For a replay token without a violation, as from an interactive game, it says whether all steps were reproduced.
@@ -75,6 +76,13 @@ class CounterexampleReplay(ReplayResult):
         elif self.token.what:
             gaps.append(f"the simulation does not reproduce the violation of the search ({self.token.what})")
         return gaps + self._director.checks.gaps()
+
+    def _subjects(self) -> list[str]:
+        director = self._director
+        return [director.violated] if director.violated else director.checks.subjects(self.violation)
+
+    def _length(self) -> str:
+        return plural(self.step, "step")
 
     def _deviations(self) -> list[str]:
         """Return one clause for each way in which the conditions of the replay differ from those of the search."""
@@ -103,13 +111,13 @@ class CounterexampleReplay(ReplayResult):
 
     @renamed_keywords(worlds_max="max_states")
     def turning_point(self, *, max_states: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
-        """Return the step of the counterexample after which no message order could prevent the violation.
+        """Return the step of the counterexample after which every interleaving violates the property.
 
-        After ``max_states`` states or ``limit_s`` seconds, the analysis falls back to sampling random orders. Raises
+        After ``max_states`` states or ``limit_s`` seconds, the analysis falls back to sampling interleavings. Raises
         :class:`BadRequest` if there is no violation.
         """
         if not self._is_failure:
-            raise BadRequest("nothing is wrong after these steps, so there is no turning point")
+            raise BadRequest("these steps have no violation, so they have no turning point")
         if self._turning is None or not self._turning.complete:
             director = self._director
             self._turning = turning_point(
@@ -142,17 +150,18 @@ class CounterexampleReplay(ReplayResult):
             before = [event for event in self.cluster.events if event.time_s < began_s]
             shown.setdefault("landmarks", [(event, CYCLE_LANDMARK) for event in before[-1:]])
         if "too_late" not in shown and self._is_failure and self.token.steps and self.token.kind != "eventually":
-            shown["too_late"] = self.turning_point().step
+            shown["too_late"] = self.turning_point().marked_step
         director = self._director
         shown.setdefault("branch", partial(load_view("open_failure", "play"), director.found, self.token))
         last = self.cluster.events.recent(1)
-        if self.token.kind == "sometimes" and self.same and last:
+        if self.token.kind == "sometimes" and self.reproduced and last:
             shown.setdefault("landmarks", [(last[0], REACHED_LANDMARK)])
         shown.setdefault("violation", events_of(self.cluster, self.about) or (last if self.violation else ()))
         return self.cluster.space_time(**shown)
 
     def __repr__(self) -> str:
-        return "; ".join([self._summary(self.step), *(self._deviations() if self.violation else ())])
+        deviations = "; ".join(self._deviations()) if self.violation else ""
+        return self._describe(deviations and f"But {deviations}.")
 
     def _repr_html_(self) -> str:
         remark = f"<p>{html.escape(repr(self))}</p>" if self.reason or self._deviations() else ""
@@ -195,8 +204,7 @@ def replay(token: str, protocol: Any, **fields: Any) -> CounterexampleReplay:
             in_others = name not in overrides and hash_of(program) in parsed.classes.values()
             advice = f"Pass its class as others={{{name!r}: ...}}" if in_others else "Search again with gs.explore"
             raise BadRequest(
-                f"the token was made for another {node_program.name} on {name}: its steps mean nothing for this one. "
-                f"{advice}"
+                f"the token was made for another {node_program.name} on {name}, so its steps do not apply. {advice}"
             )
     spec = parsed.specification(given)
     return perform(parsed, Setup(parsed.names, used, parsed.channels, parsed.asks, spec.check, spec.peek, spec=spec))

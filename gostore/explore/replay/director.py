@@ -16,7 +16,8 @@ from typing import Any, Final, cast
 from gostore.check.deliveries import RELIABLE_BROADCAST, agreement
 from gostore.check.inconclusive_reasons import correct_nodes
 from gostore.check.messages_in_flight import MessageInFlight
-from gostore.check.predicates import Predicate, subject_of
+from gostore.check.predicates import Predicate, name_of, subject_of
+from gostore.check.property_names import DEADLOCK_FREEDOM, NO_EXCEPTIONS, describe_property
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.liveness.trace_verdict import Stall, stall_of
@@ -159,6 +160,8 @@ class Director:
     def __init__(self, token: Token, found: Setup, seed: int, until: int | None = None) -> None:
         self.token = token
         self.violation = ""
+        self.violated = ""
+        """The words for the violated property, unless it is the check or an invariant."""
         self.about: tuple[Any, ...] = ()
         """The operations, deliveries and events that together show the violation."""
         self.strayed = False
@@ -254,7 +257,7 @@ class Director:
                 break
         is_stuck = self.token.kind == "waits" and len(self.began) == len(self.token.steps) and not self.strayed
         if is_stuck and not self.violation and not all(task.done() for task in self._asked):
-            self.violation = self.token.what
+            self.violation, self.violated = self.token.what, DEADLOCK_FREEDOM
             self.about = tuple(operation for operation in self.cluster.history if not operation.finished)
         self._judge_stall()
         for task in self._asked:
@@ -282,6 +285,7 @@ class Director:
             return
         if not self.checks.is_satisfied("eventually", goal):
             self.violation = self.stall.describe(subject_of("eventually", goal))
+            self.violated = describe_property("eventually", name_of(goal))
 
     def _is_possible(self, step: Step, sent: Any) -> bool:
         """Return whether the message or timer that a counterexample's ``step`` needs exists in the simulated cluster.
@@ -372,6 +376,7 @@ class Director:
         cluster, kind = self.cluster, self.token.kind
         if cluster.failures:
             self.violation, self.about = str(cluster.failures[-1]), (cluster.failures[-1].event,)
+            self.violated = NO_EXCEPTIONS
             return
         # Nodes may disagree for a while. Only the search knows whether the execution ends with its last step.
         if self.found.check not in ("agreement", RELIABLE_BROADCAST) or (last and kind not in _OF_NODES):

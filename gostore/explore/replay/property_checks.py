@@ -12,7 +12,16 @@ from gostore.check.deliveries import RELIABLE_BROADCAST, Delivered
 from gostore.check.delivery_answers import check_deliveries
 from gostore.check.history import Outcome
 from gostore.check.messages_in_flight import MessageInFlight
-from gostore.check.predicates import Invariants, Predicate, SkippedState, name_of, open_predicate, satisfies
+from gostore.check.predicates import (
+    Invariants,
+    Predicate,
+    SkippedState,
+    name_of,
+    open_predicate,
+    satisfies,
+    violated_invariant,
+)
+from gostore.check.property_names import describe_check, describe_properties, describe_property
 from gostore.check.shrinking import minimal_failing_subset
 from gostore.check.specification import Specification
 from gostore.core.verdict import VIOLATED, CheckCoverage
@@ -81,6 +90,12 @@ class PropertyChecks:
     def is_satisfied(self, argument: str, predicate: Predicate) -> bool:
         """Return whether a predicate of ``sometimes`` was true in any state, or one of ``eventually`` in the latest."""
         return self._is_true.get((argument, name_of(predicate)), False)
+
+    def subjects(self, violation: str) -> list[str]:
+        """Return the words for the invariant or check that ``violation`` is about; for all properties if it is ""."""
+        if invariant := violated_invariant(violation):
+            return [describe_property("always", invariant)]
+        return [describe_check(self.spec)] if violation else describe_properties(self.spec)
 
     def gaps(self) -> list[str]:
         """Return one clause for each property that was not evaluated conclusively."""

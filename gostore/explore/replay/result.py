@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict, outcome_of
+from gostore.compat.renames import renamed_members
+from gostore.core.verdict import HOLDS, VIOLATED, CheckCoverage, CheckOutcome, Verdict, outcome_of, verdict_line
 
 if TYPE_CHECKING:
     from gostore.explore.diagnosis.turning_point import TurningPoint
 
 
+@renamed_members(same="reproduced")
 class ReplayResult(Verdict, ABC):
     """The result of replaying a simulation of the store, a counterexample or a recording.
 
@@ -26,7 +29,7 @@ class ReplayResult(Verdict, ABC):
 
     @property
     @abstractmethod
-    def same(self) -> bool:
+    def reproduced(self) -> bool:
         """Whether the replay reproduced the original run."""
 
     @property
@@ -37,6 +40,14 @@ class ReplayResult(Verdict, ABC):
     @abstractmethod
     def _gaps(self) -> list[str]:
         """Return one clause for each reason why the replay cannot confirm that the properties hold."""
+
+    @abstractmethod
+    def _subjects(self) -> Sequence[str]:
+        """Return the words for the violated property or, without a violation, for all properties."""
+
+    @abstractmethod
+    def _length(self) -> str:
+        """Return how far the replay ran until its end or its violation, such as "8 steps"."""
 
     @property
     def reason(self) -> str:
@@ -62,15 +73,20 @@ class ReplayResult(Verdict, ABC):
 
     @abstractmethod
     def turning_point(self, *, max_states: int = ..., limit_s: float = ...) -> TurningPoint:
-        """Return the step after which no message order could prevent the violation.
+        """Return the step after which every interleaving violates the property.
 
         Raises :class:`BadRequest` if there is no violation, or if the analysis does not apply to this run.
         """
 
-    def _summary(self, steps: int) -> str:
-        """Return a sentence with the outcome of a replay that ended, or found its violation, after ``steps`` steps."""
-        if self.violation:
-            return f"{self.violation}, after {steps} steps"
-        if self.reason:
-            return f"inconclusive after {steps} steps: {self.reason}"
-        return f"nothing is wrong, after {steps} steps; checked: {', '.join(self.checked.properties)}"
+    @property
+    def summary(self) -> str:
+        """The verdict in one line: the outcome, the property, and the violation, the reason or the scope."""
+        if self.outcome == VIOLATED:
+            detail = f"{self.violation.splitlines()[0].rstrip('.: ')} (after {self._length()})"
+        else:
+            detail = f"({self._length()})" if self.outcome == HOLDS else self.reason
+        return verdict_line(self.outcome, self._subjects(), detail)
+
+    def _describe(self, *remarks: str) -> str:
+        """Return the summary, followed by those ``remarks`` that are not empty and by the violation's further lines."""
+        return "\n".join([" ".join(filter(None, [self.summary, *remarks])), *self.violation.splitlines()[1:]])

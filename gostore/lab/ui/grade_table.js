@@ -24,7 +24,7 @@ function show(model, element) {
       const buttons = new Map(); // type of request to the kernel -> its button
       places.set(row.name, { buttons, place });
       const open = [["see", "Show the failure", row.call]];
-      if (model.get("plays")) open.push(["play", "Play it", "Choose what happens next: from the start, or from a step of the recorded run"]);
+      if (model.get("plays")) open.push(["play", "Step through interactively", "Choose what happens next: from the start, or from a step of the recorded run"]);
       for (const [type, words, title] of open) {
         const button = make("button", { title }, words);
         button.words = words;

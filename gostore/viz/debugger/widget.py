@@ -192,7 +192,7 @@ class Debugger(DebuggerWidget):
         except GoStoreError as error:
             self._note = error.message
         else:
-            run.too_late, self._turning = point.step, point.sentence
+            run.too_late, self._turning = point.marked_step, point.sentence
             self._build()
 
     def still(self) -> str:

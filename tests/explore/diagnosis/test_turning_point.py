@@ -42,7 +42,7 @@ LOOKED_AT = [
     ),
     (
         lambda: turns((ENOUGH, "len(self.granted) >= 3"), nodes=5, ask={"n1": VISIT, "n2": VISIT}),
-        "n2", "from n5, and answers its client", "self.request.reply()", 0,
+        "n2", "from n5, and replies to its client", "self.request.reply()", 0,
     ),
     (
         lambda: turns(("elif at == self.want:", "elif self.want is not None:")),
@@ -50,11 +50,11 @@ LOOKED_AT = [
     ),
     (
         lambda: turns(("for peer, at in self.waiting:", "for peer, at in []:")),
-        "n1", "a client asks n1: leave", "request.reply()", 4,
+        "n1", "a client sends leave to n1", "request.reply()", 4,
     ),
     (
         lambda: leaders(("self.me.save([term, voted])", "self.me.save([term, None])")),
-        "n3", "loses its power before a value is saved, and forgets voted = n1", "self.me.save([term, None])", 2,
+        "n3", "crashes before its state is saved, and forgets voted = n1", "self.me.save([term, None])", 2,
     ),
     (
         lambda: leaders(
@@ -80,7 +80,7 @@ def test_the_step_that_loses_the_promise_is_named(search, node, text, source, la
     assert text in point.text
     assert point.source.startswith(source)
     assert bool(point.line) == bool(source)
-    assert (point.step, point.later) == (len(found.steps) - later, later)
+    assert (point.step, point.steps_to_violation) == (len(found.steps) - later, later)
     assert point.complete
 
 
@@ -117,7 +117,7 @@ def test_the_diagram_shows_it_and_the_result_says_it():
     assert diagram.rows[diagram.too_late].words == 'sends "yes at: [2, n2]" to n2'
     assert "From here on, the violation is unavoidable." in diagram.svg()
     assert "turning  ~~~" in diagram.text()
-    assert "It was too late after step 7: n1 receives" in found._repr_html_()
+    assert "The violation is unavoidable after step 7: n1 receives" in found._repr_html_()
 
 
 def test_random_orders_decide_where_there_are_too_many():
@@ -152,7 +152,7 @@ def test_a_check_of_a_run_says_it_too():
         again = gs.replay(cluster.recording_sync(), careless, check="lock").turning_point()
     assert point.text == 'n1 receives "ask at: [2, n2]" from n2'
     assert point.violation == "n1 and n2 both hold the lock"
-    assert (point.step, point.later) == (again.step, again.later)
+    assert (point.step, point.steps_to_violation) == (again.step, again.steps_to_violation)
 
 
 def test_a_search_from_a_moment_says_it_from_there_on():
@@ -208,9 +208,11 @@ def test_the_old_message_that_overwrote_a_new_value_is_named():
     asks = {"n1": [("write", "x", 1), ("write", "x", 2), ("read", "x")]}
     found = gs.explore(Twice, 2, ask=asks, check="register")
     point = found.turning_point()
-    undone = f'(in step {point.undone}, n2 received "write x, 1" from n1; until then, n2 would have answered "done'
+    undone = (
+        f'(in step {point.stale_overwrite}, n2 received "write x, 1" from n1; until then, n2 would have answered "done'
+    )
     assert undone in point.text
-    assert 'receives "write x, 1" from n1' in found.steps[point.undone - 1]
+    assert 'receives "write x, 1" from n1' in found.steps[point.stale_overwrite - 1]
     assert point.source == 'self.me.send(sender, ["done", message, None])'
 
 
@@ -243,4 +245,4 @@ def test_a_message_that_knows_of_the_new_value_is_not_called_old():
     point = found.turning_point()
     assert point.violation == "n2 and n3 both hold the lock"
     assert any('receives "leave"' in step for step in found.steps)
-    assert not point.undone
+    assert not point.stale_overwrite

@@ -111,7 +111,7 @@ def compare_sometimes(case: Case) -> str:
         timers = sum("expires" in step for step in steps)
         assert case.distance(view, UNLIMITED, timers) <= len(steps) <= case.distance(view, 0, timers)
     for found in (result, case.explore(sometimes=is_reached, mode="random", max_states=2_000)):
-        assert found.witness is None or gs.replay(found.witness.token, case.spec, sometimes=is_reached).same
+        assert found.witness is None or gs.replay(found.witness.token, case.spec, sometimes=is_reached).reproduced
     return result.outcome
 
 

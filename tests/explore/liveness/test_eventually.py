@@ -70,7 +70,7 @@ def test_a_counterexample_replays_and_plays(protocol, nodes, predicate, bounds, 
     assert result.found.startswith(f"{predicate.__name__} stays false for ever")
     assert result.found.endswith(end), result
     again = gs.replay(result.token, protocol, eventually=predicate)
-    assert (again.violation, again.same) == (result.found, True)
+    assert (again.violation, again.reproduced) == (result.found, True)
     game = gs.play(protocol, token=result.token, eventually=predicate).game
     assert (game.positions[-1].wrong, len(game.positions) - 1) == (result.found, len(result.steps))
 
@@ -137,7 +137,7 @@ def test_an_exception_beyond_the_timer_budget_is_a_violation():
 
     result = gs.explore(Typo, 2, eventually=confirmed, timers=0)
     assert "AttributeError" in result.found
-    assert result.replay().same
+    assert result.replay().reproduced
 
 
 def test_the_search_can_begin_in_a_simulation():

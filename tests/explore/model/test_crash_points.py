@@ -149,7 +149,7 @@ class ForgetsToSend(Replicates):
 def test_a_crash_after_a_save_loses_the_messages_that_waited_for_it():
     ask = {"n1": [("add", 1), ("add", 2), ("add", 3)]}
     found = gs.explore(ForgetsToSend, 2, ask=ask, always=logs_are([1, 2, 3], [1, 3]), channels="fifo", crashes=1)
-    assert "a client asks n1: add(2), but loses its power when this is saved, before it can act on it" in found.steps
+    assert "a client sends add(2) to n1, but loses its power when this is saved, before it can act on it" in found.steps
     assert_usable(found)
 
 

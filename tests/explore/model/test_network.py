@@ -87,7 +87,7 @@ def test_a_loss_at_a_crashed_sender_can_be_replayed_and_played(channels):
 
     spec = gs.Specification(Stream, 2, ask={"n1": [("send", 2), ("send", 1)]}, channels=channels, always=no_gap)
     result = gs.explore(spec, crashes=1)
-    assert gs.replay(result.token, spec).same
+    assert gs.replay(result.token, spec).reproduced
     assert any(position.wrong for position in gs.play(spec, token=result.token).game.positions)
 
 

@@ -43,7 +43,7 @@ def test_a_token_needs_only_the_class_if_its_specification_is_plain_data(feature
     spec = STORED[feature]
     found = gs.explore(spec)
     again = gs.replay(found.token, spec.protocol)
-    assert (again.outcome, again.violation, again.same) == ("violated", found.found, True)
+    assert (again.outcome, again.violation, again.reproduced) == ("violated", found.found, True)
     assert (again.spec.names, again.spec.initial, again.spec.kinds) == (spec.names, spec.initial, spec.kinds)
     assert again.turning_point().step == found.turning_point().step
 
@@ -94,7 +94,7 @@ def test_a_paused_or_unreproduced_counterexample_is_inconclusive():
         again.at(5)
 
     other = gs.replay(found.token, Seat, always=lambda nodes: None)
-    assert (other.outcome, other.same) == ("inconclusive", False)
+    assert (other.outcome, other.reproduced) == ("inconclusive", False)
     assert "does not reproduce the violation" in other.reason
 
 
@@ -130,7 +130,7 @@ def test_a_replay_says_if_no_seed_gives_the_disks_of_the_search(monkeypatch):
         return not nodes["n2"].heard or nodes["n1"].me.saved == 1
 
     found = gs.explore(Promise, 2, ask={"n1": ["go"]}, crashes=1, always=is_kept)
-    assert found.replay().same
+    assert found.replay().reproduced
 
     class OtherDisks(counterexample.Director):
         def perform(self):

@@ -109,7 +109,7 @@ def test_the_seed_decides_the_executions():
 def test_a_witness_is_shortened_but_proves_no_other_property():
     result = gs.explore(Election, 5, sometimes=has_leader, mode="random")
     assert (result.outcome, len(result.witness.steps)) == ("inconclusive", 5)
-    assert result.replay().same
+    assert result.replay().reproduced
 
 
 def test_a_request_that_waits_for_ever_is_found():
@@ -122,7 +122,7 @@ def test_a_request_that_waits_for_ever_is_found():
 
     result = gs.explore(Forgets, 3, ask={"n2": ["read"]}, check="register", mode="random")
     assert result.found.startswith("the request `read` of n2 can never")
-    assert result.replay().same
+    assert result.replay().reproduced
 
 
 def test_exceptions_are_found_and_a_failed_start_is_an_error():

@@ -71,7 +71,7 @@ def test_what_works_in_the_simulation_alone_is_said() -> None:
         with pytest.raises(Wrong, match="in real processes failed: it is real"):
             subject.in_both_worlds(2, script)
         _, real = subject.clusters
-        assert (real.parted, real.delivered("n2")) == (None, [("n1", 5)])
+        assert (real.diverged_at, real.delivered("n2")) == (None, [("n1", 5)])
         assert [operation.result for operation in real.history] == [(5, 1)]
         assert "tells" in real.space_time().svg()
     finally:

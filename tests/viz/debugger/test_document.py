@@ -50,7 +50,7 @@ def marks_of(widget: Any) -> dict[str, int]:
 def test_a_run_has_the_same_step_numbers_everywhere(both_inside: Any) -> None:
     recording = both_inside.recording_sync()
     point = gs.replay(recording, Grant, check="lock").turning_point()
-    expected = {"turning": point.step, "violation": point.step + point.later}
+    expected = {"turning": point.step, "violation": point.step + point.steps_to_violation}
     player = gs.play(recording, Grant, check="lock")
     assert marks_of(gs.check(both_inside, "lock").space_time().debugger()) == expected
     assert marks_of(point.space_time().debugger()) == expected

@@ -1,0 +1,41 @@
+"""The words by which the verdicts of all engines name the properties of a specification."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from gostore.check.predicates import functions_in, name_of
+from gostore.check.specification import Specification
+from gostore.core.verdict import consistency_term
+
+NO_EXCEPTIONS: Final = "absence of exceptions"
+DEADLOCK_FREEDOM: Final = "deadlock freedom"
+
+_SUBJECTS: Final = {
+    "always": ("invariant", "the invariant"),
+    "sometimes": ("reachability of", "reachability"),
+    "eventually": ("liveness property", "the liveness property"),
+}
+"""The words before the name of a user's function, and those for a lambda."""
+
+
+def describe_property(argument: str, name: str) -> str:
+    """Return the words for the function ``name`` that the user has passed as ``argument``."""
+    named, unnamed = _SUBJECTS[argument]
+    return unnamed if name == "<lambda>" else f"{named} {name}"
+
+
+def describe_check(spec: Specification) -> str:
+    """Return the words for the field ``check``, with its consistency model."""
+    return spec.check_name if spec.consistency is None else consistency_term(spec.consistency)
+
+
+def describe_properties(spec: Specification, *arguments: str) -> list[str]:
+    """Return the words for each property in the fields ``arguments``, or in all fields if none is named."""
+    words = []
+    for argument in arguments or ("check", *_SUBJECTS):
+        if argument != "check":
+            words += [describe_property(argument, name_of(one)) for one in functions_in(getattr(spec, argument))]
+        elif spec.check is not None:
+            words.append(describe_check(spec))
+    return words
