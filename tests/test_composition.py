@@ -356,9 +356,7 @@ def test_an_altered_message_breaks_the_right_class_in_a_replay_and_in_a_game():
     cluster = next(cluster for cluster in clusters if not gs.check(cluster, spec))
     answer, again = gs.check(cluster, spec), gs.replay(cluster.recording_sync(), spec)
     assert (answer.outcome, again.outcome, again.diverged_at) == ("violated", "violated", None)
-    assert answer.turning_point().sentence.startswith(
-        "There is no single turning point: the request in step 10 reveals"
-    )
+    assert answer.turning_point().sentence.startswith("There is no single turning point: step 10 only reveals")
     assert gs.play(cluster.recording_sync(), spec).view["wrong"]
     assert gs.play(spec, run=cluster).view["wrong"]
     with pytest.raises(ConfigError, match="never alters messages"):

@@ -24,7 +24,8 @@ class RecordedInvariant:
     """The invariant and the predicates of a specification, applied to the states of a :class:`RecordedCluster`.
 
     As with ``cluster.always``, it is evaluated only while all members of the cluster have started. With ``peek``, a
-    copy of each node answers that request, so that the replayed run stays the same.
+    copy of each node answers that request, so that the replayed run stays the same. An invariant that looks up a node
+    that is added later applies once that node has started.
     """
 
     def __init__(self, checks: PropertyChecks, programs: Mapping[str, Runnable]) -> None:

@@ -499,7 +499,10 @@ class RecordedCluster(SimProtocolCluster):
         return actions
 
     def _compare_timeouts(self, step: RecordedStep, timers: list[SetTimer]) -> None:
-        """Record a divergence if a step has set a timer with another duration than in the recording."""
+        """Record a divergence if a step has set a timer with another duration than in the recording.
+
+        Recordings of version 0.1.0 have no durations.
+        """
         if step.timeouts is None or len(step.timeouts) != len(timers):
             return
         for timer, recorded_s in zip(timers, step.timeouts, strict=True):

@@ -127,7 +127,7 @@ def test_the_game_does_not_acquit_a_class_that_is_wrong_in_what_it_does_not_chec
     player._handle_custom_msg({"type": "search"}, [])
     assert "may still be wrong" in player.view["note"]
     assert "No order" not in player.view["note"]
-    assert "nothing is wrong" not in repr(player)
+    assert "no violation so far" not in repr(player)
 
 
 @pytest.fixture

@@ -89,7 +89,7 @@ def test_a_search_without_power_cuts_has_not_tried_what_a_class_forgets():
     assert {RESTARTED, UNSAVED, OUTLIVED} <= set(situations.missing)
     assert not {TWICE, LOST, CROSSED, OVERTAKEN} & set(situations.missing)
     player = situations.example(UNSAVED)
-    assert "loses its power before this is saved" in player.steps[-1]
+    assert "crashes before its state is saved" in player.steps[-1]
 
 
 def test_the_table_has_a_button_for_each(calm):

@@ -156,7 +156,7 @@ def test_the_failure_of_a_simulated_run_is_played_in_its_fewest_steps() -> None:
 def test_a_run_with_timers_or_without_a_failure_is_not_played() -> None:
     with gs.simulate(2, protocol=Clock, seed=1) as cluster:
         cluster.sleep_sync(3)
-    with pytest.raises(BadRequest, match="nothing is wrong"):
+    with pytest.raises(BadRequest, match="does not violate"):
         gs.play(Clock, run=cluster, always=lambda nodes: None)
     with pytest.raises(BadRequest, match="no property was checked"):
         gs.play(Clock, run=cluster)
@@ -173,12 +173,10 @@ def test_timers_and_power_cuts_within_their_budget() -> None:
     for _ in range(3):
         act(player, 0, "timer")
     assert player.view["nodes"]["n1"]["attributes"] == [["ticks", "3"]]
-    assert [off for _, kind, _, off in player.view["options"] if kind == "timer"] == ["no more timers in this game"]
+    assert [off for _, kind, _, off in player.view["options"] if kind == "timer"] == ["no more timeouts in this game"]
     act(player, 0, "restart")
     assert player.view["nodes"]["n1"]["attributes"] == [["ticks", "2"]], "what was saved last"
-    assert [off for _, kind, _, off in player.view["options"] if kind == "restart"] == [
-        "nodes do not fail in this game"
-    ]
+    assert [off for _, kind, _, off in player.view["options"] if kind == "restart"] == ["no more crashes in this game"]
 
 
 def test_other_messages_change_nothing_and_bad_input_is_refused(player: Player) -> None:

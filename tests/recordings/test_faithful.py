@@ -44,7 +44,8 @@ def test_a_changed_timeout_is_a_divergence_and_a_longer_one_does_not_expire(reco
     if seconds == 0.25:
         assert again.diverged_at is None
     else:
-        assert str(again.diverged_at) == f"n1 sets the timer ('ring', 1) to {seconds} s instead of 0.25 s at step 2"
+        change = f"n1 sets the timer ('ring', 1) to {seconds} s instead of 0.25 s"
+        assert str(again.diverged_at) == f"The replay diverges at step 2: {change}"
 
 
 AGE = """

@@ -85,7 +85,7 @@ def test_a_failure_in_real_processes_is_repeated_elsewhere(tmp_path: Path) -> No
     mended = gs.replay(path, Turn)
     assert not mended.violation
     assert mended.diverged_at.node == "n1"
-    assert "n1 answers differently at step" in str(mended.diverged_at)
+    assert "n1 behaves differently from the recording" in str(mended.diverged_at)
 
 
 @pytest.mark.processes

@@ -96,7 +96,7 @@ def test_no_single_step_is_blamed_if_the_requests_alone_decide(properties):
     recording = run_of(Seat, ("n1", "book"), ("n2", "book")).recording_sync()
     for point in (gs.explore(spec).turning_point(), gs.replay(recording, spec).turning_point()):
         assert point.sentence.startswith(
-            f"There is no single turning point: after step {point.unavoidable_after}, no order"
+            f"There is no single turning point: every interleaving after step {point.unavoidable_after} "
         )
         assert point.unavoidable_after < point.step
 
@@ -110,7 +110,7 @@ def test_no_step_is_blamed_if_the_initial_state_is_lost():
 
     replay = gs.replay(run_of(Eager).recording_sync(), Eager, always=one_guest)
     for point in (gs.explore(Eager, always=one_guest).turning_point(), replay.turning_point()):
-        assert point.sentence.startswith("There is no single turning point: from the start")
+        assert point.sentence.startswith("There is no single turning point: every interleaving from the initial state")
 
 
 def test_an_invariant_that_never_held_has_no_step():

@@ -166,7 +166,7 @@ def test_a_search_from_a_moment_says_it_from_there_on():
 def test_a_run_without_a_failure_has_none():
     with gs.simulate(3, protocol=reference("07_mutual_exclusion", "Turn")) as cluster:
         cluster.ask_sync("n1", "enter")
-        with pytest.raises(gs.GoStoreError, match="nothing is wrong in this run"):
+        with pytest.raises(gs.GoStoreError, match="this run has no violation"):
             gs.check(cluster, "lock").turning_point()
     with pytest.raises(gs.GoStoreError, match="needs the run of a protocol class"):
         gs.check(gs.check.History("lock"), "lock").turning_point()
@@ -177,7 +177,7 @@ def test_steps_that_have_broken_nothing_have_none():
     player.game.act(next(option for option in player.game.options() if option.kind == "request").step)
     again = gs.replay(player.token, reference("07_mutual_exclusion", "Turn"))
     assert again.space_time().too_late is None
-    with pytest.raises(gs.GoStoreError, match="nothing is wrong after these steps"):
+    with pytest.raises(gs.GoStoreError, match="these steps have no violation"):
         again.turning_point()
 
 

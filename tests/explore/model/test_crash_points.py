@@ -105,13 +105,13 @@ def test_a_save_in_on_start_is_cut(channels, wanted, crashes):
     options = {"always": reused(*wanted), "channels": channels}
     assert gs.explore(AnnouncesBeforeSaving, 3, crashes=crashes - 1, **options)
     found = gs.explore(AnnouncesBeforeSaving, 3, crashes=crashes, **options)
-    assert sum("loses its power" in step for step in found.steps) == crashes
+    assert sum("crashes" in step for step in found.steps) == crashes
     assert_usable(found)
 
 
 def test_the_step_that_cuts_the_first_start_says_so():
     found = gs.explore(AnnouncesBeforeSaving, 3, always=reused(("n2", 1, 2)), crashes=1)
-    assert found.steps[0] == "n2 starts, but loses its power before this is saved, and starts again"
+    assert found.steps[0] == "n2 starts; n2 crashes before its state is saved, and restarts"
 
 
 def test_an_invariant_sees_every_node_of_a_lossy_network():
@@ -149,7 +149,7 @@ class ForgetsToSend(Replicates):
 def test_a_crash_after_a_save_loses_the_messages_that_waited_for_it():
     ask = {"n1": [("add", 1), ("add", 2), ("add", 3)]}
     found = gs.explore(ForgetsToSend, 2, ask=ask, always=logs_are([1, 2, 3], [1, 3]), channels="fifo", crashes=1)
-    assert "a client sends add(2) to n1, but loses its power when this is saved, before it can act on it" in found.steps
+    assert "a client sends add(2) to n1; n1 saves its state, and crashes before it sends anything" in found.steps
     assert_usable(found)
 
 
