@@ -22,12 +22,14 @@ _SUBJECTS: Final = {
 def describe_property(argument: str, name: str) -> str:
     """Return the words for the function ``name`` that the user has passed as ``argument``."""
     named, unnamed = _SUBJECTS[argument]
-    return unnamed if name == "<lambda>" else f"{named} {name}"
+    return unnamed if name in ("<lambda>", named) else f"{named} {name}"
 
 
 def describe_check(spec: Specification) -> str:
     """Return the words for the field ``check``, with its consistency model."""
-    return spec.check_name if spec.consistency is None else consistency_term(spec.consistency)
+    if spec.consistency is not None:
+        return consistency_term(spec.consistency)
+    return "the check" if spec.check_name == "<lambda>" else spec.check_name
 
 
 def describe_properties(spec: Specification, *arguments: str) -> list[str]:

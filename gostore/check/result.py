@@ -128,7 +128,7 @@ class CheckResult(Verdict):
         condition has a button that shows an example. Raises :class:`BadRequest` if no protocol cluster recorded the
         history.
         """
-        if not hasattr(self.run, "situations"):
+        if not hasattr(self.run, "coverage"):
             raise BadRequest("coverage() needs the run of a protocol class; use gs.check(cluster, model)")
         return self.run.coverage(self.spec)
 

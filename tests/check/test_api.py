@@ -210,7 +210,7 @@ def test_the_turning_point_and_the_situations_receive_the_specification() -> Non
         def turning_point(self, spec: Specification) -> Specification:
             return spec
 
-        situations = turning_point
+        coverage = turning_point
 
     answer = gostore.check(Receiving(), "counter", initial=100, kinds={"pay": "add"})
     assert answer.turning_point() is answer.coverage() is answer.spec

@@ -123,7 +123,7 @@ def test_the_diagram_shows_it_and_the_result_says_it():
 def test_random_orders_decide_where_there_are_too_many():
     point = turns((FIRST, "False")).turning_point(max_states=5)
     assert (point.step, point.complete) == (7, False)
-    assert "400 random ones were tried, and all of them fail" in str(point)
+    assert "all of 400 random ones violate the property" in str(point)
     assert 0.98 < point.low < 1
 
 

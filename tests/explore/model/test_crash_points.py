@@ -83,7 +83,7 @@ def assert_usable(found):
     """Assert that the counterexample works in a simulated cluster, in the turning point, and in the game."""
     again = gs.replay(found.token, found.spec)
     assert (again.outcome, again.violation) == ("violated", found.found)
-    assert "loses its power" in again.space_time().text()
+    assert "loses power" in again.space_time().text()
     assert 0 < found.turning_point().step <= len(found.steps)
     game = found.play().game
     game.load(Token.parse(found.token).steps)
