@@ -43,7 +43,7 @@ def test_the_token_shows_the_same_in_a_simulation(unsaved):
     assert again.violation == unsaved.found
     assert {app.leader for app in again.cluster.instances().values()} >= {"n1", "n2"}
     text = again.space_time().text()
-    assert text.index("n3 loses its power") < text.index("n3 restarts (incarnation 2)")
+    assert text.index("n3 loses power") < text.index("n3 restarts (incarnation 2)")
     assert "<img" in unsaved._repr_html_()
 
 
