@@ -41,7 +41,7 @@ def simulate(
     what: int | None = ..., /, *, nodes: int | None = ..., protocol: None = ...,
     seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
-    callbacks_max: int = ..., hashed: bool = ...,
+    callbacks_max: int = ..., hashed: bool = ..., service_time: None = ...,
     placement: type | None = ..., policies: Mapping[str, type] | None = ...,
     services: Sequence[type | str] | None = ..., **settings: Any,
 ) -> SimCluster: ...  # fmt: skip
@@ -51,7 +51,7 @@ def simulate(
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
     seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
-    callbacks_max: int = ..., hashed: bool = ...,
+    callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ...,
 ) -> SimProtocolCluster: ...  # fmt: skip
 @overload
 def simulate(
@@ -60,7 +60,7 @@ def simulate(
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
     seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
-    callbacks_max: int = ..., hashed: bool = ...,
+    callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ...,
 ) -> SimProtocolCluster: ...  # fmt: skip
 @overload
 def simulate(
@@ -68,7 +68,7 @@ def simulate(
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
     seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
-    callbacks_max: int = ..., hashed: bool = ...,
+    callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ...,
 ) -> SimProtocolCluster: ...  # fmt: skip
 def simulate(
     what: int | Sequence[str] | ProtocolArgument | Specification | None = None,
