@@ -54,7 +54,7 @@ def _copied_name(function: Callable[..., object], cls: type) -> str:
         return ""
     uses = _Uses(function)
     named = [(name, value, original) for value, name in uses.values if (original := _origin_of(value)) is not None]
-    on_node = list(_definitions_on_node(cls)) if named else []
+    on_node = list(definitions_seen_by(cls)) if named else []
     for name, value, original in named:
         copies = [other for path, other in on_node if _is_copy(path, other, name, original)]
         is_shared = any(other is original for _, other in on_node)
@@ -76,8 +76,8 @@ def _is_copy(path: str, other: object, name: str, original: object) -> bool:
     return type(other) is object and path.rpartition(".")[2] == name.rpartition(".")[2]
 
 
-def _definitions_on_node(cls: type) -> Iterator[tuple[str, Any]]:
-    """Yield the user's classes and sentinels as the node with the class ``cls`` has them."""
+def definitions_seen_by(cls: type) -> Iterator[tuple[str, Any]]:
+    """Yield the user's classes and sentinels that the methods of ``cls`` can name, by dotted path."""
     methods = [value for base in cls.__mro__ for value in vars(base).values() if isinstance(value, types.FunctionType)]
     scopes = [method.__globals__ for method in methods if not is_library(method.__globals__.get("__name__"))]
     scopes += map(vars, modules.loaded.values()) if (modules := modules_of(cls)) else ()

@@ -129,6 +129,17 @@ def test_a_comparison_with_a_copied_class_is_refused(define, value, test):
             engine(module)
 
 
+@pytest.mark.processes
+@pytest.mark.parametrize("define", ["file"], indirect=True)
+def test_the_copies_of_real_processes_have_the_users_classes(define):
+    test = "isinstance(node, Server) and isinstance(node.role.inner, Leading) and node.role.role is Role.LEADER"
+    module = define("Leading(); self.role.inner, self.role.role = Leading(), Role.LEADER", test)
+    with gs.launch(2, protocol=module.Server) as cluster:
+        for name in cluster.nodes:
+            cluster.ask_sync(name, "lead")
+        assert cluster.eventually_sync(lambda nodes: not module.one_leader(nodes))
+
+
 def test_an_enum_that_changes_a_table_is_not_shared(define):
     module = define("TIMEOUTS.pop('LEADER') and Role.LEADER", "node.role is Role.LEADER")
     with pytest.raises(ConfigError, match="Role.LEADER"):
