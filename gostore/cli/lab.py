@@ -61,6 +61,7 @@ def lab_list(folder: str | None) -> None:
         click.echo(f"{entry.name:<22} {entry.points_max:>3} points   {entry.title}")
     rows = [
         {"name": e.name, "title": e.title, "names": list(e.names), "slot": e.slot, "points_max": e.points_max}
+        | {"hours": e.hours, "requires": list(e.requires)}
         for e in labs
     ]
     print_json({"labs": rows})

@@ -49,7 +49,9 @@ NO_SOLUTIONS: Final = "This installation of GoStore has no solutions; instructor
 _FIELDS: Final = {"title": str, "class_name": str, "kind": str, "slot": str, "seeds": int, "names": list,
                   "hours": int, "requires": list, "public": list}  # fmt: skip
 
-_DEFAULTS: Final = {"kind": "class", "slot": "", "seeds": 1, "names": [], "hours": 0, "requires": [], "public": []}
+_DEFAULTS: Final[dict[str, Any]] = {
+    "kind": "class", "slot": "", "seeds": 1, "names": [], "hours": 0, "requires": [], "public": []
+}  # fmt: skip
 
 _EXPECTED: Final = {str: "a text", int: "a whole number", list: "a list of texts"}
 
@@ -231,8 +233,8 @@ def load_lab(folder: Path, name: str) -> Lab:
         raise BadRequest(f"{lab / 'checks.py'}: no function is marked with @check(points=1, hint=...) or more points")
     settings = about["title"], about["slot"], about["class_name"], checks, about["kind"], about["seeds"]
     general_check = getattr(module, "GENERAL_CHECK", None)
-    optional = about["hours"], tuple(about["requires"]), tuple(about["public"])
-    return Lab(lab, *settings, *_declared_specification(module), tuple(about["names"]), general_check, *optional)
+    names, requires, public = (tuple(about[key]) for key in ("names", "requires", "public"))
+    return Lab(lab, *settings, *_declared_specification(module), names, general_check, about["hours"], requires, public)
 
 
 def _declared_specification(checks: ModuleType) -> tuple[Specification | None, str]:
