@@ -27,8 +27,8 @@ from gostore.core.plural import plural
 from gostore.explore.diagnosis.turning_point import TurningPoint
 from gostore.explore.findings import FailureKind
 from gostore.explore.limits import INTERRUPTED
-from gostore.explore.model import frame_state
 from gostore.explore.model.approximations import Approximation, Approximations, Cause
+from gostore.explore.model.copying import frame_state
 from gostore.explore.result import Exploration
 from gostore.explore.run import search
 from gostore.explore.search_config import parse_client_requests

@@ -10,7 +10,7 @@ import gostore as gs
 from gostore.bench.explore_protocols import AbdRegister, AsyncAbdRegister
 from gostore.core.errors import PolicyError, Timeout
 from gostore.core.policy_slots import PolicySource
-from gostore.explore.model import frame_state
+from gostore.explore.model.copying import frame_state
 from gostore.protocol import suspending_core
 from tests.explore.differential.frames import program, results_by_search
 

@@ -3,7 +3,7 @@
 import platform
 
 from gostore import materials
-from gostore.explore.model import frame_state
+from gostore.explore.model.copying import frame_state
 from gostore.lab import grade, load_lab
 
 
@@ -27,7 +27,7 @@ def test_an_async_solution_earns_the_points_of_model_checking():
 def test_a_python_that_hides_frames_is_named_and_costs_no_points(monkeypatch):
     from gostore.lab.sandbox import connection
 
-    patch = "import gostore.explore.model.frame_state as frames; frames.is_readable = lambda: False; main()"
+    patch = "import gostore.explore.model.copying.frame_state as frames; frames.is_readable = lambda: False; main()"
     monkeypatch.setattr(connection, "_BOOT", connection._BOOT.removesuffix("main()") + patch)
     monkeypatch.setattr(frame_state, "is_readable", lambda: False)
     assert f"Python {platform.python_version()} hides" in repr(grade_searches("07"))

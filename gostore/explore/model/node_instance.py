@@ -9,18 +9,18 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Any, Final
 
 from gostore.core.errors import PolicyError
-from gostore.explore.model.fast_copy import FastCopier
-from gostore.explore.model.fixed_random import FixedRandom
-from gostore.explore.model.hidden_state import (
+from gostore.explore.model.copying.fast_copy import FastCopier
+from gostore.explore.model.copying.hidden_state import (
     Namespace,
     ReachableVariables,
     Unset,
     is_immutable,
     is_special,
 )
-from gostore.explore.model.set_order import OrderProbe
-from gostore.explore.model.state_copy import Constants, Frames, UncomparableValue, attribute_at_fault, key_of
-from gostore.explore.model.state_recipes import FrozenState, StoredState
+from gostore.explore.model.copying.set_order import OrderProbe
+from gostore.explore.model.copying.state_copy import Constants, Frames, UncomparableValue, attribute_at_fault, key_of
+from gostore.explore.model.copying.state_recipes import FrozenState, StoredState
+from gostore.explore.model.fixed_random import FixedRandom
 from gostore.protocol.node import Core
 from gostore.protocol.tasks import Wait
 from gostore.usercode.literals import is_plain
@@ -37,7 +37,8 @@ class HiddenStateFound(Exception):
 
     ``what`` identifies that state: :data:`CLOCK` (the node's clock), :data:`NAMES` (the counter of unique random IDs in
     :class:`FixedRandom`), :data:`CALLS` (the incarnation number, which calls carry), ``(IMPORT, module)`` for a module
-    that a callback imports, or ``(namespace, name)`` for a variable (see :mod:`gostore.explore.model.hidden_state`).
+    that a callback imports, or ``(namespace, name)`` for a variable (see
+    :mod:`gostore.explore.model.copying.hidden_state`).
     """
 
     def __init__(self, what: tuple[str, str]) -> None:

@@ -12,13 +12,9 @@ from typing import Any, Final, NamedTuple, Protocol, cast, runtime_checkable
 
 from gostore.core.errors import PolicyError
 from gostore.explore.model.approximations import Approximation, Cause
-from gostore.explore.model.fixed_random import KINDS, SAMPLING, Draws, FixedRandom, first_unique_id
-from gostore.explore.model.node_instance import CALLS, CLOCK, NAMES, HiddenStateFound, NodeInstance
-from gostore.explore.model.random_branches import RUNS_MAX, SAMPLING_RUNS_MAX, Batches, Probe, TimerRange, branches_of
-from gostore.explore.model.set_order import OrderProbe, order_dependence, unordered_attributes
-from gostore.explore.model.source_lines import TracedEffect, trace_effects
-from gostore.explore.model.state_copy import UncomparableValue, key_of
-from gostore.explore.model.state_recipes import (
+from gostore.explore.model.copying.set_order import OrderProbe, order_dependence, unordered_attributes
+from gostore.explore.model.copying.state_copy import UncomparableValue, key_of
+from gostore.explore.model.copying.state_recipes import (
     FrozenState,
     NodeInput,
     Recipe,
@@ -26,6 +22,10 @@ from gostore.explore.model.state_recipes import (
     StoredState,
     checksum_of,
 )
+from gostore.explore.model.fixed_random import KINDS, SAMPLING, Draws, FixedRandom, first_unique_id
+from gostore.explore.model.node_instance import CALLS, CLOCK, NAMES, HiddenStateFound, NodeInstance
+from gostore.explore.model.random_branches import RUNS_MAX, SAMPLING_RUNS_MAX, Batches, Probe, TimerRange, branches_of
+from gostore.explore.model.source_lines import TracedEffect, trace_effects
 from gostore.protocol.call_messages import answered_call
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import attributes_of
@@ -260,7 +260,7 @@ class LocalCallbacks:
         return result
 
     def _order_dependence(self, instance: NodeInstance, stored: StoredState, step: NodeInput) -> Approximation | None:
-        """Run an input again with other orders of the state's sets; see :mod:`gostore.explore.model.set_order`."""
+        """Run an input again with other orders of the state's sets, and compare the results."""
 
         def run(probe: OrderProbe) -> Batches:
             self._restore(instance, stored)

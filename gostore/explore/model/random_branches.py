@@ -22,8 +22,8 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final, Generic, NamedTuple, TypeVar
 
+from gostore.explore.model.copying.state_recipes import checksum_of
 from gostore.explore.model.fixed_random import HIGHEST, LOWEST, UNIQUE, Draws
-from gostore.explore.model.state_recipes import checksum_of
 from gostore.explore.model.symbolic_draws import VALUES_MAX, Draw, Symbol, Use
 from gostore.protocol.node import Action, Failed, SetTimer
 

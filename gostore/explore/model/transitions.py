@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.core.policy_slots import PolicySource
 from gostore.explore.model.approximations import Approximations, Cause
+from gostore.explore.model.copying.set_order import SEND_ORDER
 from gostore.explore.model.durations import Duration
 from gostore.explore.model.fixed_random import BRANCHING, TICKS, UNIQUE, Draws, FixedRandom
 from gostore.explore.model.object_states import (
@@ -36,7 +37,6 @@ from gostore.explore.model.object_states import (
     LocalCallbacks,
     RemoteProgramHost,
 )
-from gostore.explore.model.set_order import SEND_ORDER
 from gostore.explore.model.source_lines import TracedEffect
 from gostore.explore.model.timer_order import TimerBounds, after_expiry, may_expire, with_timer, without_timer
 from gostore.protocol.class_loading import Runnable

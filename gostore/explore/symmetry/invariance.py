@@ -20,7 +20,7 @@ from operator import itemgetter
 from typing import Any, Final, NoReturn
 
 from gostore.core.errors import ConfigError
-from gostore.explore.model.state_copy import UncomparableValue, defines_slots, key_of
+from gostore.explore.model.copying.state_copy import UncomparableValue, defines_slots, key_of
 from gostore.explore.symmetry.blame import asymmetric_function
 from gostore.explore.symmetry.renaming import Symmetry
 from gostore.explore.symmetry.swap import Swap

@@ -27,8 +27,8 @@ from typing import Any, Final, get_args
 import msgpack
 
 from gostore.core.policy_slots import PolicySource
+from gostore.explore.model.copying.frame_state import FRAME_OWNERS, values_in
 from gostore.explore.model.fixed_random import FixedRandom
-from gostore.explore.model.frame_state import FRAME_OWNERS, values_in
 from gostore.lab.sandbox import library_stand_ins
 from gostore.lab.sandbox.confine import confine
 from gostore.lab.sandbox.remote_search import SearchHost, generator_of

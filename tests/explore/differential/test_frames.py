@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gostore.explore.model import state_copy
+from gostore.explore.model.copying import state_copy
 from tests.explore.differential.frames import PROGRAMS, program, results_by_brute_force, results_by_search
 
 

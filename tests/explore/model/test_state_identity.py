@@ -10,8 +10,8 @@ from dataclasses import dataclass
 import pytest
 
 import gostore as gs
-from gostore.explore.model.fast_copy import FastCopier
-from gostore.explore.model.state_copy import Constants, key_of
+from gostore.explore.model.copying.fast_copy import FastCopier
+from gostore.explore.model.copying.state_copy import Constants, key_of
 from gostore.protocol.class_loading import Program
 from gostore.protocol.node import Request
 

@@ -5,12 +5,13 @@ Students define neither equality nor copying, so this module implements both for
 states. Equal keys must imply equal behaviour. A key therefore contains the order of dictionaries and lists, and the
 aliasing of mutable objects: two references to one set differ from two equal sets. It leaves out the order of an
 object's attributes, the identity of immutable values, and the order of sets, which
-:mod:`gostore.explore.model.set_order` checks instead.
+:mod:`gostore.explore.model.copying.set_order` checks instead.
 
 Objects that a node does not modify are *constants*, which all copies share: classes, functions, modules, and the node's
 runtime (:class:`Core`).
 
-A suspended coroutine or generator has a key, but cannot be serialized; see :mod:`gostore.explore.model.state_recipes`.
+A suspended coroutine or generator has a key, but cannot be serialized; see
+:mod:`gostore.explore.model.copying.state_recipes`.
 """
 
 from __future__ import annotations
@@ -28,8 +29,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final, NoReturn
 
 from gostore.core.errors import PolicyError
-from gostore.explore.model.frame_state import FRAME_OWNERS, UnreadableFrame, read_frame
-from gostore.explore.model.set_order import WATCHED, unwatched
+from gostore.explore.model.copying.frame_state import FRAME_OWNERS, UnreadableFrame, read_frame
+from gostore.explore.model.copying.set_order import WATCHED, unwatched
 from gostore.protocol.class_loading import is_node_module
 from gostore.protocol.node import Core, Me, Request
 from gostore.protocol.tasks import Wait

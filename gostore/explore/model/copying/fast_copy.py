@@ -1,4 +1,4 @@
-"""A fast path for copying protocol objects, ten times as fast as :mod:`gostore.explore.model.state_copy`.
+"""A fast path for copying protocol objects, ten times as fast as :mod:`gostore.explore.model.copying.state_copy`.
 
 Most protocol classes hold only numbers, strings, containers, their node handle ``me`` and unanswered requests. The C
 pickler copies these without calling back into Python for each part. It writes classes and functions by name, so states
@@ -13,8 +13,8 @@ import pickle
 import types
 from typing import Any, Final
 
+from gostore.explore.model.copying.state_copy import defeats_pickle, defines_slots, uses_default_pickling
 from gostore.explore.model.fixed_random import FixedRandom
-from gostore.explore.model.state_copy import defeats_pickle, defines_slots, uses_default_pickling
 from gostore.protocol.class_loading import is_node_module
 from gostore.protocol.node import Core, Me, Request
 from gostore.usercode.runtime.original_classes import sentinel_name
