@@ -7,7 +7,9 @@ from __future__ import annotations
 
 import ast
 import dataclasses
+import inspect
 import io
+import pkgutil
 import re
 import sys
 import tokenize
@@ -21,27 +23,99 @@ import click
 
 from gostore.cli import main as command_line
 from gostore.config import NodeConfig, Section
-from gostore.core import keyvalue, limits, values
 from gostore.core.events import CATEGORIES, ON_REQUEST, SCHEMA
 from gostore.core.glossary import GLOSSARY
-from gostore.services.db import catalogue
-from gostore.services.fs import header
+from gostore.faults import Faults
+from gostore.launch.faults import ProcessFaults
+from gostore.sim.faults import ProtocolFaults, SimFaults
+from gostore.testbed.attached import AttachedFaults
 
 DOCS: Final = Path(__file__).parent
 ROOT: Final = DOCS.parent
 
-LIMITS: Final[tuple[tuple[str, str, int], ...]] = (
-    (
-        "reads and writes of one transaction, packed, in bytes",
-        "gostore/core/limits.py",
-        limits.TRANSACTION_SIZE_BYTES_MAX,
+LIMITS: Final[dict[str, tuple[tuple[str, str, str], ...]]] = {
+    "model checker": (
+        ("nodes", "explore.model.object_states:NODES_MAX", ""),
+        ("timeouts, and crashes", "check.specification:BUDGET_MAX", ""),
+        ("global states", "explore:MAX_STATES", "max_states="),
+        ("time", "explore:LIMIT_S", "limit_s="),
+        ("memory", "usercode.runtime.resource_limits:MEMORY_BYTES_MAX", ""),
+        ("callbacks per allowed state", "explore.limits:CALLBACKS_EACH", ""),
+        ("nesting of attributes", "explore.model.state_copy:DEPTH_MAX", ""),
     ),
-    ("chunks of a file (25 GB with chunks of 1 MiB)", "gostore/services/fs/header.py", header.CHUNKS_MAX),
-    ("levels of nesting in a value", "gostore/core/values.py", values.DEPTH_MAX),
-    ("entries of one page of a scan", "gostore/core/keyvalue.py", keyvalue.SCAN_LIMIT_MAX),
-    ("containers in a cluster", "gostore/services/db/catalogue.py", catalogue.CONTAINERS_MAX),
-)
-"""What no setting changes, and users meet."""
+    "cluster": (
+        ("real processes", "launch.process_cluster:NODES_MAX", ""),
+        ("simulated nodes of the store", "sim.cluster:NODES_MAX", ""),
+        ("simulated nodes of a protocol", "sim.protocol_cluster:NODES_MAX", ""),
+        ("virtual time of one call", "sim.world:VIRTUAL_S_MAX", "virtual_s_max="),
+        ("callbacks of one call", "sim.world:CALLBACKS_MAX", "callbacks_max="),
+        ("events kept", "trace.journal:EVENTS_KEPT_MAX", ""),
+    ),
+    "protocol": (
+        ("message or saved value", "protocol.values:VALUE_SIZE_BYTES_MAX", ""),
+        ("nesting of a message", "protocol.value_walk:DEPTH_MAX", ""),
+        ("loop iterations and calls of one callback", "usercode.runtime.step_limit:STEPS_MAX", ""),
+        ("values that C code takes from one iterator", "usercode.runtime.bounded_iterators:VALUES_MAX", ""),
+        ("time in one call of C code", "usercode.runtime.resource_limits:CALLBACK_CPU_S", ""),
+        ("messages and timers of one callback", "protocol.node:ACTIONS_MAX", ""),
+        ("memory of a node (at most half of the free memory)", "usercode.runtime.resource_limits:MEMORY_BYTES_MAX", ""),
+    ),
+    "checker": (
+        ("operations of a history", "check.history:OPERATIONS_MAX", ""),
+        ("search steps per key", "check.linearizability.search:STEPS_MAX", "steps_max="),
+        ("deliveries kept", "testbed.protocol_cluster:DELIVERIES_KEPT_MAX", ""),
+    ),
+    "history, journal and sweep files": (
+        ("nesting", "system.files.input_limits:DEPTH_MAX", ""),
+        ("characters of a line", "system.files.input_limits:LINE_CHARACTERS_MAX", ""),
+        ("characters of a line with a whole history", "system.files.input_limits:ARRAY_CHARACTERS_MAX", ""),
+        ("rows of a sweep", "experiments.sweeps.run:ROWS_MAX", ""),
+    ),
+    "store": (
+        ("value of an object", "", "db.value_size_bytes_max"),
+        ("key", "", "db.key_size_bytes_max"),
+        ("nesting of a value", "core.values:DEPTH_MAX", ""),
+        ("operations of a transaction", "", "db.transaction_operations_max"),
+        ("size of a transaction", "core.limits:TRANSACTION_SIZE_BYTES_MAX", ""),
+        ("entries of a scan's page", "core.keyvalue:SCAN_LIMIT_MAX", ""),
+        ("containers", "services.db.catalogue:CONTAINERS_MAX", ""),
+        ("chunks of a file (25 GB by default)", "services.fs.header:CHUNKS_MAX", ""),
+        ("body of a REST request", "", "rest.body_size_bytes_max"),
+        ("path of a file", "", "fs.path_size_bytes_max"),
+        ("message between nodes", "", "comm.message_size_bytes_max"),
+    ),
+}
+"""The limits that users meet, by area: a description, the constant, and the argument or setting that changes it."""
+
+FAULT_INJECTORS: Final = {
+    "simulated store": SimFaults,
+    "simulated protocol": ProtocolFaults,
+    "`gs.launch`": ProcessFaults,
+    "`gs.connect`": AttachedFaults,
+}
+
+FAULTS: Final = {
+    "partition": "splits the network",
+    "isolate": "disconnects one node",
+    "delay": "delays messages",
+    "loss": "drops messages",
+    "duplicate": "duplicates messages",
+    "reorder": "reorders messages",
+    "alter": "corrupts messages",
+    "kill": "crashes a process",
+    "restart": "restarts it",
+    "pause": "suspends it",
+    "resume": "resumes it",
+    "lose_disk": "deletes its data",
+    "power_cut": "crashes it and loses unsynced writes",
+    "skew": "shifts its clock",
+    "busy": "starves it of CPU time",
+    "slow_disk": "delays syncs",
+    "fail_syncs": "fails syncs",
+    "full_disk": "fills the disk",
+    "corrupt": "flips a bit in a file",
+    "copy_disks": "starts a copy of the cluster",
+}
 
 GROUPS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "The store": (
@@ -78,29 +152,13 @@ _KIB: Final = 1024
 
 
 def settings() -> str:
-    """The page of settings and limits."""
+    """The page of settings."""
     lines = [
-        "# Settings and limits",
+        "# Settings",
         "",
         "Generated from `gostore/config.py` by `python docs/generate.py`; do not edit.",
         "",
-        "The limits that most people look for:",
-        "",
-        "| limit | default | setting |",
-        "|---|--:|---|",
-    ]
-    config = {name: field for section, fields in _sections() for name, field in fields}
-    for what, name in (
-        ("value of an object, packed", "db.value_size_bytes_max"),
-        ("key of an object", "db.key_size_bytes_max"),
-        ("reads and writes of one transaction", "db.transaction_operations_max"),
-        ("file uploaded over REST", "rest.body_size_bytes_max"),
-        ("path of a file", "fs.path_size_bytes_max"),
-        ("message between nodes", "comm.message_size_bytes_max"),
-    ):
-        lines.append(f"| {what} | {_number(name, config[name].default)} | `{name}` |")
-    lines += [f"| {what} | {size:,} | fixed ({where}) |" for what, where, size in LIMITS]
-    lines += [
+        "[Limits](limits.md) lists the settings that limit sizes, beside the fixed limits.",
         "",
         "## How to set them",
         "",
@@ -176,6 +234,9 @@ def commands() -> str:
         "lack this option. The exit status is 0 on success, 1 when a command failed or found a violation, and 2 for",
         "wrong arguments. The commands that check a property (`check`, `explore`, `sim` and `test`) exit with 3 if the",
         "result is inconclusive, and add `outcome`, `reason` and `checked` to their JSON object.",
+        "",
+        "The commands that use a running cluster have the option `--at PATH`: the cluster's directory (by default",
+        "`.gostore`), or `HOST:PORT[,...]` with the secret in `GOSTORE_SECRET`.",
     ]
     for name, command in _commands(command_line, "gostore"):
         lines += ["", f"## `{name}`", "", _text(command.help or "")]
@@ -183,7 +244,8 @@ def commands() -> str:
         usage = " ".join(command.collect_usage_pieces(context))
         lines += ["", "```text", f"{name} {usage}", "```"]
         rows = [record for parameter in command.get_params(context) if (record := parameter.get_help_record(context))]
-        rows = [(option, text) for option, text in rows if text and not option.startswith(("-h,", "--json", "--help"))]
+        common = ("-h,", "--json", "--help", "--at PATH")
+        rows = [(option, text) for option, text in rows if text and not option.startswith(common)]
         if rows:
             lines += ["", "| option | meaning |", "|---|---|"]
             lines += [f"| `{_cell(option)}` | {_cell(_text(text))} |" for option, text in rows]
@@ -253,14 +315,41 @@ def source_map() -> str:
     return "\n".join(lines) + "\n"
 
 
-def architecture() -> str:
-    """Return ARCHITECTURE.md with a current table of the main packages, whose sizes include their subpackages."""
-    before, mark, rest = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8").partition(PACKAGES_BEGIN)
-    lines = ["", "", *PACKAGES_HEAD]
-    for heading, (about, folders) in GROUPS.items():
-        lines.append(f"| **{heading}** | **{about}** | **{_size(with_subpackages(folders))}** |")
-        lines += [_package_row(folder, with_subpackages([folder])) for folder in folders]
-    return before + mark + "\n".join(lines) + "\n\n" + PACKAGES_END + rest.partition(PACKAGES_END)[2]
+def _with_table(page: str, rows: Iterable[Iterable[str]]) -> str:
+    """Return a page with these rows, of which the first is the header, between its two marks."""
+    before, mark, rest = (DOCS / page).read_text(encoding="utf-8").partition(TABLE_BEGIN)
+    header, *lines = ("|" + "".join(f" {cell} |" if cell else " |" for cell in row) for row in rows)
+    rule = "|---" * (header.count("|") - 1) + "|"
+    return "\n".join([before + mark, "", header, rule, *lines, "", TABLE_END + rest.partition(TABLE_END)[2]])
+
+
+def limits() -> str:
+    """Return the page of limits, with the values of the source."""
+    defaults = {name: field.default for _, fields in _sections() for name, field in fields}
+    rows = [("area", "limit", "value", "changed by")]
+    for area, entries in LIMITS.items():
+        for index, (what, constant, changer) in enumerate(entries):
+            value = pkgutil.resolve_name(f"gostore.{constant}") if constant else defaults[changer]
+            unit_name = constant.partition(":")[2].lower().replace("_s_max", "_s") or changer
+            text = _number(unit_name, int(value))
+            rows.append(("" if index else area, what, text, changer and f"`{changer}`"))
+    return _with_table("limits.md", rows)
+
+
+def faults() -> str:
+    """Return the page on fault injection, with the faults that each injector implements."""
+
+    def support(injector: type, kind: str) -> str:
+        if kind == "alter":
+            return {ProtocolFaults: "yes", ProcessFaults: "with a protocol"}.get(injector, "")
+        is_network = "source" in inspect.signature(getattr(Faults, kind)).parameters or kind in ("partition", "isolate")
+        return "yes" if is_network or getattr(injector, f"_{kind}", None) else ""
+
+    rows = [
+        (f"`{kind}`", effect, *(support(one, kind) for one in FAULT_INJECTORS.values()))
+        for kind, effect in FAULTS.items()
+    ]
+    return _with_table("faults.md", [("fault", "effect", *FAULT_INJECTORS), *rows])
 
 
 def teaching() -> str:
@@ -289,8 +378,8 @@ def _package_row(folder: str, counted: list[str]) -> str:
 
 
 PACKAGES_HEAD: Final = ("| package | what it is | lines |", "|---|---|--:|")
-PACKAGES_BEGIN: Final = "<!-- written by docs/generate.py -->"
-PACKAGES_END: Final = "<!-- end -->"
+TABLE_BEGIN: Final = "<!-- written by docs/generate.py -->"
+TABLE_END: Final = "<!-- end -->"
 
 
 def with_subpackages(folders: Iterable[str]) -> list[str]:
@@ -341,7 +430,8 @@ PAGES: Final[dict[str, Callable[[], str]]] = {
     "command-line.md": commands,
     "map.md": source_map,
     "teaching.md": teaching,
-    "../ARCHITECTURE.md": architecture,
+    "limits.md": limits,
+    "faults.md": faults,
 }
 
 

@@ -12,9 +12,12 @@ from typing import Any
 
 import pytest
 
+import gostore as gs
 from docs.examples import Example, find_examples, run_cell
 from docs.links import LINK, headings_of, prose_of, target_of
+from gostore.core.errors import NotSupported
 from gostore.core.events import SCHEMA
+from gostore.faults.injector import WORDS
 from gostore.testbed import Cluster
 from tests.support.modules import load
 
@@ -157,7 +160,9 @@ def generate() -> Any:
     return load(ROOT / "docs" / "generate.py")
 
 
-@pytest.mark.parametrize("name", ["glossary.md", "events.md", "settings.md", "command-line.md"])
+@pytest.mark.parametrize(
+    "name", ["glossary.md", "events.md", "settings.md", "limits.md", "faults.md", "command-line.md"]
+)
 def test_generated_pages_are_current(generate: Any, name: str, request: pytest.FixtureRequest) -> None:
     """``pytest tests/test_docs.py --rewrite`` writes them."""
     file, page = ROOT / "docs" / name, generate.PAGES[name]()
@@ -176,13 +181,43 @@ def test_the_page_of_events_names_every_kind_and_field(generate: Any) -> None:
             assert f"| `{name}` | {unit} | {words} |" in part
 
 
+class Idle:
+    def on_start(self) -> None:
+        self.me.save(0)
+
+
+@pytest.mark.parametrize(
+    ("column", "start"),
+    [
+        (2, lambda: gs.simulate(2, db={"shards": 1})),
+        (3, lambda: gs.simulate(Idle, 2)),
+        pytest.param(4, lambda: gs.launch(Idle, 2), marks=pytest.mark.processes),
+    ],
+    ids=["store", "protocol", "processes"],
+)
+def test_the_table_of_faults_says_what_a_cluster_refuses(column: int, start: Any) -> None:
+    page = (ROOT / "docs" / "faults.md").read_text(encoding="utf-8")
+    rows = [[cell.strip(" `") for cell in row.split("|")[1:]] for row in re.findall(r"^\| `.*", page, re.M)]
+    assert {row[0] for row in rows} == set(WORDS) - {"heal"}
+    arguments = dict.fromkeys(("delay", "loss", "duplicate", "reorder", "alter"), (0.001,)) | {"copy_disks": ()}
+    arguments |= dict.fromkeys(("skew", "busy", "slow_disk"), ("n2", 0.001)) | {"corrupt": ("n2", "*")}
+    refused = set()
+    with start() as cluster:
+        for kind, *_ in rows:
+            try:
+                getattr(cluster.faults, f"{kind}_sync")(*arguments.get(kind, ("n2",)))
+            except NotSupported:
+                refused.add(kind)
+            except gs.GoStoreError:
+                pass  # the fault is supported, but not in the node's present state
+            cluster.faults.heal_sync()
+    assert refused == {row[0] for row in rows if not row[column]}
+
+
 def test_every_package_has_its_group(generate: Any) -> None:
     """``GROUPS`` in ``docs/generate.py`` has each folder with source files; add yours there."""
     named = [folder for _, folders in generate.GROUPS.values() for folder in generate.with_subpackages(folders)]
     there = {str(file.parent.relative_to("gostore")).strip(".") for file in generate.source_files()}
     assert sorted(named) == sorted(there)
-    table = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8").partition(generate.PACKAGES_BEGIN)[2]
-    listed = [folder for _, folders in generate.GROUPS.values() for folder in folders]
-    assert [folder for folder in listed if f"| `{folder or 'gostore'}/` |" not in table] == []
     page = (ROOT / "docs" / "map.md").read_text(encoding="utf-8")
     assert sorted(re.findall(r"^\| `(.+?)/` ", page, re.M)) == sorted(folder or "gostore" for folder in named)

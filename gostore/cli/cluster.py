@@ -277,7 +277,7 @@ def remove(name: str, at: str, accept_lost_files: bool) -> None:
     client(at, retire)
     mark_left(Path(at) / name)  # A node that is down cannot write this marker itself.
     report({"removed": name}, title="removed")
-    say("The other nodes may still copy what it held. Stop none of them before `gostore status` ends with 0.")
+    say("The other nodes may still copy what it held. Stop none of them before `gostore status` exits with 0.")
 
 
 def _refuse_loss(name: str, files: list[dict[str, Any]]) -> None:
@@ -286,7 +286,7 @@ def _refuse_loss(name: str, files: list[dict[str, Any]]) -> None:
         more = f" and {len(files) - 1} more" if len(files) > 1 else ""
         raise BadRequest(
             f"{name} is offline and may have the last copies of {files[0]['path']}{more}: start it again, and wait "
-            "until `gostore status` ends with 0; or accept the loss with --accept-lost-files"
+            "until `gostore status` exits with 0; or accept the loss with --accept-lost-files"
         )
 
 

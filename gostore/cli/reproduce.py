@@ -44,7 +44,7 @@ def reproduce(name: str | None, trials: int | None, output: Path | None, file: P
     table(short, title=study.figure)
     undecided = len(result["comparison"]) - result["compared"]
     click.echo(
-        f"{result['agree']} of {result['compared']} published values lie between low and high."
+        f"{result['agree']} of {result['compared']} published values lie within their prediction intervals."
         + (f" For {undecided} there are too few runs to tell." if undecided else "")
     )
     explain(study.fitted)

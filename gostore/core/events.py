@@ -221,7 +221,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
     ),
     "shard_synced": (
         "db",
-        "A replica has copied the log of a shard from another replica. Only earlier releases published this event.",
+        "A replica has copied the log of a shard from another replica. It occurs only in old journals.",
         {
             "shard": ("number", "the shard"),
             "generation": ("number", "the primary's generation"),

@@ -14,7 +14,7 @@ from typing import Any
 
 def explain_in_notebook(code: CodeType) -> None:
     """Make IPython, if it is running, display a notice for each unstarted coroutine that runs ``code``."""
-    shell = sys.modules["IPython"].get_ipython() if "IPython" in sys.modules else None
+    shell = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
     if shell is None:
         return
 

@@ -97,7 +97,7 @@ async def run(cluster: Testbed, files: list[tuple[str, Path]], *, kill: str | No
     progress(f"killed {victim}")
     await cluster.wait_settled(timeout_s=RECOVERY_TIMEOUT_S)
     recovered_s = time.monotonic() - started_s
-    progress(f"recovered in {recovered_s:.1f} s: everything has its copies again")
+    progress(f"recovered in {recovered_s:.1f} s: all data is fully replicated again")
 
     started_s = time.monotonic()
     lost, corrupt = await _verify(cluster, sums)

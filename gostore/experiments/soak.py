@@ -80,7 +80,7 @@ class SoakPlan:
 
     def reusable_rows(self, file: Path) -> list[Row]:
         if self.replication != "raft":
-            raise BadRequest(f"a tally only counts runs with raft, not with {self.replication}: leave out the tally")
+            raise BadRequest(f"--results records only runs with raft, not with {self.replication}: leave it out")
         rows = read_tally(file)
         if commit().endswith("+"):
             return []  # Uncommitted code has no name, so its runs cannot be told apart.

@@ -6,6 +6,12 @@ anything on a sender's behalf. A name that is not in the table gives a stand-in 
 An instance is rebuilt as ``copy`` does it: its fields are set directly, and neither ``__init__`` nor ``__post_init__``
 runs again. Fields are matched by name, so a saved value can still be read after the class has gained a field with a
 default.
+
+A class may be defined next to the protocol class, in its body, in a function that encloses it, or in a module. Sending
+a class that is defined inside a method, or a dataclass or plain enum of the standard library, is an error. So is
+reading a value that lacks a field without a default, or has a field or enum member that was removed. If two modules
+have a class of one name, the message names the module too. A client always gets its own classes back, even those that
+the nodes knew only as stand-ins.
 """
 
 from __future__ import annotations

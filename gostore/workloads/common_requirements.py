@@ -41,7 +41,7 @@ def judge_availability(judgement: Judgement, workload: Workload, least: float) -
     if served:
         judgement.evaluate(AVAILABILITY)
         if (share := sum(served) / len(served)) < least:
-            judgement.violate(AVAILABILITY, f"{share:.1%} of the requests have succeeded, fewer than {least:.1%}")
+            judgement.violate(AVAILABILITY, f"{share:.1%} of the requests succeeded, fewer than {least:.1%}")
 
 
 def coverage_gaps(workload: Workload, history: History, evaluated: Container[str]) -> list[str]:

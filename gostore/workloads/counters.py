@@ -60,11 +60,11 @@ class GrowOnlyCounter(Workload):
             if read.result in possible:
                 readers.setdefault(read.result, node)
             else:
-                text = f"{node} read {read.result} in the end; possible: {shown}"
+                text = f"{node} read {read.result} in its final read; possible values: {shown}"
                 judgement.violate("final-sum", text, read.returned_s)
         if len(readers) > 1:
             sums = ", ".join(f"{node} read {value}" for value, node in readers.items())
-            judgement.violate("convergence", f"the nodes disagree in the end: {sums}")
+            judgement.violate("convergence", f"the final reads of the nodes disagree: {sums}")
         return judgement
 
 

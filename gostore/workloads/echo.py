@@ -29,7 +29,7 @@ class Echo(Workload):
             if operation.known:
                 judgement.evaluate(*self.requirements)
                 if operation.result != operation.argument:
-                    text = f"{operation.argument!r} came back as {short(operation.result)!r}"
+                    text = f"{operation.argument!r} was echoed as {short(operation.result)!r}"
                     judgement.violate("same-payload", text, operation.returned_s)
             elif exchange is not None and not exchange.excused and not exchange.malformed:
                 text = f"{operation.argument!r} was not answered: {operation.error}"

@@ -133,7 +133,7 @@ def test_options_that_do_not_fit() -> None:
     assert "--at goes with --replay" in output
     status, _, output = gostore("sim", "--replication", "quorum", "--tally", "none.jsonl")
     assert status == 2
-    assert "not with quorum: leave out the tally" in output
+    assert "not with quorum: leave it out" in output
     status, _, output = gostore("sim", "--replay", "gs1.nonsense")
     assert status == 2
     assert "damaged" in output

@@ -6,6 +6,9 @@ same. The same version of GoStore must be installed on those machines.
 Workers may die at any time. The function is therefore the result of a task, which dask can compute again, and not
 scattered data, which it cannot. Dask reruns the batches of a dead worker, but gives up on one that has been on several
 dead workers; such a batch is submitted again. A batch that is cancelled or lost otherwise becomes rows with an error.
+
+Rows also fail if the cluster has no workers for 60 seconds, or if workers keep dying while no row finishes. The next
+call of the sweep tries them again.
 """
 
 from __future__ import annotations

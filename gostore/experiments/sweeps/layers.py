@@ -3,6 +3,10 @@
 Each call adds a :class:`Layer`, which holds its data by *value* of x. Positions are computed from all layers together,
 because a new layer may insert a value into a categorical axis or need room beside an existing bar. An earlier layer is
 drawn again only if it, or one below it, has to move. Axes that share their x axis also share these positions.
+
+Bars and boxes at one value stand side by side, and dots and means are drawn over the bar or box of their group. The
+first plot decides whether the x axis is numeric or categorical; bars and boxes make it categorical. Text on a numeric
+axis, and a cumulative distribution on a categorical one, are refused.
 """
 
 from __future__ import annotations

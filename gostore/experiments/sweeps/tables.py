@@ -1,4 +1,12 @@
-"""Validate and group the tables that ``gs.plot`` and ``gs.compare`` receive, however pandas has reshaped them."""
+"""Validate and group the tables that ``gs.plot`` and ``gs.compare`` receive, however pandas has reshaped them.
+
+- Columns may be nullable or categorical, the index may have duplicates, and a named index level counts as a column.
+- A *point* is one combination of ``x``, ``by`` and the other swept settings. Rows of different points are never merged.
+- Within a point, rows with the same seed and token are samples of one run, and every run has the same weight in a mean.
+  If such rows differ in a text column that ``by`` does not name, the caption says that its values are pooled.
+- A categorical column is drawn in the order of its categories. None, NaN and ``pd.NA`` are one value, labelled "None".
+- Floating-point numbers that agree in 15 digits, such as ``0.1 + 0.2`` and ``0.3``, are one value.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,10 @@
 A reader takes its lines and its JSON values from a :class:`LimitedInput`, which never holds more of a line than the
 limit allows. A writer encodes with :func:`json_line`, so it cannot produce a file that the reader would refuse. Code
 that walks accepted values recursively runs within :data:`deep_values`.
+
+An EDN tag within a value counts as a level; the operation, event or row that holds the value does not. A file beyond a
+limit, or one that raises ``MemoryError``, gives a ``BadRequest`` that names the line, and a command exits with status
+2.
 """
 
 from __future__ import annotations

@@ -98,9 +98,7 @@ class Mistake:
         for panel in self.panels:
             out.append(f"{panel.title}")
             if panel.wall:
-                out.append(
-                    f"  {panel.wall[0]:7.3f} s  the network is cut between {panel.lanes[1]} and {panel.lanes[2]}"
-                )
+                out.append(f"  {panel.wall[0]:7.3f} s  network partition between {panel.lanes[1]} and {panel.lanes[2]}")
             for line in panel.lines:
                 ends = panel.lanes[line.start] if line.start == line.end else (
                     f"{panel.lanes[line.start]} -> {panel.lanes[line.end]}"
@@ -141,7 +139,7 @@ def mistake(
     if wall and wall[0] <= (write.invoked_s or 0.0) <= wall[1]:
         lines.append(Line(_end_time(write), 2, 1, f"{near} is not told", "lost"))
     lines += _missed(events, near, far, write)
-    lanes = ("client", near, far if far != near else "(nobody else)", "client 2")
+    lanes = ("client", near, far if far != near else "(no other node)", "client 2")
     return Panel(title, lanes, tuple(sorted(lines, key=lambda line: line.time_s)), wall, *_verdict(write, read, guilty))
 
 
@@ -174,7 +172,7 @@ def _operation_lines(operation: Operation, client: int, node: int, *, wrong: boo
     label = f"{operation.kind} {operation.key}" + (f" = {operation.argument}" if operation.kind == "write" else "")
     request = Line(operation.invoked_s or 0.0, client, node, label)
     if not operation.known:
-        return [request, Line(_end_time(operation), node, client, "no answer", "lost")]
+        return [request, Line(_end_time(operation), node, client, "no reply", "lost")]
     reply = "done" if operation.kind == "write" else f"{operation.key} = {operation.result}"
     return [request, Line(_end_time(operation), node, client, reply, "wrong" if wrong else "plain")]
 
@@ -210,16 +208,16 @@ def _missed(events: Iterable[Event], near: str, far: str, write: Operation) -> l
     for event in events:
         out = event.kind == "member" and event.node == far and event.data["member"] == near
         if out and event.data["state"].lower() == "offline" and event.time_s <= (write.invoked_s or 0.0):
-            return [Line(event.time_s, 2, 2, f"new view: {near} is out", "note")]
+            return [Line(event.time_s, 2, 2, f"new view: {near} is offline", "note")]
     return []
 
 
 def _verdict(write: Operation, read: Operation, guilty: Sequence[Operation]) -> tuple[str, bool]:
     if guilty:
-        return f"Wrong: {write.argument} was acknowledged before this read began.", True
+        return f"Stale read: {write.argument} was acknowledged before this read began.", True
     if not read.known:
-        return f"Right: {_node(read)} reaches no majority, and does not answer.", False
-    return "Right: the read sees the latest write.", False
+        return f"No violation: {_node(read)} has no quorum, and does not reply.", False
+    return "No violation: the read sees the latest write.", False
 
 
 def _node(operation: Operation) -> str:
@@ -242,7 +240,7 @@ def _panel(panel: Panel, height: int) -> str:
         last = sum(line.time_s <= panel.wall[1] for line in panel.lines)
         y, end = TOP_PX + ROW_PX * first - 8, TOP_PX + ROW_PX * last + 4
         out.append(f'<rect x="{WALL_X - 6}" y="{y}" width="12" height="{end - y}" fill="{DROP}" fill-opacity="0.3"/>')
-        out.append(text_at(WALL_X, y - 6, "cut", size=13, color=DROP, weight=700, anchor="middle"))
+        out.append(text_at(WALL_X, y - 6, "partition", size=13, color=DROP, weight=700, anchor="middle"))
     for index, line in enumerate(panel.lines):
         out.append(_line(line, TOP_PX + ROW_PX * index + 18))
     out.append(text_at(30, height - 20, panel.verdict, size=14, color=tint, weight=700))

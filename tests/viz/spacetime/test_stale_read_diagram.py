@@ -39,12 +39,12 @@ def test_it_names_the_two_operations_the_cut_and_the_missed_news(cut: list[Any])
     panel = mistake("primary_backup", history, cut, history[1:])
     assert panel.wall == (1.0, float("inf"))
     assert [line.words for line in panel.lines] == [
-        "new view: n1 is out", "write x = 78", "done", "n1 is not told", "read x", "x = 27",
+        "new view: n1 is offline", "write x = 78", "done", "n1 is not told", "read x", "x = 27",
     ]  # fmt: skip
-    assert panel.verdict == "Wrong: 78 was acknowledged before this read began."
+    assert panel.verdict == "Stale read: 78 was acknowledged before this read began."
     refused = [history[1], operation(3, "n1", "read", None, 3.1, Outcome.INFO)]
     beside = mistake("raft", refused, cut, like=panel)
-    assert beside.verdict == "Right: n1 reaches no majority, and does not answer."
+    assert beside.verdict == "No violation: n1 has no quorum, and does not reply."
     both = Mistake((panel, beside))
     ElementTree.fromstring(both.svg())
     assert "x = 27" in both.text()
