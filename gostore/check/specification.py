@@ -41,6 +41,14 @@ DEFAULT_TIMERS: Final = _DefaultBudget(2)
 
 DEFAULT_NODES: Final = 3
 
+ASSUMPTIONS: Final = {"clock_drift": None, "clock_resolution_s": None, "clock_ticks": None, "deadlock": True}
+"""The fields about time and deadlocks, with their defaults."""
+
+TICKS_MAX: Final = 1_000
+
+RESOLUTIONS_S: Final = (1e-4, 1_000_000)
+"""The range of ``clock_resolution_s``, in which the microsecond that a callback takes is neither large nor lost."""
+
 _LISTS: Final = (list, tuple, set, frozenset)
 
 P = ParamSpec("P")
@@ -65,6 +73,9 @@ class Specification:
     * ``timers={"n1": 2, "n3": 1}`` gives each node a budget of its own; the timers of the other nodes do not expire.
     * ``partition`` lists groups of nodes between which no message arrives, as for ``cluster.faults.partition``.
     * ``prune`` is a predicate over the nodes. A search checks a state in which it is true, but does not continue there.
+    * ``clock_drift`` makes a search model real time: timers expire on time, and the rate of each clock is off by at
+      most this fraction. If the class reads its clock, time advances in ``clock_ticks`` ticks of
+      ``clock_resolution_s``. By default, a search derives both from the numbers in the class.
     * ``symmetric`` names interchangeable nodes: a role, a list of nodes, or a list of several such groups. An
       exhaustive search verifies the symmetry, and visits one of the states that differ only in these names.
 
@@ -80,6 +91,7 @@ class Specification:
       their condition holds. ``sometimes`` must be true in some reachable state. ``eventually`` must become true once
       faults stop.
     * Each of ``always``, ``sometimes`` and ``eventually`` may be a list of functions, which are checked separately.
+    * ``deadlock=False`` checks the safety of ``check`` alone: a request may then wait for ever.
 
     Raises :class:`ConfigError` for an invalid argument.
     """
@@ -103,6 +115,10 @@ class Specification:
     partition: Sequence[Sequence[str]] | None = None
     prune: Predicate | None = None
     symmetric: str | Collection[str | Collection[str]] | None = None
+    clock_drift: float | None = None
+    clock_resolution_s: float | None = None
+    clock_ticks: int | None = None
+    deadlock: bool = True
 
     def __post_init__(self) -> None:
         if isinstance(self.nodes, Mapping):  # as in gs.simulate, the roles may stand in place of the nodes
@@ -111,12 +127,15 @@ class Specification:
         check, always = normalize_checks(self.check, self.always)
         given = {"always": always, "sometimes": self.sometimes, "eventually": self.eventually}
         functions = {name: normalize_functions(name, value) for name, value in given.items()}
-        numbers = {name: from_numpy_scalar(getattr(self, name)) for name in ("nodes", "timers", "crashes")}
+        numbers = {
+            name: from_numpy_scalar(getattr(self, name)) for name in ("nodes", "timers", "crashes", *ASSUMPTIONS)
+        }
         for name, value in {"check": check, **functions, **numbers}.items():
             object.__setattr__(self, name, value)
         self._validate_scenario()
         self._validate_steering()
         self._validate_symmetric()
+        self._validate_time()
         self._validate_properties()
 
     def _validate_scenario(self) -> None:
@@ -158,7 +177,21 @@ class Specification:
                 "such groups"
             )
 
+    def _validate_time(self) -> None:
+        drift, resolution_s, ticks = self.clock_drift, self.clock_resolution_s, self.clock_ticks
+        if drift is not None and not (type(drift) in (int, float) and 0 <= drift < 1):
+            raise ConfigError(f"clock_drift must be at least 0 and less than 1, as in 0.05 for 5 %, got {drift!r:.100}")
+        least_s, most_s = RESOLUTIONS_S
+        if resolution_s is not None and not (type(resolution_s) in (int, float) and least_s <= resolution_s <= most_s):
+            raise ConfigError(f"clock_resolution_s must be between {least_s} and {most_s:,}, got {resolution_s!r:.100}")
+        if ticks is not None and not (type(ticks) is int and 1 <= ticks <= TICKS_MAX):
+            raise ConfigError(f"clock_ticks must be between 1 and {TICKS_MAX:,}, got {ticks!r:.100}")
+        if drift is None and (resolution_s is not None or ticks is not None):
+            raise ConfigError("clock_resolution_s and clock_ticks need clock_drift=; pass 0 for perfect clocks")
+
     def _validate_properties(self) -> None:
+        if type(self.deadlock) is not bool:
+            raise ConfigError(f"deadlock must be True or False, got {self.deadlock!r:.100}")
         if self.prune is not None and not callable(self.prune):
             raise ConfigError(
                 f"prune = {self.prune!r:.100}: expected a function of the nodes' objects, which returns True or False"
@@ -300,6 +333,11 @@ class Specification:
         # The specification of a recorded run has a class for each node, and only their names show the roles.
         has_names = not roles and not isinstance(self.nodes, int) and isinstance(key, str)
         return tuple(name for name in self.names if has_names and role_of(name, (key,)))
+
+    @property
+    def assumptions(self) -> dict[str, Any]:
+        """Those of the fields in :data:`ASSUMPTIONS` that differ from their defaults."""
+        return {name: getattr(self, name) for name, default in ASSUMPTIONS.items() if getattr(self, name) != default}
 
     @property
     def reads_nodes(self) -> bool:

@@ -72,6 +72,18 @@ from gostore.core.errors import BadRequest
     "order; FIFO ones also keep the order.",
 )  # fmt: skip
 @click.option(
+    "--clock-drift", type=float, metavar="FRACTION",
+    help="Model real time: timers expire on time, and each clock's rate is off by at most this, such as 0.05.",
+)  # fmt: skip
+@click.option(
+    "--clock-resolution", "clock_resolution_s", type=float, metavar="SECONDS",
+    help="The length of a tick, if the class reads its clock. The default is derived from the numbers in the class.",
+)  # fmt: skip
+@click.option(
+    "--clock-ticks", type=int, help="Ticks per run, if the class reads its clock. The default is derived too."
+)
+@click.option("--no-deadlock", is_flag=True, help="Check safety alone: a request may wait for ever.")
+@click.option(
     "--symmetric", multiple=True, metavar="NODE,...",
     help="Interchangeable nodes, such as n2,n3,n4. The search verifies the symmetry, and skips the states that differ "
     "only in these names. Repeat the option for another group.",
@@ -108,6 +120,10 @@ def explore(
     timers: str | None,
     crashes: int,
     channels: str,
+    clock_drift: float | None,
+    clock_resolution_s: float | None,
+    clock_ticks: int | None,
+    no_deadlock: bool,
     symmetric: tuple[str, ...],
     partition: tuple[str, ...],
     prune: str | None,
@@ -138,7 +154,8 @@ def explore(
     requests = _requests(ask, vars(module))
     spec = Specification(
         protocol, nodes, channels=channels, ask=requests, timers=_timers(timers), crashes=crashes, check=_check(check),
-        consistency=consistency,
+        consistency=consistency, clock_drift=clock_drift, clock_resolution_s=clock_resolution_s,
+        clock_ticks=clock_ticks, deadlock=not no_deadlock,
         initial=FROM_HISTORY if initial is None else json_or_text(initial), kinds=_kinds(kinds),
         symmetric=_groups(symmetric), partition=_groups(partition), peek=peek, **functions,
     )  # fmt: skip

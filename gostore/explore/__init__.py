@@ -51,6 +51,10 @@ def explore(
     symmetric: str | Collection[str | Collection[str]] | None = None,
     partition: Sequence[Sequence[str]] | None = None,
     prune: Callable[[Mapping[str, Any]], object] | None = None,
+    clock_drift: float | None = None,
+    clock_resolution_s: float | None = None,
+    clock_ticks: int | None = None,
+    deadlock: bool = True,
     start: Any = None,
     mode: str = "exhaustive",
     seed: int | str | None = None,
@@ -86,6 +90,11 @@ def explore(
     crashes, summed over all nodes; executions with fewer are tried first. ``others`` and ``channels`` have the
     same meaning as for :func:`gostore.simulate`.
 
+    By default time is not measured: the timers of different nodes expire in any order, and a result that depends on
+    ``me.now()`` is inconclusive. With ``clock_drift=0.05``, timers expire on time, and each clock's rate is off by at
+    most 5 %, so that leases can be verified. For a class that reads its clock, time then advances in ``clock_ticks``
+    ticks of ``clock_resolution_s``; see ``docs/time.md``. ``deadlock=False`` lets requests wait for ever.
+
     ``symmetric`` names interchangeable nodes: a role, a list of nodes, or a list of several such groups. The search
     then visits one of the states that differ only in these names. It verifies that the classes and the properties
     treat these nodes alike, and otherwise raises :class:`ConfigError` with the line that does not.
@@ -114,7 +123,8 @@ def explore(
         protocol, nodes, others=others, channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
         initial=initial, kinds=kinds, always=always, peek=peek, start=start, limit_s=limit_s, max_states=max_states,
         symmetric=symmetric, sometimes=sometimes, eventually=eventually, partition=partition, prune=prune, mode=mode,
-        seed=seed, consistency=consistency,
+        seed=seed, consistency=consistency, clock_drift=clock_drift, clock_resolution_s=clock_resolution_s,
+        clock_ticks=clock_ticks, deadlock=deadlock,
     )  # fmt: skip
 
 

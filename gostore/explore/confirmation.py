@@ -23,6 +23,7 @@ from gostore.explore.model.global_state import Rules, ViolationFound
 from gostore.explore.search.state_checker import violation_in
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search_config import Setup
+from gostore.explore.timing.running_clocks import NEEDS_STOPPED_CLOCKS, needs_stopped_clocks
 from gostore.explore.trace import Trace
 from gostore.explore.vacuity import NO_EXCEPTION
 from gostore.explore.walk import Walk
@@ -46,6 +47,8 @@ def confirm(config: Setup, findings: Findings) -> Findings:
     (rules, failure), findings = findings.counterexample, replace(findings, counterexample=None, covered=None)
     if failure.kind == "failed" and not failure.steps:
         raise PolicyError(failure.what)
+    if needs_stopped_clocks(config, rules, failure):
+        return findings.with_approximation(Cause.CLOCK, NEEDS_STOPPED_CLOCKS)
     trace = _trace_of(config, rules, failure)
     kind = _KINDS.get(failure.kind) or (
         FailureKind.DEADLOCK if rules.clients.judge.judges_requests else FailureKind.MISSING_DELIVERY
@@ -62,7 +65,10 @@ def confirm(config: Setup, findings: Findings) -> Findings:
 def confirm_witness(config: Setup, findings: Findings, rules: Rules, failure: Failure) -> Findings:
     """Return ``findings`` with the steps of ``failure`` as the witness of ``sometimes``, if they replay."""
     assert callable(config.spec.sometimes), "the configuration has one predicate"
-    trace = _trace_of(config, rules, Failure("", "sometimes", failure.steps))
+    failure = Failure("", "sometimes", failure.steps)
+    if needs_stopped_clocks(config, rules, failure):
+        return findings.with_approximation(Cause.CLOCK, NEEDS_STOPPED_CLOCKS)
+    trace = _trace_of(config, rules, failure)
     when = f"after {plural(len(trace.steps), 'step')}" if trace.steps else "in the initial state"
     claim = f"{subject_of('sometimes', config.spec.sometimes)} is true {when}"
     if config.start is None and not (_replayed_violation(trace) or _is_replayed(trace)):

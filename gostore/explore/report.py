@@ -156,6 +156,10 @@ def describe_bounds(spec: Specification, budget: Budget, *, uses_timers: bool) -
         bounds.append(f"the partition {' | '.join(map(' '.join, spec.sides))}")
     if spec.prune is not None:
         bounds.append(f"no step after {subject_of('prune', spec.prune)} is true")
+    if spec.clock_drift is not None:
+        bounds.append(f"a clock drift of {100 * spec.clock_drift:.4g} %" if spec.clock_drift else "perfect clocks")
+    if not spec.deadlock:
+        bounds.append("no check for deadlocks")
     return ", ".join(bounds)
 
 
@@ -172,7 +176,7 @@ def bounds_of(spec: Specification, budget: Budget) -> dict[str, Any]:
         bounds["partition"] = [list(side) for side in spec.sides]
     if spec.prune is not None:
         bounds["prune"] = name_of(spec.prune)
-    return bounds
+    return bounds | spec.assumptions
 
 
 def _requests_in(spec: Specification) -> int:

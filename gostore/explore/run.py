@@ -42,13 +42,14 @@ from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
 from gostore.explore.search.live_messages import LiveMessageSearch
 from gostore.explore.search.message_idempotence import is_duplicate_independent
 from gostore.explore.search.reference import ReferenceSearch
-from gostore.explore.search.selection import AnySearch, can_pack, safety_search, unpacked_search
+from gostore.explore.search.selection import AnySearch, can_pack, safety_search, unpacked_search, unpacked_searches
 from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.search.subsumption_search import Failure, Search
 from gostore.explore.search.turns import FIRST_WORLDS, GLANCE_WORLDS, turns, worlds_saved
 from gostore.explore.search.unbounded_state import growing_attribute
 from gostore.explore.search_config import Setup, setup_for
 from gostore.explore.symmetry.renaming import Symmetry
+from gostore.explore.timing.choice import NO_PAUSES
 from gostore.explore.vacuity import SearchCoverage
 from gostore.system.gc_tuning import fewer_collections
 from gostore.usercode.runtime.resource_limits import ResourceLimits, lift
@@ -118,6 +119,8 @@ def _validate_mode(spec: Specification, mode: str, seed: object, *, restarts: bo
         raise ConfigError(f"seed = {seed!r}: expected an integer or a string")
     if seed is not None and mode != "random":
         raise ConfigError(f"seed = {seed!r}: an exhaustive search has no seed; add mode='random', or leave it out")
+    if spec.clock_drift is not None and mode == "random":
+        raise ConfigError("clock_drift cannot be combined with mode='random', whose timers may be late; leave out one")
     if not restarts and (spec.check != RELIABLE_BROADCAST or mode == "random" or spec.predicates):
         raise ConfigError(
             f"restarts = False: only an exhaustive search with check={RELIABLE_BROADCAST!r} and without sometimes or "
@@ -214,10 +217,8 @@ class _SearchSession:
             rules = symmetry.rules
         checker = StateChecker(rules, config.invariants, symmetry)
         rules.rescue.end_s = self.limits.end_s
-        if checker.of_messages and rules.network.is_lossy:
-            rules = rules.again(Network.ONCE, budget._replace(doubles=DOUBLES))
         if checker.of_messages or not can_pack(rules):
-            return [unpacked_search(rules, checker=checker)]
+            return [*unpacked_searches(rules, checker)]
         # Without crashes, one search without subsumption finds both safety violations and deadlocks.
         if config.check is not None and not budget.crashes and rules.steering.groups is None:
             self._exact = ExactlyOnceSearch(rules, checker=checker)
@@ -381,6 +382,8 @@ class _SearchSession:
             uses_timers=first.rules.nodes.has_timers,
             approximations=tuple(self.config.observed.approximations),
         )
+        if (timing := first.rules.timing) is not None:
+            findings = findings.with_remark(f"{NO_PAUSES} {timing}")
         if (symmetry := first.checker.reduction()) is None:
             return findings
         return replace(

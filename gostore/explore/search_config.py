@@ -21,12 +21,19 @@ from gostore.explore.model.clients import REQUESTS_MAX, Clients, InitialHistory,
 from gostore.explore.model.fixed_random import BRANCHING
 from gostore.explore.model.global_state import PEEK, Budget, Rules
 from gostore.explore.model.history_monitor import HistoryMonitor
-from gostore.explore.model.monitors import AgreementMonitor, Check, PlannedRequest, PropertyMonitor, make_monitor
+from gostore.explore.model.monitors import (
+    AgreementMonitor,
+    Check,
+    PlannedRequest,
+    PropertyMonitor,
+    make_monitor,
+)
 from gostore.explore.model.network import Network
 from gostore.explore.model.object_states import NODES_MAX, HiddenStateFound
 from gostore.explore.model.observations import AssumptionRevised, Observations
 from gostore.explore.model.steering import Steering
 from gostore.explore.model.transitions import NodeTransitions, TrackedStateParts
+from gostore.explore.timing.choice import timing_for
 from gostore.programs.program import Program
 from gostore.protocol import prepare_nodes
 from gostore.protocol.class_loading import Runnable
@@ -103,7 +110,8 @@ class Setup:
         nodes.is_fifo = network == Network.FIFO
         clients = Clients([list(asks) for asks in self.asks], judge, before)
         kind = AgreementRules if isinstance(judge, AgreementMonitor) and judge.rejects_conflicts else Rules
-        return kind(nodes, clients, network, budget, self.peek, self.start, Steering.of(self.spec))
+        timing = timing_for(self.spec, nodes, (argument for ask in numbered.values() for argument in ask.args))
+        return kind(nodes, clients, network, budget, self.peek, self.start, Steering.of(self.spec), timing)
 
     def _monitor(self, asks: Mapping[int, PlannedRequest]) -> PropertyMonitor:
         spec, names = self.spec, list(self.names)
@@ -118,6 +126,8 @@ class Setup:
         else:
             monitor = make_monitor(check, asks, names, initial=spec.initial, kinds=spec.kinds, observed=observed)
         monitor.classes = self.classes
+        if monitor.judges_requests and not spec.deadlock:
+            monitor.judges_end = False
         return monitor
 
     def settled(self, work: Callable[[], T]) -> T:
@@ -172,6 +182,9 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
             "symmetric cannot be combined with start: the nodes of a running simulation are in different states, so "
             "they are not interchangeable; leave out one of the two"
         )
+    if spec.clock_drift is not None and (spec.symmetric_groups or spec.eventually is not None):
+        other = "symmetric" if spec.symmetric_groups else "eventually"
+        raise ConfigError(f"clock_drift cannot be combined with {other}; leave out one of the two, or search twice")
     if start is not None:
         check_start(start, names, {name: overrides.get(name, program) for name in names}, spec.channels)
         # Reserve the request numbers that the simulation has used, by adding clients without requests.

@@ -13,7 +13,7 @@ from typing import Any, Final, Self
 from gostore.check.deliveries import Delivered
 from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
 from gostore.check.predicates import functions_in, name_of
-from gostore.check.specification import Specification
+from gostore.check.specification import ASSUMPTIONS, Specification
 from gostore.check.user_properties import Replied
 from gostore.protocol.value_classes import PLAIN_ONLY
 from gostore.protocol.values import pack, short, unpack_foreign
@@ -30,7 +30,8 @@ class TokenProperties:
 
     ``model``, ``delivery_check`` and ``invariant`` are the names of the user's code. ``initial`` is the packed initial
     value; if that value cannot be packed, ``initial_text`` describes it instead. ``sometimes`` and ``eventually`` are
-    the names of these predicates. ``timers`` is the budget of each node, if they had their own.
+    the names of these predicates. ``timers`` is the budget of each node, if they had their own. ``assumptions`` is
+    as in the specification.
     """
 
     model: str | None = None
@@ -45,6 +46,7 @@ class TokenProperties:
     eventually: str | None = None
     timers: Mapping[str, int] | None = None
     partition: list[list[str]] | None = None
+    assumptions: Mapping[str, Any] | None = None
 
     @classmethod
     def of(cls, spec: Specification) -> Self:
@@ -65,6 +67,7 @@ class TokenProperties:
             eventually=_names_of(spec.eventually),
             timers=spec.timers_by_node,
             partition=[list(side) for side in spec.sides] or None,
+            assumptions=spec.assumptions or None,
         )
 
     def to_wire(self) -> dict[str, Any]:
@@ -76,10 +79,13 @@ class TokenProperties:
         """Decode the result of :meth:`to_wire`. Raises ``TypeError`` or ``ValueError`` if it is malformed."""
         stored = cls(**wire)
         for item in fields(stored):
-            expected = {"kinds": dict, "initial": bytes, "timers": dict, "partition": list}.get(item.name, str)
+            types = {"kinds": dict, "initial": bytes, "timers": dict, "assumptions": dict, "partition": list}
+            expected = types.get(item.name, str)
             if not isinstance(getattr(stored, item.name), expected | None):
                 raise TypeError(f"{item.name} is not of type {expected.__name__}")
         stored._initial_value()
+        if not (stored.assumptions or {}).keys() <= ASSUMPTIONS.keys():
+            raise ValueError("it has an unknown assumption")
         return stored
 
     def _initial_value(self) -> Any:
@@ -100,7 +106,7 @@ class TokenProperties:
             changes["consistency"] = given.consistency or (self.consistency if is_model else None)
             changes["kinds"] = self.kinds if given.kinds is None else given.kinds
             changes["initial"] = self._initial_value() if given.initial is FROM_HISTORY else given.initial
-        changes["partition"] = self.partition
+        changes |= {"partition": self.partition, **ASSUMPTIONS, **(self.assumptions or {})}
         changes["timers"] = self.timers or (given.timer_budget if isinstance(given.timers, Mapping) else given.timers)
         if given.reads_nodes and given.peek is None:
             changes["peek"] = self.peek

@@ -75,6 +75,9 @@ class Walk:
                 what = self.rules.nodes.states[self.world.nodes[node]].timers[what][0]
             elif kind == "start":
                 what = tuple(map(tuple, what))
+            elif kind == "wait":
+                resolution_s, seconds, slow = what
+                what = float(resolution_s), float(seconds), int(slow)
             return Step(kind, node, what, cut, tuple(draws))
         except (IndexError, TypeError, ValueError):
             raise BadRequest(

@@ -326,19 +326,21 @@ class Game:
                 if rules.network.is_lossy and not step.draws:
                     yield Option(step.node, "lose", words, step._replace(kind="lose"))
             elif step.kind != "double":
-                yield Option(step.node, step.kind, words, step)
+                yield Option(step.node, "timer" if step.kind == "wait" else step.kind, words, step)
         yield from self._spent_options(rules, world, steps)
 
     def _spent_options(self, rules: Rules, world: GlobalState, steps: list[Step]) -> Iterator[Option]:
-        """Yield the timer expiries and crashes that are not among ``steps`` because their budget is spent."""
+        """Yield the timer expiries and crashes that are not among ``steps`` because a budget or the time forbids it."""
         for node, number in enumerate(world.nodes):
             state = rules.nodes.states[number]
-            is_spent = not world.left.timers or bool(world.node_timers and not world.node_timers[node])
-            if state.app >= 0 and is_spent:
-                for index in state.due():
-                    if (step := Step("timer", node, name := state.timers[index][0])) not in steps:
-                        yield Option(node, "timer", f"timer {name}", step, "no more timeouts in this game")
-            if state.app >= 0 and not world.left.crashes:
+            off = (
+                "this timer is not due yet" if rules.has_timer_budget(world, node) else "no more timeouts in this game"
+            )
+            expiring = [step.what for step in steps if step.kind == "timer" and step.node == node]
+            for index in state.due() if not rules.is_pruned(world.nodes) else ():
+                if (name := state.timers[index][0]) not in expiring:
+                    yield Option(node, "timer", f"timer {name}", Step("timer", node, name), off)
+            if state.is_up and not world.left.crashes:
                 yield Option(
                     node, "restart", "crash and restart", Step("restart", node), "no more crashes in this game"
                 )
@@ -355,6 +357,8 @@ class Game:
                 return " ".join(["request:", ask.kind, *map(str, ask.args)])
             case "crash":
                 return "crash"
+            case "wait":
+                return text_of(rules, world, step)
         running = rules.nodes.states[world.nodes[step.node]].app >= 0
         return "crash and restart" if running else "restart"
 

@@ -498,6 +498,8 @@ def play(
     partition: Sequence[Sequence[str]] | None = None,
     prune: Callable[[Any], object] | None = None,
     channels: str | None = None,
+    clock_drift: float | None = None,
+    deadlock: bool | None = None,
     token: str | None = None,
     run: Any = None,
     step: int | None = None,
@@ -509,7 +511,7 @@ def play(
         gs.play(gs.Specification(Turn, 3, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock"))
 
     ``protocol`` is a class or a :class:`~gostore.check.specification.Specification`. The arguments from ``nodes`` to
-    ``channels`` are the fields of a specification, and replace those of a given one. For a class, the defaults are
+    ``deadlock`` are the fields of a specification, and replace those of a given one. For a class, the defaults are
     three nodes, 50 timer expiries, 5 crashes, and the requests that the class handles; a class that handles
     "enter" and "leave" is then checked as a lock. ``not_checked`` tells the player what the properties leave out.
 
@@ -526,7 +528,7 @@ def play(
         nodes if is_recording else protocol, nodes=None if is_recording else nodes, ask=ask, check=check, kinds=kinds,
         always=always, peek=peek, others=others, channels=channels, sometimes=sometimes, eventually=eventually,
         consistency=consistency, initial=initial, partition=partition, prune=prune,
-        timers=timers if isinstance(timers, Mapping) else None,
+        timers=timers if isinstance(timers, Mapping) else None, clock_drift=clock_drift, deadlock=deadlock,
     )  # fmt: skip
     if is_recording:
         return play_recording(protocol, spec, step=step)

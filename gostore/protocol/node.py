@@ -154,6 +154,8 @@ class Me:
     @property
     def life(self) -> int:
         """The node's incarnation number: 1 after the first start, and one more after each restart."""
+        if self._core.on_life_read is not None:
+            self._core.on_life_read()
         return self._core.life
 
     @property
@@ -295,6 +297,9 @@ class Core:
 
     classes: ClassTable = NO_CLASSES
     """The classes of the typed values that this node sends and receives."""
+
+    on_life_read: Callable[[], None] | None = None
+    """Is called when the protocol reads its incarnation number, which the model checker tracks only then."""
 
     roles: tuple[str, ...] = ()
     """The names of the cluster's roles."""

@@ -174,7 +174,7 @@ def test_a_search_continues_the_suspended_callbacks_of_a_simulation(seed):
         cluster.sleep_sync(2.01)
         assert gs.explore(
             Draws, 2, start=cluster, timers=2, always=lambda nodes: secrets.append(vars(nodes["n1"]).get("secret"))
-        )
+        ).complete
         cluster.sleep_sync(9)
         assert {tuple(secret) for secret in secrets if secret} == {tuple(cluster.instances()["n1"].secret)}
 

@@ -40,6 +40,8 @@ class FailureTrace:
                 sender, number = token_step[2]
                 course.sources[index] = source = senders[sender][number]
                 causes += source[:1] if source[0] >= 0 else ()
+            if step.kind == "wait":  # time passes on all nodes
+                causes, latest = list(latest.values()), dict.fromkeys(range(rules.count), index)
             latest[step.node] = index
             course.worlds.append(walk.world)
             course.steps.append(step)

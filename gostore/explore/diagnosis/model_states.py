@@ -26,7 +26,7 @@ class ModelStates:
     def take(self, world: GlobalState, step: Step, time_s: float) -> None:
         """Observe the node that takes ``step`` in the global state ``world``."""
         rules = self._rules
-        if step.kind == "lose":
+        if step.kind in ("lose", "wait"):
             return
         is_callback = step.kind in CALLBACK_STEPS
         if step.cut or not is_callback:

@@ -154,8 +154,8 @@ class RecoverabilitySearch:
         return False
 
     def steps(self, world: GlobalState) -> list[Step]:
-        """Return the steps that are enabled in the global state ``world``, except new requests and message losses."""
-        return [step for step in self.rules.steps(world) if step.kind not in ("request", "lose")]
+        """Return the steps that are enabled in the global state ``world``, except new requests, losses and waits."""
+        return [step for step in self.rules.steps(world) if step.kind not in ("request", "lose", "wait")]
 
     def after(self, world: GlobalState, step: Step) -> GlobalState | None:
         """Return the global state that follows ``step``, or None if the step violates the property."""

@@ -7,6 +7,7 @@ from typing import Final
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.transitions import Outcome
+from gostore.explore.timing.ticks import Ticks
 from gostore.explore.walk import Walk
 from gostore.protocol.message_labels import describe_request
 from gostore.protocol.message_labels import text_of as content_of
@@ -50,6 +51,9 @@ def text_of(rules: Rules, world: GlobalState, step: Step, *, shows_copy: bool = 
             text = f"{name} crashes"
         case "start":
             text = f"{name} starts"
+        case "wait":
+            assert isinstance(rules.timing, Ticks), "only discrete time has this step"
+            text = rules.timing.describe_wait(rules, step)
         case _:
             is_up = rules.nodes.states[world.nodes[step.node]].is_up
             text = f"{name} crashes and restarts" if is_up else f"{name} restarts"
@@ -184,7 +188,7 @@ def line_of(
     if outcome.failed is not None:
         facts = outcome.failed.facts or failure_facts(source, outcome.failed.callback, outcome.failed.error)
         return facts["line"], facts["text"]
-    if step.kind in ("crash", "restart", "start", "lose"):
+    if step.kind in ("crash", "restart", "start", "lose", "wait"):
         return 0, ""
     acts = rules.nodes.acts(world.nodes[step.node], rules.event(world, step))
     if step.cut:

@@ -181,7 +181,7 @@ class Clients:
         Return a description of the violation, such as a request that waits for ever, or "". The check is skipped if a
         message was lost or a node crashed before the search began.
         """
-        return self.unmet(number) if self._before.calm else ""
+        return self.unmet(number) if self._before.calm and self.judge.judges_end else ""
 
     @property
     def is_calm(self) -> bool:

@@ -8,7 +8,7 @@ budget. Each transition is a :class:`Step`. The search and the interactive game 
 * :meth:`Rules.outcome` returns a step's messages, replies and printed text. :meth:`Rules.attributes` shows the nodes.
 
 :class:`Network` lists the network models. In a lossy one, downtime is the same as message loss, so a node that crashes
-restarts within the same step. It stays down only to be able to crash again during a save of its ``on_start``.
+restarts within the same step. It stays down only while time passes, or to crash again during a save of ``on_start``.
 
 All nodes have started in the initial state. A first ``on_start`` with other random draws, or with a crash during a
 save, is a step that replaces that start at the beginning of an execution; see :meth:`Rules.start_cuts`.
@@ -19,7 +19,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, product
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.clients import Clients
@@ -50,6 +50,8 @@ class Step(NamedTuple):
     start, if it differs from that of the initial state). ``what`` is the message number, timer name or client index;
     for ``start``, it holds (node, cut, *draws) for each earlier step. ``draws`` selects a branch of the callback.
 
+    With a :class:`Timing`, ``kind`` may also be ``wait``: time passes on all nodes, as ``what`` says.
+
     If ``cut`` is not 0, the node crashes at one of the step's saves: ``abs(cut)`` selects one of the outcome's
     ``cuts``, counted from 1. The node restarts if ``cut`` is positive, and stays down if it is negative.
     """
@@ -74,7 +76,7 @@ class GlobalState(NamedTuple):
 
     ``nodes`` and ``clients`` are state numbers. ``under_way`` is a bit set of message numbers or, in a ``fifo``
     network, one queue for each pair of sender and receiver. ``node_timers`` holds the timer expiries that each node has
-    left, or is empty if only their total is limited.
+    left, or is empty if only their total is limited. ``time`` belongs to the :class:`Timing`, if there is one.
     """
 
     nodes: tuple[int, ...]
@@ -82,6 +84,34 @@ class GlobalState(NamedTuple):
     under_way: Any
     left: Budget
     node_timers: tuple[int, ...] = ()
+    time: Any = None
+
+
+class Timing(Protocol):
+    """A model of real time, which decides when timers may expire; see :mod:`gostore.explore.timing`.
+
+    Its ``str`` is a sentence that states the resolution.
+    """
+
+    def begin(self, rules: Rules, world: GlobalState, starts: Sequence[Outcome]) -> GlobalState:
+        """Return an initial state with its time. ``starts`` are the outcomes that have set its timers."""
+        ...
+
+    def after(self, rules: Rules, before: GlobalState, step: Step, after: GlobalState) -> GlobalState:
+        """Return the state ``after``, to which ``step`` has led from ``before``, with its time."""
+        ...
+
+    def is_due(self, rules: Rules, world: GlobalState, node: int, index: int) -> bool:
+        """Return whether the pending timer ``index`` of ``node`` may expire now."""
+        ...
+
+    def waits(self, rules: Rules, world: GlobalState) -> Iterator[Step]:
+        """Yield the steps in which time passes."""
+        ...
+
+    def includes(self, time: Any, other: Any) -> bool:
+        """Return whether a state with ``time`` has all executions of the same state with the ``other`` time."""
+        ...
 
 
 class ViolationFound(Exception):
@@ -99,7 +129,7 @@ class Rules:
     """The transition system of a protocol: its initial global state, the enabled steps, and their successor states.
 
     ``steering`` restricts the executions: it limits the timers of single nodes, drops the messages that cross a
-    partition, and gives pruned states no successors.
+    partition, and gives pruned states no successors. ``timing`` is None if time is not measured.
     """
 
     def __init__(
@@ -111,6 +141,7 @@ class Rules:
         peek: str | None = None,
         start: SimProtocolCluster | None = None,
         steering: Steering | None = None,
+        timing: Timing | None = None,
     ) -> None:
         self.nodes = nodes
         self.clients = clients
@@ -119,6 +150,7 @@ class Rules:
         self._peek = peek
         self._start = start
         self.steering = steering or Steering()
+        self.timing = timing
         self._pruned: dict[tuple[int, ...], bool] = {}
         self.count = len(nodes.names)
         self.rescue = RescueSearch(nodes, clients, is_fifo=self.network is Network.FIFO)
@@ -128,7 +160,7 @@ class Rules:
 
         The copy shares the memoized node transitions, so callbacks that have already run need not run again.
         """
-        rules = type(self)(self.nodes, self.clients, network, budget, self._peek, self._start, self.steering)
+        rules = self._copy(self.nodes, self.clients, network, budget)
         rules._pruned = self._pruned
         if (rules.network is Network.FIFO) == (self.network is Network.FIFO):
             rules.rescue = self.rescue
@@ -136,7 +168,10 @@ class Rules:
 
     def over(self, nodes: NodeTransitions, clients: Clients) -> Rules:
         """Return the same rules over other transition functions of the nodes and the clients."""
-        return type(self)(nodes, clients, self.network, self.budget, self._peek, self._start, self.steering)
+        return self._copy(nodes, clients, self.network, self.budget)
+
+    def _copy(self, nodes: NodeTransitions, clients: Clients, network: str, budget: Budget) -> Rules:
+        return type(self)(nodes, clients, network, budget, self._peek, self._start, self.steering, self.timing)
 
     @property
     def peeks(self) -> bool:
@@ -196,10 +231,12 @@ class Rules:
         ``starts`` holds (node, cut, *draws), as in a :class:`Step`, for each node that crashes or takes another branch.
         """
         world, chosen = self._empty(), {node: (cut, tuple(draws)) for node, cut, *draws in starts}
+        outcomes: list[Outcome] = []
         for node in range(self.count):
             cut, draws = chosen.get(node, (0, ()))
             world = self._finish(world, node, self.nodes.start(node, draws), cut)
-        return world
+            outcomes += self._effects(self.nodes.start(node, draws), cut)
+        return world if self.timing is None else self.timing.begin(self, world, outcomes)
 
     def start_cuts(self, taken: Sequence[Step]) -> Iterator[Step]:
         """Yield the steps that can follow ``taken``, in which a node's first start crashes or takes another branch.
@@ -246,7 +283,9 @@ class Rules:
             self.nodes.number(Message(names.index(sender), names.index(to), label, data))
             for sender, to, label, data in cluster.sent_messages()
         ]
-        return world._replace(nodes=tuple(states), under_way=self._with(world.under_way, tuple(sent)))
+        world = world._replace(nodes=tuple(states), under_way=self._with(world.under_way, tuple(sent)))
+        adopted = [Outcome(number, (), timers_set=self.nodes.states[number].timers) for number in states]
+        return world if self.timing is None else self.timing.begin(self, world, adopted)
 
     def sent_before(self, first: GlobalState | None) -> list[list[int]]:
         """Return, for each node, the numbers of the messages that it has sent before the first step.
@@ -292,14 +331,19 @@ class Rules:
             node = self.clients.next_request(world.clients, client).node
             if self.nodes.states[world.nodes[node]].is_up:
                 yield from self.variants(world, Step("request", node, client))
+        yield from self.timing.waits(self, world) if self.timing is not None else ()
+
+    def has_timer_budget(self, world: GlobalState, node: int) -> bool:
+        """Return whether the budget allows another expiry at ``node``."""
+        return bool(world.left.timers and (not world.node_timers or world.node_timers[node]))
 
     def expiries(self, world: GlobalState, node: int) -> Iterator[Step]:
         """Yield the expiry of each timer of ``node`` that may be its next, and that the budget allows."""
-        state = self.nodes.states[world.nodes[node]]
-        has_budget = world.left.timers and (not world.node_timers or world.node_timers[node])
+        state, has_budget = self.nodes.states[world.nodes[node]], self.has_timer_budget(world, node)
         for index in state.due():
             name = state.timers[index][0]
-            if has_budget or state.is_instant(name):
+            is_allowed = has_budget or state.is_instant(name)
+            if is_allowed and (self.timing is None or self.timing.is_due(self, world, node, index)):
                 yield Step("timer", node, name)
 
     def _losses(self, world: GlobalState, node: int) -> Iterator[Step]:
@@ -325,7 +369,7 @@ class Rules:
 
     def _may_stay_down(self, state: int, crashes: int) -> bool:
         """Return whether a crash in ``state`` can have an effect that it lacks if the node restarts at once."""
-        return not self.network.is_lossy or (crashes > 1 and self.may_cut_restart(state))
+        return not self.network.is_lossy or self.timing is not None or (crashes > 1 and self.may_cut_restart(state))
 
     def variants(self, world: GlobalState, step: Step) -> Iterator[Step]:
         """Yield ``step`` for each branch of its callback, and for each crash that can interrupt that branch."""
@@ -379,7 +423,7 @@ class Rules:
     def outcome(self, world: GlobalState, step: Step) -> Outcome:
         """Return the outcome of ``step`` at its node: the next state, messages, replies and printed text."""
         state = world.nodes[step.node]
-        if step.kind in ("crash", "lose"):
+        if step.kind in ("crash", "lose", "wait"):
             return Outcome(self.nodes.crash(state) if step.kind == "crash" else state, ())
         if step.kind == "start":
             return self.nodes.start(step.node, step.draws)
@@ -417,7 +461,7 @@ class Rules:
         if step.kind == "start":
             return self._started([*step.what, _start_entry(step)])
         outcome = self.outcome(world, step)
-        nodes, clients, under_way, left, node_timers = world
+        nodes, clients, under_way, left, node_timers, _ = world
         state = self.nodes.states[nodes[step.node]]
         match step.kind:
             case "message" | "lose":
@@ -432,7 +476,8 @@ class Rules:
             case "crash" | "restart" if state.is_up:
                 left = left._replace(crashes=left.crashes - 1)
                 clients = self.clients.ended(clients, step.node)
-        return self._finish(GlobalState(nodes, clients, under_way, left, node_timers), step.node, outcome, step.cut)
+        after = self._finish(GlobalState(nodes, clients, under_way, left, node_timers), step.node, outcome, step.cut)
+        return after if self.timing is None else self.timing.after(self, world, step, after)
 
     def _finish(self, world: GlobalState, node: int, outcome: Outcome, cut: int) -> GlobalState:
         """Return the global state that results from applying a callback's outcome to the state ``world``.

@@ -27,6 +27,7 @@ from gostore.usercode.literals import is_plain
 from gostore.usercode.runtime.module_isolation import modules_of
 
 CLOCK: Final = ("me", "now")
+LIFE: Final = ("me", "life")
 NAMES: Final = ("me", "names")
 CALLS: Final = ("me", "calls")
 IMPORT: Final = "import"
@@ -35,10 +36,10 @@ IMPORT: Final = "import"
 class HiddenStateFound(Exception):
     """Raised when a callback uses state that the search does not track yet. The search restarts and includes it.
 
-    ``what`` identifies that state: :data:`CLOCK` (the node's clock), :data:`NAMES` (the counter of unique random IDs in
-    :class:`FixedRandom`), :data:`CALLS` (the incarnation number, which calls carry), ``(IMPORT, module)`` for a module
-    that a callback imports, or ``(namespace, name)`` for a variable (see
-    :mod:`gostore.explore.model.copying.hidden_state`).
+    ``what`` identifies that state: :data:`CLOCK` (the node's clock), :data:`LIFE` (its incarnation number),
+    :data:`NAMES` (the counter of unique random IDs in :class:`FixedRandom`), :data:`CALLS` (the incarnation number,
+    which calls carry), ``(IMPORT, module)`` for a module that a callback imports, or ``(namespace, name)`` for a
+    variable (see :mod:`gostore.explore.model.copying.hidden_state`).
     """
 
     def __init__(self, what: tuple[str, str]) -> None:

@@ -23,7 +23,7 @@ from gostore.explore.model.copying.state_recipes import (
     checksum_of,
 )
 from gostore.explore.model.fixed_random import KINDS, SAMPLING, Draws, FixedRandom, first_unique_id
-from gostore.explore.model.node_instance import CALLS, CLOCK, NAMES, HiddenStateFound, NodeInstance
+from gostore.explore.model.node_instance import CALLS, CLOCK, LIFE, NAMES, HiddenStateFound, NodeInstance
 from gostore.explore.model.random_branches import RUNS_MAX, SAMPLING_RUNS_MAX, Batches, Probe, TimerRange, branches_of
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
 from gostore.protocol.call_messages import answered_call
@@ -33,7 +33,7 @@ from gostore.protocol.node import Action, Core, Failed, Note, Write
 from gostore.protocol.suspending_core import ENTRIES_MAX, InputHistory
 
 __all__ = [
-    "CALLS", "CLOCK", "NAMES", "NODES_MAX", "CallbackResult", "Callbacks", "HiddenStateFound", "LocalCallbacks",
+    "CALLS", "CLOCK", "LIFE", "NAMES", "NODES_MAX", "CallbackResult", "Callbacks", "HiddenStateFound", "LocalCallbacks",
     "RemoteProgramHost", "StateFacts",
 ]  # fmt: skip
 
@@ -133,7 +133,10 @@ class LocalCallbacks:
         self._answers = answers
         self._shared = shared
         self._uses_clock = clock
-        self._clock_s = 0.0
+        self.clocks_s: dict[int, float] = {}
+        """The clock of each node, as its running callback or a method of its latest view reads it."""
+        self._untracked: HiddenStateFound | None = None
+        """The first use of state that is not tracked. The user's code may have caught the exception."""
         self._past_reads: Iterator[float] | None = None
         """The remaining clock readings of a simulated node whose inputs are being replayed."""
         self._named = 0
@@ -224,9 +227,9 @@ class LocalCallbacks:
         """Load a fresh copy of a node's class, and return its core, which has not started."""
         self._answers.names = {"next": first_unique_id(node, life)}
         self._begin(node, clock_s, draws)
-        core = self._programs[node].core(
-            name, peers, life=life, rng=self._answers, clock=self._now, saved=saved, note=note
-        )
+        clock = functools.partial(self._now, node)
+        core = self._programs[node].core(name, peers, life=life, rng=self._answers, clock=clock, saved=saved, note=note)
+        core.on_life_read = None if LIFE in self._shared else functools.partial(self._report_untracked, LIFE)
         if isinstance(history := getattr(core, "history", None), InputHistory):
             history.drop()
         return core
@@ -310,6 +313,8 @@ class LocalCallbacks:
         while any(isinstance(action, Write) for action in batches[-1]):
             batches.append(core.written())
         self._answers.chooser = None  # an invariant or a finalizer may draw too
+        if self._untracked is not None:
+            raise self._untracked
         if self._answers.names["next"] != self._named and NAMES not in self._shared:
             raise HiddenStateFound(NAMES)
         if core.tasks is not None and core.tasks.counts and CALLS not in self._shared:
@@ -363,19 +368,23 @@ class LocalCallbacks:
         self._approximations[Approximation(cause, text)] = None
 
     def _begin(self, node: int, clock_s: float, draws: Probe | Draws) -> None:
-        self._clock_s = clock_s
+        self.clocks_s[node] = clock_s
         self._approximations.clear()
         self._answers.place = node
         self._named = self._answers.names["next"]
         self._answers.chooser = draws if isinstance(draws, Probe) else None
         self._answers.follow(() if isinstance(draws, Probe) else draws)
 
-    def _now(self) -> float:
+    def _now(self, node: int) -> float:
         if self._past_reads is not None:
-            return next(self._past_reads, self._clock_s)
+            return next(self._past_reads, self.clocks_s[node])
         if not self._uses_clock:
-            raise HiddenStateFound(CLOCK)
-        return self._clock_s
+            self._report_untracked(CLOCK)
+        return self.clocks_s[node]
+
+    def _report_untracked(self, what: tuple[str, str]) -> None:
+        self._untracked = HiddenStateFound(what)
+        raise self._untracked
 
     def _finish(self, instance: NodeInstance, batches: list[list[Action]], origin: _Origin | None) -> CallbackResult:
         if instance.core.failed:

@@ -30,6 +30,7 @@ from gostore.explore.model.fixed_random import BRANCHING, TICKS, UNIQUE, Draws, 
 from gostore.explore.model.object_states import (
     CALLS,
     CLOCK,
+    LIFE,
     NAMES,
     CallbackResult,
     Callbacks,
@@ -236,8 +237,10 @@ class NodeTransitions:
         remote_apps = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
                      if isinstance(program, RemoteProgramHost)}  # fmt: skip
         self._apps: list[Callbacks] = [remote_apps.get(id(program), local_apps) for program in programs]
-        names_life = any("life" in program.source.source for program in programs)
-        parts.life = names_life or NAMES in parts.shared or CALLS in parts.shared
+        parts.life = not parts.shared.isdisjoint((LIFE, NAMES, CALLS))
+        self._views: dict[tuple[int, int, bytes | None, int], Any] = {}
+        """The lasting views, by (node, object, disk, incarnation). States that differ in timers or clock share one."""
+        self._later: dict[tuple[int, float, bool], int] = {}
 
     # events
 
@@ -313,6 +316,14 @@ class NodeTransitions:
     def crash(self, state: int) -> int:
         """Return the number of the state that results when the node crashes in ``state``."""
         return self._remember(_EffectCollector.continuing(self.states[state]), -1)
+
+    def later(self, number: int, seconds: float, *, timers: bool = True) -> int:
+        """Return the node state after ``seconds`` on its clock. They count towards its timers if ``timers``."""
+        if (number, seconds, timers) not in self._later:
+            effects = _EffectCollector.continuing(self.states[number])
+            effects.advance(seconds, timers=timers)
+            self._later[number, seconds, timers] = self._remember(effects, self.states[number].app)
+        return self._later[number, seconds, timers]
 
     def has_passing_save(self, outcome: Outcome) -> bool:
         """Return whether a callback saves one value and then another, so that a crash in between leaves the first."""
@@ -518,14 +529,21 @@ class NodeTransitions:
         return self._programs[node].source
 
     def view(self, number: int) -> Any:
-        """Return a copy of the user's object in a node state, for reading only; None while the node is down."""
+        """Return a copy of the user's object in a node state, for reading only; None while the node is down.
+
+        Its ``me.now()`` is the clock of that state until the next callback or view of the same node.
+        """
         state = self.states[number]
         if state.view is not None or state.app < 0:
             return state.view
-        apps = self._apps[state.node]
-        view = apps.view(state.app, state.disk, state.life)
-        # Each view assigns the node's globals and class attributes anew, so one that needs them cannot be kept.
-        if not (isinstance(apps, LocalCallbacks) and apps.has_variables(state.app)):
+        apps, key = self._apps[state.node], (state.node, state.app, state.disk, state.life)
+        view = self._views[key] if key in self._views else apps.view(*key[1:])
+        if isinstance(apps, LocalCallbacks):
+            apps.clocks_s[state.node] = state.clock_s
+            if apps.has_variables(state.app):  # each view assigns the node's globals and class attributes anew
+                return view
+        self._views[key] = view
+        if not self.reads_clock:
             state.view = view
         return view
 
@@ -578,9 +596,14 @@ class _EffectCollector:
         """Remove an expired timer, and advance the clock and the other timers by its remaining time."""
         index = [timer for timer, _ in self.timers].index(name)
         _, passed = self.timers.pop(index)
-        self.clock_s = round(self.clock_s + passed, 9)
-        self.timers = [(timer, max(round(left - passed, 9), 0.0)) for timer, left in self.timers]
+        self.advance(passed)
         self.bounds = after_expiry(self.bounds, index)
+
+    def advance(self, seconds: float, *, timers: bool = True) -> None:
+        """Advance the clock, and shorten the time that the ``timers`` have left unless that is false."""
+        self.clock_s = round(self.clock_s + seconds, 9)
+        if timers:
+            self.timers = [(timer, max(round(left - seconds, 9), 0.0)) for timer, left in self.timers]
 
     def take(self, action: Action) -> None:
         match action:

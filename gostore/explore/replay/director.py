@@ -11,23 +11,25 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from itertools import chain
 from typing import Any, Final, cast
 
 from gostore.check.deliveries import RELIABLE_BROADCAST, agreement
 from gostore.check.inconclusive_reasons import correct_nodes
 from gostore.check.messages_in_flight import MessageInFlight
-from gostore.check.predicates import Predicate, name_of, subject_of
+from gostore.check.predicates import Predicate, functions_in, name_of, satisfies, subject_of
 from gostore.check.property_names import DEADLOCK_FREEDOM, NO_EXCEPTIONS, describe_property
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.liveness.trace_verdict import Stall, stall_of
 from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
-from gostore.explore.model.global_state import Step, ViolationFound
+from gostore.explore.model.global_state import Rules, Step, ViolationFound
 from gostore.explore.model.network import Network
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search.state_checker import violation_in
 from gostore.explore.search_config import Setup
+from gostore.explore.timing.ticks import Wait
 from gostore.explore.walk import Walk, draws_by_incarnation
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.node import Action, CancelTimer, Core, SetTimer, Write
@@ -46,6 +48,9 @@ SETTLE_MAX: Final = 10_000
 VIRTUAL_S_MAX: Final = 1e9
 ASK_TIMEOUT_S: Final = 1e6
 MOMENT_S: Final = 1e-6
+
+WAIT_S_MAX: Final = 600.0
+"""The longest virtual time of a wait, so that no request times out. The nodes' clocks show the whole wait."""
 
 _OF_NODES: Final = ("always", "sometimes", "eventually")
 """The kinds of token whose property is a function of the nodes."""
@@ -185,6 +190,7 @@ class Director:
         self.draws = found.settled(
             lambda: draws_by_incarnation(found.rules(token.network, budget, token.answers), token.steps)
         )
+        found.settled(lambda: self._rehearse_functions(found.rules(token.network, budget, token.answers)))
         self.stall: Stall | None = None
         """How the steps violate ``eventually``, if they are a counterexample of it."""
         self._goal: Predicate | None = None
@@ -223,6 +229,15 @@ class Director:
         links = self.cluster.sim.net.links
         links.default = replace(links.default, latency_s=0.0)
 
+    def _rehearse_functions(self, rules: Rules) -> None:
+        """Evaluate the user's functions along the steps, because they too may read a clock or an incarnation number."""
+        walk, spec = Walk(rules), self.found.spec
+        if spec.reads_nodes and hasattr(walk, "world"):
+            for _ in chain(walk.along(map(walk.step_of, self.token.steps)), [None]):
+                violation_in(rules, self.found.invariants, walk.world)
+                for predicate in () if rules.is_restarting(walk.world.nodes) else functions_in(spec.sometimes):
+                    satisfies("sometimes", predicate, rules.apps(walk.world.nodes), self.names)
+
     def perform(self) -> None:
         """Start the simulated cluster and execute the steps of the counterexample.
 
@@ -233,6 +248,7 @@ class Director:
 
     async def _perform(self) -> None:
         await self._settle()
+        self._set_clocks(None)
         await self._judge(last=not self.token.steps)
         self._observe(None)
         walk = self._walk
@@ -250,6 +266,7 @@ class Director:
             else:
                 await self._take(name, step, self.token.steps[number - 1][2])
             await self._settle()
+            self._set_clocks(step)
             last = number == len(self.token.steps) or self._violates_peek(step)
             await self._judge(last=last)
             self._observe(step)
@@ -263,6 +280,13 @@ class Director:
         for task in self._asked:
             task.cancel()
         await asyncio.gather(*self._asked, return_exceptions=True)
+
+    def _set_clocks(self, step: Step | None) -> None:
+        """Set all clocks to those that the model has after ``step``, or at the start if it is None."""
+        walk = self._walk
+        with suppress(ViolationFound):
+            nodes = (walk.rules.first() if step is None else walk.rules.after(walk.world, step)).nodes
+            self.clocks |= zip(self.names, [walk.rules.nodes.states[one].clock_s for one in nodes], strict=True)
 
     def _observe(self, step: Step | None) -> None:
         """Evaluate ``sometimes`` and ``eventually`` after ``step``. The replies to ``peek`` are those of the model."""
@@ -319,6 +343,8 @@ class Director:
             case "timer":
                 await asyncio.sleep(max(self.due[name, step.what] - cluster.sim.now, 0.0))
                 cluster.fire(name, step.what)
+            case "wait":
+                await asyncio.sleep(min(Wait(*step.what).seconds, WAIT_S_MAX))
             case "request":
                 client = self.found.asks[step.what]
                 index = sum(task.get_name() == client[0].client for task in self._asked)

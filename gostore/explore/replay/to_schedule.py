@@ -37,7 +37,7 @@ def schedule_of(token: Token, found: Setup) -> Steps | None:
     if (
         found.peek is not None
         or token.kind == "eventually"
-        or any(kind == "timer" or cut for kind, _, _, cut, *_ in token.steps)
+        or any(kind in ("timer", "wait") or cut for kind, _, _, cut, *_ in token.steps)
     ):
         return None
     steps = _build_schedule(token, found)

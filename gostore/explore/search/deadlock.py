@@ -18,12 +18,19 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator
+from typing import Final
 
+from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import PEEK, Rules
 from gostore.explore.model.transitions import NodeTransitions, Outcome
 from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import Failure, Search
+
+CIRCULATES_UNTIL_LATER: Final = (
+    "a request waits while messages circulate, but the class reads its clock, so they may stop when time has passed; "
+    "pass deadlock=False to check safety alone"
+)
 
 Delivery = tuple[int, int]
 """The number of a node state, and the number of a message that arrives in it."""
@@ -130,6 +137,9 @@ def find_livelock(search: ExactlyOnceSearch | ReferenceSearch) -> Failure | None
         in_flight = rules.in_flight(world)
         circulates = any((world.nodes[rules.nodes.messages[number].to], number) in cyclic for number in in_flight)
         if circulates and rules.rescue.is_hopeless(world.nodes, world.clients, in_flight):
+            if rules.nodes.reads_clock:
+                rules.nodes.approximations.add(Cause.UNDECIDED, CIRCULATES_UNTIL_LATER)
+                break
             return Failure(violation, "waits", search.path_to(world))
         if rules.rescue.undecided:
             break

@@ -86,8 +86,7 @@ class DuplicatingSearch(Search):
                                 if change is None:
                                     break
                             after += change
-                        enqueue(after, now, index)
-                        if self.failure is not None:
+                        if enqueue(after, now, index):
                             break
                     if costly:
                         self._apply_budgeted(key, mask, index, node, costly)

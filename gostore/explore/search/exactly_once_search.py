@@ -79,17 +79,17 @@ class ExactlyOnceSearch(Search):
         world = self._worlds[index]
         return world & (1 << width) - 1, world >> width
 
-    def _enqueue(self, key: int, mask: int, index: int) -> None:
+    def _enqueue(self, key: int, mask: int, index: int) -> bool:
         if self._reduce is not None and index >= 0:
             key, mask, _ = self._reduce(key, mask)
         world = mask << self._top + FRONT_BITS | key
-        if world not in self._known:
-            self._known.add(world)
-            self._levels[self._used[mask & self._budget_bits][0]].append(len(self._worlds))
-            self._worlds.append(world)
-            self._parents.append(index)
-            if self._passed is not None:
-                self._judge(key)
+        if world in self._known:
+            return False
+        self._known.add(world)
+        self._levels[self._used[mask & self._budget_bits][0]].append(len(self._worlds))
+        self._worlds.append(world)
+        self._parents.append(index)
+        return self._passed is not None and self._judge(key)
 
     def _expand(self, waiting: MutableSequence[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls are slow
         """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""

@@ -37,7 +37,7 @@ class FifoSearch(ReferenceSearch):
 
     def _search(self, world: GlobalState) -> None:  # noqa: PLR0912 - calls are slow
         rules, states = self.rules, self.rules.nodes.states
-        nodes, clients, queues, left, node_timers = world
+        nodes, clients, queues, left, node_timers, _ = world
         if left.crashes or self._is_general or any(not states[number].is_up for number in nodes):
             return super()._search(world)
         if self._below is not None and self._depth_of(world) + 1 >= self._below:
@@ -59,7 +59,8 @@ class FifoSearch(ReferenceSearch):
                     under_way[channel], after[node] = queue[1:], state
                     for target, messages in sent:
                         under_way[target] += messages
-                    successor = _new_state(GlobalState, (tuple(after), clients, tuple(under_way), left, node_timers))
+                    fields = tuple(after), clients, tuple(under_way), left, node_timers, None
+                    successor = _new_state(GlobalState, fields)
                     if successor not in known:
                         self._enqueue(successor, (world, step))
                 if self.failure is not None:

@@ -5,23 +5,38 @@ from __future__ import annotations
 from typing import Any
 
 from gostore.explore.model.global_state import Rules
-from gostore.explore.model.network import Network
+from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.search.fifo_search import FifoSearch
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.search.subsumption_search import Search
+from gostore.explore.search.timed_search import TimedSearch
 
 AnySearch = Search | ReferenceSearch
 
 
 def can_pack(rules: Rules) -> bool:
-    """Return whether :class:`Search` and its subclasses apply, which know neither queues nor nodes that stay down."""
+    """Return whether :class:`Search` and its subclasses apply, which know no time, queues or nodes that stay down."""
+    if rules.timing is not None:
+        return False
     return rules.network.is_lossy or (rules.network is Network.RELIABLE and not rules.budget.crashes)
 
 
 def unpacked_search(rules: Rules, **options: Any) -> ReferenceSearch:
     """Return a search that takes every step of ``rules``, and so knows exactly which messages are in flight."""
+    if rules.timing is not None:
+        return TimedSearch(rules, **options)
     return (FifoSearch if rules.network is Network.FIFO else ReferenceSearch)(rules, **options)
+
+
+def unpacked_searches(rules: Rules, checker: StateChecker) -> list[ReferenceSearch]:
+    """Return an :func:`unpacked_search` for each network model that can cover the duplicates of these channels."""
+    if not rules.network.is_lossy:
+        return [unpacked_search(rules, checker=checker)]
+    once = unpacked_search(rules.again(Network.ONCE, rules.budget._replace(doubles=DOUBLES)), checker=checker)
+    if checker.of_messages or rules.judges_end:  # these must know which messages have arrived
+        return [once]
+    return [unpacked_search(rules.again(Network.GROWING, rules.budget), checker=checker), once]
 
 
 def safety_search(rules: Rules, *, checker: StateChecker, **options: Any) -> Search | ReferenceSearch:

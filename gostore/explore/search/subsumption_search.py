@@ -254,8 +254,7 @@ class Search(PackedTransitions):
                                 if change is None:
                                     break
                             after += change
-                        enqueue(after, now, index)
-                        if self.failure is not None:
+                        if enqueue(after, now, index):
                             break
                     if costly:
                         self._apply_budgeted(key, mask, index, node, costly)
@@ -302,27 +301,27 @@ class Search(PackedTransitions):
         arrivals = [Step("message", rules.nodes.messages[number].to, number) for number in ignored]
         return Failure(violation, "waits", self.path_at(index) + arrivals)
 
-    def _enqueue(self, key: int, mask: int, index: int) -> None:
-        """Queue a global state unless it is known or subsumed, and check the invariant in it."""
+    def _enqueue(self, key: int, mask: int, index: int) -> bool:
+        """Queue a global state unless it is known or subsumed. Return whether it violates the invariant."""
         if self._reduce is not None and index >= 0:
             key, mask, _ = self._reduce(key, mask)
         if self._ends and (self._passed is None or key & self._nodes_only in self._passed):
-            return
+            return False
         known_masks = self._seen.get(key)
         if known_masks is None:
             self._seen[key] = mask
         elif known_masks.__class__ is int:
             if mask | known_masks == known_masks:
-                return
+                return False
             self._seen[key] = mask if mask | known_masks == mask else [known_masks, mask]
         elif known_masks.__class__ is set:
             if mask in known_masks:
-                return
+                return False
             known_masks.add(mask)
         else:
             for other in known_masks:
                 if mask | other == other:
-                    return
+                    return False
             masks = [*[other for other in known_masks if mask | other != mask], mask]
             self._seen[key] = mask if len(masks) == 1 else masks if len(masks) <= COVERS_MAX else set(masks)
         level = 0 if self._below is not None else self._used[mask & self._budget_bits][0]
@@ -330,8 +329,7 @@ class Search(PackedTransitions):
         self._keys.append(key)
         self._masks.append(mask)
         self._parents.append(index)
-        if known_masks is None and self._passed is not None:
-            self._judge(key)
+        return known_masks is None and self._passed is not None and self._judge(key)
 
     def _apply_budgeted(self, key: int, mask: int, index: int, node: int, moves: list[SearchMove]) -> None:
         """Queue the successor states for those transitions in ``moves`` that the remaining budget allows.

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from gostore.explore.model.network import Network
 from gostore.explore.search.duplicating_search import DuplicatingSearch
 from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
 from gostore.explore.search.message_idempotence import may_act_twice
@@ -77,7 +78,7 @@ class Race:
 
     def _is_behind(self, search: _AnySearch, other: _AnySearch) -> bool:
         # The exact search keeps its share, because it is the only one that finds every deadlock.
-        if self._acts_twice or isinstance(search, ExactlyOnceSearch) or not isinstance(other, DuplicatingSearch):
+        if self._acts_twice or isinstance(search, ExactlyOnceSearch) or other.rules.network is not Network.GROWING:
             return False
         if other.worlds == 1 or search.worlds * other.states <= other.worlds * search.states:
             return False

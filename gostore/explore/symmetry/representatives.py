@@ -181,7 +181,7 @@ class Representatives:
         fronts: Table[int] = Table(lambda number: renamed_part(("clients", number), renaming))
 
         def rename(world: GlobalState) -> GlobalState:
-            nodes, clients, under_way, left, node_timers = world
+            nodes, clients, under_way, left, node_timers, _ = world
             if isinstance(under_way, int):
                 under_way = sum(1 << messages[number] for number in bits(under_way))
             else:

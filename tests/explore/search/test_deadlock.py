@@ -256,3 +256,21 @@ def test_a_deadlock_is_reported_although_the_search_is_cut_off(crashes):
         AnswersOnlyInOrder, 2, ask={"n1": ["read"] * 20}, check="register", crashes=crashes, max_states=12
     )
     assert_waits(found, AnswersOnlyInOrder)
+
+
+@pytest.mark.parametrize("options", [{}, {"channels": "reliable"}, {"clock_drift": 0}, {"mode": "random"}])
+def test_safety_can_be_checked_alone(options):
+    class AnswersOnce:
+        is_used = False
+
+        def on_request(self, request):
+            if not self.is_used:
+                self.is_used = True
+                request.reply(0)
+
+    spec = gs.Specification(AnswersOnce, 1, ask={"n1": ["read", "read"]}, check="register", initial=0)
+    assert gs.explore(spec, **options).outcome == "violated"
+    alone = gs.explore(spec, deadlock=False, max_states=500, **options)
+    assert alone.outcome == ("inconclusive" if "mode" in options else "holds")
+    assert alone.checked.bounds["deadlock"] is False
+    assert gs.explore(spec, deadlock=False, initial=1, **options).outcome == "violated"

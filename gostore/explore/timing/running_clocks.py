@@ -1,0 +1,70 @@
+"""Confirms a counterexample of the model without time, if the class reads its clock.
+
+In that model a clock advances only when a timer of its node expires. So two requests get the same reading, and one
+node's clock stands still while another's runs. A counterexample that needs this is an artifact. Its steps are therefore
+taken again with perfect clocks, which advance together and show a later time in each step. Timers may still be late.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from gostore.check.predicates import functions_in, satisfies
+from gostore.core.errors import BadRequest
+from gostore.explore.diagnosis.shortening import is_enabled
+from gostore.explore.liveness.fair_model import FairModel
+from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+from gostore.explore.search.state_checker import violation_in
+from gostore.explore.search.subsumption_search import Failure
+from gostore.explore.search_config import Setup
+from gostore.explore.timing.ticks import MOMENT_S
+from gostore.explore.walk import TokenStep, Walk, encode_steps
+
+NEEDS_STOPPED_CLOCKS: Final = "the search ended at an execution that needs clocks that stand still"
+
+
+def needs_stopped_clocks(config: Setup, rules: Rules, failure: Failure) -> bool:
+    """Return whether the steps of a counterexample or witness have another result if the clocks run."""
+    if rules.timing is not None or not rules.nodes.reads_clock or not failure.steps:
+        return False
+    steps = encode_steps(rules, failure.steps)
+    return not config.settled(lambda: _recurs(config, config.rules(rules.network, rules.budget), steps, failure.kind))
+
+
+def _recurs(config: Setup, rules: Rules, steps: Sequence[TokenStep], kind: str) -> bool:
+    walk, taken = Walk(rules), list[Step]()
+    for encoded in steps:
+        try:
+            step = walk.step_of(encoded)
+        except BadRequest:  # the message or timer no longer exists
+            return False
+        if step.kind != "start":
+            timers = dict(rules.nodes.states[walk.world.nodes[step.node]].timers)
+            seconds = MOMENT_S + (timers[step.what] if step.kind == "timer" else 0.0)
+            walk.world = walk.world._replace(nodes=tuple(rules.nodes.later(one, seconds) for one in walk.world.nodes))
+        if step.kind != "crash" and not is_enabled(rules, walk.world, step, taken):  # a node may crash for good
+            return False
+        taken.append(step)
+        try:
+            walk.take(step)
+        except ViolationFound as error:
+            return error.kind == kind
+    return _is_reached(config, rules, walk.world, kind)
+
+
+def _is_reached(config: Setup, rules: Rules, world: GlobalState, kind: str) -> bool:
+    """Return whether ``world`` can be the last state of a counterexample or witness of this ``kind``."""
+    spec = config.spec
+    match kind:
+        case "always":
+            return bool(violation_in(rules, config.invariants, world))
+        case "sometimes":
+            nodes = rules.apps(world.nodes)
+            return any(satisfies(kind, one, nodes, config.names) for one in functions_in(spec.sometimes))
+        case "eventually":
+            models = [FairModel(rules, one) for one in functions_in(spec.eventually)]
+            return any(not model.is_goal(world.nodes) and not model.pending(model.state_of(world)) for model in models)
+        case "waits":  # a missing delivery after a crash is no deadlock
+            return rules.is_stuck(world) or not rules.is_at_rest(world)
+    return False
