@@ -386,7 +386,7 @@ def with_subpackages(folders: Iterable[str]) -> list[str]:
     """Return the folders, each followed by its subpackages. Those of ``gostore`` and ``services`` are in GROUPS."""
     package, result = ROOT / "gostore", []
     for folder in folders:
-        inits = [] if folder in ("", "services") else sorted((package / folder).glob("*/__init__.py"))
+        inits = [] if folder in ("", "services") else sorted((package / folder).glob("*/**/__init__.py"))
         result += [folder, *(init.parent.relative_to(package).as_posix() for init in inits)]
     return result
 

@@ -184,9 +184,9 @@ def _watched_set(members: Any, where: str) -> Any:
 
 
 def _deriving(method: Callable[..., Any]) -> Callable[..., Any]:
-    def derive(self: _Watched, *others: Any) -> Any:
+    def derive(self: Any, *others: Any) -> Any:  # `set.union(a, b)` may pass a plain set.
         result = method(self, *others)
-        return result if result is NotImplemented else _watched_set(result, self.where)
+        return result if result is NotImplemented else _watched_set(result, getattr(self, "where", ""))
 
     return derive
 
