@@ -12,10 +12,9 @@ from gostore.check.history import History, Operation, Outcome
 from gostore.check.request_mapping import as_model, client_of
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
-from gostore.explore.model.broadcast_monitor import BroadcastMonitor
 from gostore.explore.model.clients import InitialHistory
 from gostore.explore.model.global_state import Rules, Step
-from gostore.explore.model.monitors import AgreementMonitor, PlannedRequest, PropertyMonitor, Rejection
+from gostore.explore.model.monitors import PlannedRequest, PropertyMonitor, Rejection
 from gostore.explore.walk import Walk
 from gostore.protocol.node import Deliver, Reply
 from gostore.protocol.values import pack, unpack
@@ -86,7 +85,7 @@ def summarize_initial_history(
         if isinstance(known, Rejection):
             raise ConfigError("start: the history of this run already violates the property; examine it with gs.check")
     # Whether a conflict of deliveries is a violation depends on what follows; the rules judge it in the first state.
-    earlier = judge.tolerant() if isinstance(judge, AgreementMonitor) else judge
+    earlier = judge.tolerant()
     between = _requests_and_restarts(cluster, judge, first)
     for position, delivery in enumerate(cluster.deliveries):
         known = _noted(judge, known, between.pop(position, ()), names)
@@ -110,10 +109,7 @@ def summarize_initial_history(
                 f"start: a {kind} of {node} that is in flight or waits for a save already violates the property: "
                 f"{known}; let the simulation run until it has taken effect, and examine it with gs.check"
             )
-    if isinstance(judge, AgreementMonitor):
-        judge.late_nodes = frozenset(cluster.late_nodes)
-        judge.observed.deliveries.add(known)
-        judge.observed.learners.update(dict(known))
+    judge.inherit(known, cluster.late_nodes)
     calm = not cluster.sim.net.drops and all(driver.life == 1 for driver in cluster.drivers().values())
     waits = {str(cluster.history.operations[number - first].process): number for number in still_open.values()}
     return InitialHistory(known, tuple(waiting), still_open, calm and len(cluster.drivers()) == len(names), waits)
@@ -127,7 +123,7 @@ def _requests_and_restarts(
     An entry is (number of a request, whether it was answered), or the name of a node that has restarted.
     """
     between: dict[int, list[tuple[int, bool] | str]] = defaultdict(list)
-    submissions, restarts = cluster.submissions() if isinstance(judge, BroadcastMonitor) else ((), ())
+    submissions, restarts = cluster.submissions() if judge.reads_submissions else ((), ())
     for sent in submissions:
         between[sent.position].append((first + sent.operation.id, sent.acknowledged))
     for restart in restarts:

@@ -21,13 +21,7 @@ from gostore.explore.model.clients import REQUESTS_MAX, Clients, InitialHistory,
 from gostore.explore.model.fixed_random import BRANCHING
 from gostore.explore.model.global_state import PEEK, Budget, Rules
 from gostore.explore.model.history_monitor import HistoryMonitor
-from gostore.explore.model.monitors import (
-    AgreementMonitor,
-    Check,
-    PlannedRequest,
-    PropertyMonitor,
-    make_monitor,
-)
+from gostore.explore.model.monitors import Check, PlannedRequest, PropertyMonitor, make_monitor
 from gostore.explore.model.network import Network
 from gostore.explore.model.object_states import NODES_MAX, HiddenStateFound
 from gostore.explore.model.observations import AssumptionRevised, Observations
@@ -109,7 +103,7 @@ class Setup:
         nodes = NodeTransitions(list(self.programs), names, requests, self.parts, answers, self.observed.approximations)
         nodes.is_fifo = network == Network.FIFO
         clients = Clients([list(asks) for asks in self.asks], judge, before)
-        kind = AgreementRules if isinstance(judge, AgreementMonitor) and judge.rejects_conflicts else Rules
+        kind = AgreementRules if judge.rejects_conflicts else Rules
         timing = timing_for(self.spec, nodes, (argument for ask in numbered.values() for argument in ask.args))
         return kind(nodes, clients, network, budget, self.peek, self.start, Steering.of(self.spec), timing)
 

@@ -28,6 +28,8 @@ class BroadcastMonitor(DeliveryMonitor):
     ``asks`` maps request numbers to requests, and ``kinds`` names those that are no broadcasts.
     """
 
+    reads_submissions = True
+
     def __init__(
         self,
         check: str,
@@ -42,7 +44,7 @@ class BroadcastMonitor(DeliveryMonitor):
         self.asks = {number: ask for number, ask in asks.items() if ask.args and ask.kind not in (kinds or ())}
         """The requests that are broadcasts or proposals."""
         self.first = ((),) * len(names)
-        self.judges_end = self.judges_crash_stop = check == RELIABLE_BROADCAST
+        self.judges_end = self.judges_only_at_end = self.judges_crash_stop = check == RELIABLE_BROADCAST
         self._stopped: tuple[int, ...] = ()
         """The nodes that have crashed for ever."""
         self._is_ordered = check in (FIFO, CAUSAL_ORDER)

@@ -59,6 +59,12 @@ class PropertyMonitor:
     """Whether :meth:`at_end` can report a violation."""
     judges_crash_stop = False
     """Whether the ends of executions in which nodes stay down are judged too; see :meth:`after_crash_stop`."""
+    judges_only_at_end = False
+    """Whether a simulation can show a violation only if it is known that the execution has ended."""
+    rejects_conflicts = False
+    """Whether nodes with conflicting deliveries are a violation; see :mod:`gostore.explore.model.agreement`."""
+    reads_submissions = False
+    """Whether the property of deliveries also depends on requests and restarts."""
     judges_requests = False
     """Whether the property is about replies rather than deliveries."""
     operations: Mapping[int, Operation] = {}
@@ -96,6 +102,16 @@ class PropertyMonitor:
         ``waiting`` lists the unanswered requests. This base class accepts every end.
         """
         return ""
+
+    def tolerant(self) -> PropertyMonitor:
+        """Return the monitor for deliveries whose conflicts are judged later, if at all."""
+        return self
+
+    def inherit(self, known: Any, late_nodes: Collection[str]) -> None:
+        """Note that a search starts from a simulation, in the monitor state ``known``.
+
+        The ``late_nodes`` have joined or restarted in that simulation.
+        """
 
     def after_crash_stop(self, crashed: tuple[int, ...]) -> PropertyMonitor:
         """Return the monitor that judges the ends of executions in which the nodes ``crashed`` stay down."""
@@ -351,7 +367,7 @@ class AgreementMonitor(DeliveryMonitor):
     whether conflicts are violations.
     """
 
-    judges_end = True
+    judges_end = judges_only_at_end = True
 
     def __init__(self, names: list[str], observed: Observations | None = None) -> None:
         super().__init__("agreement", names, observed)
@@ -366,6 +382,11 @@ class AgreementMonitor(DeliveryMonitor):
         Its observations do not count towards the coverage of the search.
         """
         return AgreementMonitor(self._names, Observations(conflicts_last=False))
+
+    def inherit(self, known: Any, late_nodes: Collection[str]) -> None:
+        self.late_nodes = frozenset(late_nodes)
+        self.observed.deliveries.add(known)
+        self.observed.learners.update(dict(known))
 
     def _violation(self, known: DeliveryState) -> str:
         self.observed.deliveries.add(known)

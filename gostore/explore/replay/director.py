@@ -14,7 +14,7 @@ from functools import partial
 from itertools import chain
 from typing import Any, Final, cast
 
-from gostore.check.deliveries import RELIABLE_BROADCAST, agreement
+from gostore.check.deliveries import agreement
 from gostore.check.inconclusive_reasons import correct_nodes
 from gostore.check.messages_in_flight import MessageInFlight
 from gostore.check.predicates import Predicate, functions_in, name_of, satisfies, subject_of
@@ -405,7 +405,7 @@ class Director:
             self.violated = NO_EXCEPTIONS
             return
         # Nodes may disagree for a while. Only the search knows whether the execution ends with its last step.
-        if self.found.check not in ("agreement", RELIABLE_BROADCAST) or (last and kind not in _OF_NODES):
+        if not self._walk.rules.clients.judge.judges_only_at_end or (last and kind not in _OF_NODES):
             answer = self.checks.find_violation(cluster, ended=kind in ("check", "waits"))
             if answer is not None:
                 self.violation, self.about = answer.violation, answer.about

@@ -195,6 +195,34 @@ def test_large_draws_never_collide(kind, outcome):
     assert gs.explore(Flood, 2, ask=ask, check="reliable-broadcast").outcome == outcome
 
 
+class Voter:
+    vote = None
+
+    def on_start(self):
+        self.vote, self.heard = self.me.random.randrange(2), set()
+        for peer in self.me.peers:
+            self.me.send(peer, self.vote)
+
+    def on_message(self, sender, vote):
+        if self.me.random.random() < 0.5:
+            self.heard.add(vote)
+
+
+@pytest.mark.parametrize("symmetric", [None, ["n1", "n2", "n3"]])
+def test_symmetry_keeps_the_branches_of_the_start_and_of_deliveries(symmetric):
+    def hears_both(nodes):
+        return any(len(node.heard) == 2 for node in nodes.values())
+
+    result = gs.explore(Voter, 3, always=lambda nodes: not hears_both(nodes), symmetric=symmetric)
+    assert hears_both(result.replay().cluster.instances())
+    assert gs.explore(Voter, 3, always=lambda nodes: all(node.vote < 2 for node in nodes.values()), symmetric=symmetric)
+
+
+def test_the_game_offers_each_branch():
+    game = gs.play(Drawer, 1, ask={"n1": [("draw", "choice")]}).game
+    assert len([option for option in game.options() if "draws choice()" in option.words]) == 2
+
+
 class BenOr:
     """Ben-Or's randomized consensus for crash faults ("Another advantage of free choice", 1983), for two rounds."""
 
