@@ -6,10 +6,10 @@ import sys
 import pytest
 
 import gostore as gs
-from gostore.core.policy_slots import policy_source
 from gostore.explore.model.approximations import Approximation, Cause, derive_outcome
 from gostore.lab.checks import Wrong
 from gostore.lab.class_under_test import ProtocolSubject
+from gostore.usercode.capture.from_object import policy_source
 
 
 def causes_of(result):
@@ -114,8 +114,9 @@ class Relay:
         self.request = request
         if request.args:
             self.value = request.args[0]
-            return True
-        self.me.send("n2", "query" if self.value == 0 or self.responds else "ignored")
+            request.reply(True)
+        else:
+            self.me.send("n2", "query" if self.value == 0 or self.responds else "ignored")
 
     def on_message(self, sender, message):
         if message == "query":

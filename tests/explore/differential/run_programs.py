@@ -121,9 +121,7 @@ def main(arguments: list[str] | None = None) -> int:
     for seed in range(options.seed, options.seed + options.real):
         compare_with_processes(seed)
     print(", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common()))
-    print(
-        f"{disagreements} disagreements, {options.real} programs in real processes, {time.process_time():.0f} s of CPU"
-    )
+    print(f"{disagreements} disagreements, {options.real} in real processes, {time.process_time():.0f} s of CPU")
     return int(bool(disagreements))
 
 
