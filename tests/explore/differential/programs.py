@@ -104,7 +104,8 @@ UNCOVERED_SHARE = 0.02
 UNTIMED_SHARE = 0.2
 """The share of the programs with clock readings that are searched without ``clock_drift``, and so cannot hold."""
 
-FAMILIES = (("draws",), ("aliases",), ("clocks",), ("draws", "aliases"), ("draws",), ("aliases",), ("draws", "clocks"))
+FAMILIES = (*[("draws",), ("aliases",), ("draws", "aliases")] * 4, ("clocks",), ("draws", "clocks"))
+"""The features of successive seeds. Programs with clock readings are fewer, because they have many more states."""
 
 
 @dataclass(frozen=True)

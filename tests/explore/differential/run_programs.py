@@ -23,7 +23,7 @@ from gostore.core.errors import Unavailable
 from tests.explore.differential.programs import GeneratedProgram, generate_program, view_of
 
 SIMULATIONS = 20
-MAX_STATES = 30_000
+MAX_STATES = 10_000
 SETTLE_S = 20.0
 
 

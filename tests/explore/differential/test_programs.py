@@ -21,13 +21,13 @@ def outcomes_of(seeds):
 
 
 def test_simulations_reach_only_searched_states():
-    assert outcomes_of(range(2 * len(FAMILIES)))["holds"] > len(FAMILIES)
+    assert outcomes_of(range(len(FAMILIES)))["holds"] > len(FAMILIES) / 2
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("first", of_this_commit(4))
 def test_simulations_reach_only_searched_states_on_the_seeds_of_this_commit(first):
-    assert outcomes_of(range(first, first + 2 * len(FAMILIES)))["holds"]
+    assert outcomes_of(range(first, first + len(FAMILIES)))["holds"]
 
 
 @pytest.mark.slow
