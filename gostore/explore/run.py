@@ -25,6 +25,7 @@ from gostore.explore.limits import INTERRUPTED, LOOK_STATES, SearchLimits
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.network import DOUBLES, Network
+from gostore.explore.model.object_states import NAMES
 from gostore.explore.properties import check_properties
 from gostore.explore.report import build_result
 from gostore.explore.result import Exploration
@@ -410,6 +411,8 @@ class _SearchSession:
         warning = coverage.unanswered() if findings.approximations else coverage.warning()
         if not any(warning in text for _, text in findings.approximations) and warning:
             findings = findings.with_remark(f"Note: {warning}.")
+        if NAMES in self.config.parts.shared and not findings.approximations:
+            findings = findings.with_remark("Large random numbers were treated as unique IDs.")
         if rules.steering.groups is not None and rules.skipped_ending and not findings.approximations:
             findings = findings.with_remark("A request may wait for ever after the partition has lost a message.")
         return replace(

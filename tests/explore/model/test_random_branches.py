@@ -192,7 +192,8 @@ class Flood:
 @pytest.mark.parametrize(("kind", "outcome"), [("uuid", "holds"), ("bits", "holds"), ("float", "inconclusive")])
 def test_large_draws_never_collide(kind, outcome):
     ask = {"n1": [("broadcast", f"{kind} a"), ("broadcast", f"{kind} b")]}
-    assert gs.explore(Flood, 2, ask=ask, check="reliable-broadcast").outcome == outcome
+    result = gs.explore(Flood, 2, ask=ask, check="reliable-broadcast")
+    assert (result.outcome, "treated as unique IDs" in result.summary) == (outcome, outcome == "holds")
 
 
 class Voter:
