@@ -38,7 +38,6 @@ def test_fast_and_plain_searches_agree(kind, table, budget, asked, nodes, compar
         return
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("gostore.explore.search.subsumption_search.COVERS_MAX", compared)
-        patch.setattr("gostore.explore.search.duplicating_search.COVERS_MAX", compared)
         fast.advance(100_000)
     assert fast.complete
     if kind is ExactlyOnceSearch:  # in which no message arrives that changes nothing
