@@ -59,7 +59,7 @@ def test_an_empty_list_may_be_null() -> None:
 def test_unknown_names_are_refused() -> None:
     with pytest.raises(BadRequest, match="choose one of echo"):
         gs.workload("ecco", NODE)
-    with pytest.raises(BadRequest, match="there are partition"):
+    with pytest.raises(BadRequest, match="existing faults: partition"):
         gs.workload("echo", NODE, faults=["partitions"])
 
 

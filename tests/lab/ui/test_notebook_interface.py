@@ -61,7 +61,7 @@ def test_it_shows_who_is_inside(diagram: SpaceTime) -> None:
     assert both == {diagram.rows[index].event.node: (last, last) for index in diagram.marked}
     inside = {band.node: band.first for band in diagram.bands if band.look == "inside" and band.last == last}
     assert inside == {diagram.rows[index].event.node: index for index in diagram.marked}
-    assert "I inside    ! inside while another node is" in diagram.text()
+    assert "I holds the lock    ! holds it together with another node" in diagram.text()
 
 
 def test_it_contains_the_permissions_that_led_to_it(diagram: SpaceTime) -> None:
