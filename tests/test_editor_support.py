@@ -7,6 +7,7 @@ import re
 import subprocess
 import sys
 import typing
+from functools import cached_property
 from pathlib import Path
 
 import click
@@ -33,7 +34,9 @@ class Register:
 def documented_members(cls, options):
     """Return the names that the API reference describes in the entry of a class."""
     source = inspect.getsource(cls)
-    described = {name for name, value in vars(cls).items() if callable(value) or isinstance(value, property)}
+    described = {
+        name for name, value in vars(cls).items() if callable(value) or isinstance(value, property | cached_property)
+    }
     described |= set(re.findall(r'^ +(?:self\.)?(\w+)(?::| =).*\n +"""', source, re.M))
     listed = re.search(r":members:(.*)", options)
     members = set(re.findall(r"\w+", listed[1])) or described if listed else set()

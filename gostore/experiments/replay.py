@@ -220,6 +220,7 @@ class Replay(ReplayResult):
 
     def __init__(self, token: Token) -> None:
         self.token = token
+        """The decoded replay token."""
         self.differences = token.differences()
         self._stopped: SimulatedRun | None = None
 

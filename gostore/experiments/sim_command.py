@@ -39,6 +39,9 @@ class SeedsVerdict(Verdict):
             return verdict_line(HOLDS, self.checked.properties, f"({plural(self.checked.bounds['seeds'], 'seed')})")
         return verdict_line(self.outcome, "the guarantees of the store", self.violation or self.reason)
 
+    def __str__(self) -> str:
+        return self.summary
+
     def space_time(self, **options: Any) -> Any:
         """Replay the first run that did not hold, and draw it. Raises :class:`BadRequest` if all runs held."""
         if not self.token:

@@ -20,8 +20,10 @@ from gostore.explore.search_config import Setup
 from gostore.explore.trace import Trace
 from gostore.explore.witness import Witness
 from gostore.lazy_views import load_view
+from gostore.tab_completion import hidden_members
 
 
+@hidden_members("continued", "found", "sentence", "trace")
 @renamed_members(situations="coverage", worlds="states")
 @dataclass(frozen=True, slots=True, repr=False, kw_only=True)
 class Exploration(Verdict):
@@ -50,6 +52,7 @@ class Exploration(Verdict):
     """
     complete: bool
     wall_s: float
+    """The duration of the search, in seconds."""
     kind: FailureKind | None
     """The kind of the violation, such as ``"invariant"`` or ``"deadlock"``, or None."""
     trace: Trace | None

@@ -65,9 +65,9 @@ def _resolve_command(words: list[str]) -> tuple[str, ...]:
 def _absolute_path(word: str) -> str:
     """Make an argument absolute if it names a file, also in the form ``turn.py:Turn``."""
     file, colon, cls = word.rpartition(":")
-    if colon and file.endswith(".py") and Path(file).is_file():
+    if colon and file.endswith(".py") and os.path.isfile(file):
         return f"{os.path.abspath(file)}:{cls}"
-    return os.path.abspath(word) if Path(word).is_file() else word
+    return os.path.abspath(word) if os.path.isfile(word) else word  # unlike Path, it accepts a long argument
 
 
 @dataclass(frozen=True, eq=False)

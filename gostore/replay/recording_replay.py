@@ -51,7 +51,9 @@ class RecordingReplay(ReplayResult):
                 f"the invariant {name_of(spec.message_invariants[0])} reads the messages in flight, but a recording "
                 "does not say when a message was lost; check it with cluster.always(...) or gs.explore"
             )
-        self.recording, self.spec = recording, spec
+        self.recording = recording
+        """The recording that is replayed."""
+        self.spec = spec
         self._programs = programs
         self._checks = PropertyChecks(spec)
         self._invariant = (

@@ -37,11 +37,14 @@ class Result(Verdict):
 
     verdict: str
     workload: str
+    """The workload's name."""
     problems: tuple[str, ...]
     metrics: Mapping[str, Any]
     history: History
+    """The operations of the clients."""
     cluster: Any
     time_s: float | None = None
+    """The time of the first violation, if it is known."""
     checked: CheckCoverage = field(default_factory=CheckCoverage)
     """The requirements that were evaluated, the settings of the run, and the counts of operations and faults."""
     violated: tuple[str, ...] = ()

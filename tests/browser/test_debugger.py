@@ -268,7 +268,7 @@ def test_every_control_works_in_jupyterlab(tools: ModuleType, lab: Any, chromium
         assert not page.texts("[data-kind=turning]")
         page.act("analyse")
         page.act("mark", "Turning point")
-        assert "the request in step 314 reveals the violation" in page.text(".gd-banner[data-kind=turning]")
+        assert "step 314 only reveals the violation" in page.text(".gd-banner[data-kind=turning]")
         assert not page.texts("[data-act=analyse]")
 
         page = show_only(2)

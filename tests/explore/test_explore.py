@@ -80,7 +80,7 @@ def test_a_search_without_memory_ends_with_what_it_knows(monkeypatch, room):
     monkeypatch.setattr(resource_limits, "MEMORY_BYTES_MAX", 1 << 27)
     monkeypatch.setattr(limits, "MEMORY_BYTES_MAX", room)
     found = gs.explore(Hoarder, 3, ask={"n1": [("say", "a")], "n2": [("say", "b")]}, check="once", limit_s=300)
-    assert "but it takes more than" in found.sentence
+    assert "reached its memory limit" in found.reason
     assert found.found is None
     assert found.states > 1000
 

@@ -39,6 +39,7 @@ class CounterexampleReplay(ReplayResult):
 
     def __init__(self, director: Director) -> None:
         self.token = director.token
+        """The decoded replay token."""
         self.cluster = director.cluster
         self.spec = director.checks.spec
         self.step = len(director.began)
