@@ -280,7 +280,7 @@ class History:
         match line:
             case {"type": "invoke", "id": int(number), "process": int() | str() as process, "kind": str(kind)}:
                 if number != len(self):
-                    raise BadRequest(f"the invocation with id {len(self)}, as they count from 0")
+                    raise BadRequest(f"the invocation with id {len(self)}, because ids count from 0")
                 self.invoke(process, kind, line.get("key"), line.get("argument"), time_s=_number(line.get("time_s")))
             case {"type": ("ok" | "fail" | "info") as outcome, "id": int(number)}:
                 if not 0 <= number < len(self) or self.operations[number].finished:

@@ -68,5 +68,5 @@ def replied(function: Callable[[History], object]) -> Replied:
 def _require_function(name: str, function: object) -> None:
     if not callable(function) or isinstance(function, type):
         raise ConfigError(
-            f"gs.check.{name}({function!r:.100}): expected a function that returns what is wrong, or None"
+            f"gs.check.{name}({function!r:.100}): expected a function that returns the violation, or None"
         )

@@ -235,8 +235,8 @@ class Faults(SyncTwins, ABC):
         effect = LinkFault(alter=check_probability("probability", probability))
         if not self.plain_messages:
             raise NotSupported(
-                "faults.alter: only a cluster with `protocol` can do that; the store discards altered messages, "
-                "so use `loss`"
+                "faults.alter: this fault is supported only by a cluster that runs a protocol; the store discards "
+                "altered messages, so use `loss`"
             )
         return await self._between("alter", {"probability": probability}, source, target, effect)
 

@@ -195,7 +195,7 @@ class _Packer:
         if isinstance(value, tuple):
             return ["named", kind.__qualname__, self._all(value)]
         if isinstance(value, dict | list | set | frozenset | int | float | str | bytes):
-            raise UncopyableState(f"a {kind.__name__}, which cannot be copied, as it is a container of its own kind")
+            raise UncopyableState(f"a {kind.__name__}, which cannot be copied, as it is a custom container")
         state: Any = object.__getstate__(value)
         attributes, slots = state if isinstance(state, tuple) else (state, None)
         fields = (attributes or {}) | (slots or {})

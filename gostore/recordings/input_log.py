@@ -232,4 +232,4 @@ def entries_in(data: bytes) -> Iterator[list[Any]]:
     try:
         yield from unpacker
     except (ValueError, msgpack.UnpackException) as error:
-        raise Corrupt(f"the notes of a node are damaged: {error}") from None
+        raise Corrupt(f"the input log of a node is damaged: {error}") from None

@@ -117,7 +117,7 @@ class RecordingProtocol:
         reads: list[Any] = []
         core = begin(clock=_read_through(clocks, reads, notes))
         if not all(hasattr(core, event) for event in EVENTS):
-            notes.add((ENDED, self._now(), "what runs there is no protocol class"))
+            notes.add((ENDED, self._now(), "the node does not run a protocol class"))
         elif notes.active:
             self._follow(core, reads)
         return core
@@ -132,7 +132,7 @@ class RecordingProtocol:
         """
         driver = self.driver
         if driver is None or not core.saves_repeat:
-            return "a program keeps its state to itself"
+            return "the state of an external program cannot be copied"
         try:
             app = checkpoint_app(core, around)
         except UncopyableState as error:

@@ -63,7 +63,7 @@ class RecordedStep(NamedTuple):
             case 5:
                 return f"{node}: the other nodes are {', '.join(what[0])}"
             case 6:
-                return f"{node} has sent too much"
+                return f"{node} has exceeded the limit on messages"
             case 8:
                 return f"{node} resumes from a checkpoint"
             case 9:
@@ -188,7 +188,7 @@ class Recording:
                 dict(facts["attributes"]), dict(facts["made_with"]), notes, tuple(map(int, facts.get("named", ()))),
             )  # fmt: skip
         except (KeyError, TypeError, ValueError, AttributeError) as error:
-            raise Corrupt(f"{name} is not a complete recording: its header lacks something ({error!r})") from None
+            raise Corrupt(f"{name} is not a complete recording: its header is incomplete ({error!r})") from None
 
     # display
 

@@ -96,7 +96,7 @@ class AttachedCluster(Testbed):
             try:
                 await self.faults.heal()
             except GoStoreError as error:
-                connection.env.log.warning("some links may still suffer faults: %s", error)
+                connection.env.log.warning("some links may still have faults: %s", error)
             self._running = False
         self._connection = None
 

@@ -159,7 +159,7 @@ class StateHistory:
         try:
             if is_start:
                 if (program := self._program_of(step)) is None:
-                    return "it runs no protocol class, but a program or a part of the grader"
+                    return "it runs an external program or a part of the grader, not a protocol class"
                 self._nodes[step.node] = _NodeReplay(program, step)
             node = self._nodes[step.node]
             if node.core.failed or (actions := node.take(step)) is None:
@@ -169,7 +169,7 @@ class StateHistory:
             return f"its class could not be run again: {error}"
         # A checksum of 0 also stands for a callback during which the process was killed.
         if self._is_faithful and step.did[0] not in (0, recorder.checksum_actions(actions, node.core)):
-            return "its class acts differently when it is run again with the same inputs"
+            return "its class is not deterministic: it diverges when the same inputs are replayed"
         self.add(step.node, step.time_s, observation, is_start=is_start, index=index, actions=actions)
         return ""
 

@@ -67,7 +67,7 @@ def test_a_state_that_the_run_did_not_have_is_not_shown() -> None:
     history.advance(len(history.inputs))
     assert list(history.gaps) == ["n1"]
     assert history.gaps["n1"][0] > 0.5
-    assert "acts differently" in history.gaps["n1"][1]
+    assert "not deterministic" in history.gaps["n1"][1]
 
 
 def test_a_run_beyond_the_limit_keeps_its_first_states_and_says_where_they_end(monkeypatch: Any) -> None:
