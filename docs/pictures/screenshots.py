@@ -1,4 +1,4 @@
-"""The manual's screenshots and the README's animation: the product's widgets, shown in headless Chromium.
+"""The manual's screenshots and animations: the product's widgets, shown in headless Chromium.
 
 The live view is recorded first and photographed afterwards, so that the browser does not slow the cluster down.
 """
@@ -21,8 +21,10 @@ from PIL import Image
 import gostore as gs
 from docs.examples import run_cell
 from docs.pictures.readme_example import counterexample
+from gostore.core.policy_slots import PolicySource
 from gostore.lab.known_bugs import mistakes_of
 from gostore.lab.ui.grade_table import Table
+from gostore.sim.protocol_control import ProtocolControl
 from gostore.testbed import SEEN
 from gostore.viz.assets import script, style
 from gostore.viz.live.controller import TRAITS
@@ -43,6 +45,8 @@ def pictures() -> dict[str, Callable[[Path], None]]:
         "docs/images/live-view.png": photograph_live_view,
         "docs/images/classroom.png": photograph_classroom,
         "docs/images/live-view.gif": film_live_view,
+        "docs/images/election.gif": film_election,
+        "docs/images/protocol-view.png": photograph_protocol_view,
     }
 
 
@@ -227,6 +231,78 @@ def film_live_view(target: Path) -> None:
         for time_s, updates in recording.frames(FRAME_S * SPEED):
             page.advance(time_s, updates)
             images.append(page.image(".gs-legend", margin_px=4))
+    save_animation(images, target)
+
+
+def reference_of(lab: str, name: str) -> PolicySource:
+    return PolicySource(name, gs.lab(lab).lab.reference.read_text(encoding="utf-8"))
+
+
+def leaders_in(view: Any) -> list[str]:
+    return [node["id"] for node in view.picture["nodes"] if node["role"] == "leader"]
+
+
+def one_leader_per_term(nodes: dict[str, Any]) -> bool:
+    terms = [node.term for name, node in nodes.items() if node.leader == name]
+    return len(terms) == len(set(terms))
+
+
+def film_election(target: Path) -> None:
+    """Write an animated GIF of lab 12's reference solution: a leader is elected, is killed, and is replaced."""
+    frames: list[dict[str, Any]] = []
+    with gs.simulate(5, protocol=reference_of("12", "Leader"), seed=3) as cluster, closing(cluster.view()) as view:
+        cluster.always(one_leader_per_term)
+        control = ProtocolControl(cluster)
+
+        def film_frame() -> None:
+            # The frames are stepped one by one, so that the film does not depend on the speed of this machine.
+            control.advance_in_slow_motion(FRAME_S if control.in_flight() else FRAME_S / 2)
+            view.pause()
+            frames.append(view.picture | {"status": "live", "clock": view.picture["clock"] | {"playing": True}})
+
+        for is_last in (False, True):
+            while not leaders_in(view):
+                assert len(frames) < 500, "no leader was elected"
+                film_frame()
+            for _ in range(20):
+                film_frame()
+            if not is_last:
+                cluster.faults.kill_sync(leaders_in(view)[0])
+                view.pause()
+    images = []
+    with open_page(
+        script(), style(), {"picture": frames[0], "ring": view.ring, "walkthrough": {}}, 900, 740, 1
+    ) as page:
+        for number, picture in enumerate(frames):
+            page.advance(number * FRAME_S, [{"traits": {"picture": picture}}])
+            images.append(page.image(".gs-legend", margin_px=4))
+    save_animation(images, target)
+
+
+def photograph_protocol_view(target: Path) -> None:
+    """Show lab 13's reference solution with an isolated leader, whose last entry is never committed."""
+    with gs.simulate(5, protocol=reference_of("13", "Log"), seed=1) as cluster, closing(cluster.view()) as view:
+
+        def append(node: str, command: str, seconds: float) -> None:
+            view.receive({"type": "request", "node": node, "text": f"append {command}"})
+            view.step(seconds)
+
+        view.step(2)
+        (old,) = leaders_in(view)
+        append(old, "a", 0.3)
+        cluster.faults.isolate_sync(old)
+        append(old, "b", 2)
+        (new,) = set(leaders_in(view)) - {old}
+        append(new, "c", 0.3)
+        view.receive({"type": "request", "node": new, "text": "append d"})
+        for _ in range(3):
+            view.next_event()
+        traits = {name: getattr(view, name) for name in TRAITS}
+    with open_page(script(), style(), traits, 1000, 780) as page:
+        page.save(target)
+
+
+def save_animation(images: list[Image.Image], target: Path) -> None:
     images = [image.crop((0, 0, *images[-1].size)) for image in images]
     # One palette for all frames lets the file store only the pixels that change.
     samples = images[:: len(images) // 6]

@@ -133,6 +133,8 @@ def _field(path: str, value: Any, nodes: Container[str]) -> Field:
         return Field(path, "value", text, first if isinstance(first, str) and first in nodes else "")
     if isinstance(value, list | deque):
         last = list(islice(reversed(value), CELLS_MAX))[::-1]
+        if last and all(isinstance(item, str) and item in nodes for item in last):
+            return Field(path, "collection", text, "", len(value))
         return Field(path, "list", text, "", len(value), _cells(enumerate(last, len(value) - len(last) + 1)))
     if isinstance(value, dict):
         slots = list(islice(reversed(value), CELLS_MAX))

@@ -107,10 +107,12 @@ return [lines.length, lines.filter((e) => e.scrollHeight > e.clientHeight + 1).m
 """
 
 OUTSIDE = """
-const frame = document.querySelector(".gs-frame").getBoundingClientRect();
 return [...document.querySelectorAll(".gs-view :is(.gs-chip, .gs-tile, section, .gs-stage, .gs-ask, .gs-ask *)")]
   .filter((e) => e.checkVisibility())
-  .filter((e) => { const b = e.getBoundingClientRect(); return b.left < frame.left - 1 || b.right > frame.right + 1; })
+  .filter((e) => {
+    const [box, frame] = [e, e.closest(".gs-frame")].map((one) => one.getBoundingClientRect());
+    return box.left < frame.left - 1 || box.right > frame.right + 1;
+  })
   .map((e) => e.className);
 """
 

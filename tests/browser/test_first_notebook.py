@@ -10,6 +10,8 @@ import nbformat
 import psutil
 import pytest
 
+from tests.browser.controls import set_window
+
 pytestmark = [pytest.mark.processes, pytest.mark.timeout(600)]
 
 NOTEBOOK = "01_first_cluster.ipynb"
@@ -19,14 +21,23 @@ def look(page: Any, node: str) -> str:
     return str(page.find(f".gs-node[data-node={node}]")[0].get_attribute("data-look"))
 
 
-def scroll_to_the_view(page: Any) -> None:
-    """Out of sight a view follows the cluster only while a cell runs; it is up to date as soon as somebody looks."""
-    page.script("document.querySelector('.gs-view').scrollIntoView()")
+IN_SIGHT = """
+const stage = document.querySelector(".gs-view[data-mode=cluster] .gs-stage");
+const box = stage.getBoundingClientRect();
+const isInside = box.top >= 0 && box.left >= 0 && box.bottom <= innerHeight && box.right <= innerWidth;
+const isUncovered = stage.contains(document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2));
+return isInside && isUncovered && box.height >= 240;
+"""
+DOCK_STORY = "[data-layout=beside] .gs-story"
+WATCHED = (".kill()", ".restart()", "faults.partition", "faults.heal", "view.follow_write", "view.follow_rumour")
+"""The calls whose effect the reader must see without scrolling."""
 
 
 def test_the_first_notebook_from_top_to_bottom(tools: ModuleType, lab: Any, chromium: Any, tmp_path: Path) -> None:
     notebook = nbformat.read(lab.root / NOTEBOOK, as_version=4)
     sources = [cell.source for cell in notebook.cells if cell.cell_type == "code"]
+    set_window(chromium, 1366, 768)
+    watched = set()
     page = tools.Page(chromium, lab, NOTEBOOK)
     tools.errors_of(chromium)
     processes: list[psutil.Process] = []
@@ -36,24 +47,37 @@ def test_the_first_notebook_from_top_to_bottom(tools: ModuleType, lab: Any, chro
             processes = lab.processes_of(lab.kernel_of(NOTEBOOK))[1:]
             assert len(processes) >= 6, "a zygote and five nodes"
             page.run_to_end(index, 300)
-            scroll_to_the_view(page)
             tools.wait_for("a ring of four", lambda: tools.owners(page) == ["n1", "n3", "n4", "n5"])
             tools.wait_for("a node that is gone", lambda: look(page, "n2") == "gone")
-            assert "n2" in tools.text(page, ".gs-events-list")
+            assert "n2" in tools.text(page, "[data-mode=cluster] .gs-events-list")
         elif ".restart()" in source:
             page.run_to_end(index, 300)
-            scroll_to_the_view(page)
             tools.wait_for("a ring of five again", lambda: tools.owners(page) == ["n1", "n2", "n3", "n4", "n5"])
         else:
             page.run_to_end(index, 300)
         assert page.errors() == [], f"cell {index}: {source}"
+        if calls := {call for call in WATCHED if call in source}:
+            watched |= calls
+            assert page.script(IN_SIGHT), f"cell {index}: {source}"
+        if "view.follow_" in source:
+            tools.wait_for("arrows", lambda: page.find(".gs-arrow"))
+            assert page.script(IN_SIGHT), f"cell {index}: {source}"
+        if "gs.predict" in source:
+            tools.wait_for(
+                "the answer to be hidden", lambda: tools.text(page, DOCK_STORY).startswith("Network partition. ")
+            )
+    assert watched == set(WATCHED)
     assert page.script(tools.OVERLAPS) == []
     assert page.script(tools.SMALLEST) >= 11
     assert page.script(tools.OUTSIDE) == []
+    page.find("[data-layout=beside] .gs-to-beside")[0].click()
+    page.script("jupyterapp.shell.currentWidget.content.scrollToItem(4, 'start')")
+    tools.wait_for("the view in its cell", lambda: page.find("[data-mode=cluster][data-layout=page]"))
     count, cut = page.script(tools.EVENTS_CUT)
     assert 10 * len(cut) < count, cut
-    scroll_to_the_view(page)
-    tools.wait_for("the view to know of the end", lambda: tools.text(page, ".gs-status") == "stopped")
+    tools.wait_for(
+        "the view to know of the end", lambda: tools.text(page, "[data-mode=cluster] .gs-status") == "stopped"
+    )
     tools.wait_for("every process to end", lambda: tools.all_gone(processes))
     assert tools.errors_of(chromium) == []
     assert tools.foreign(tools.requests_of(chromium)) == []

@@ -193,8 +193,13 @@ def test_a_class_sees_its_code_and_one_group_in_large_letters(
     lecture(page, 1366, 768)
     assert query(page, ".gs-join code")[0].text == 'gs.join("40123-k7q2")'
     page.execute_script(CLICK, ".gs-to-election")
-    assert query(page, ".gs-election-head b")[0].text == "term 1 · n1 leads"
+    assert query(page, ".gs-election-head b")[0].text == "term 1 · leader n1"
     assert len(query(page, ".gs-election [data-entry=committed]")) == 30
+    assert "idle" in query(page, ".gs-election-note")[0].text
+    dead = feed.snapshot(5)
+    dead["nodes"][0]["alive"] = False
+    put(page, scene(feed, dead))
+    assert "no leader" in query(page, ".gs-election-note")[0].text
     assert page.execute_script(OUT_OF_SIGHT) == []
 
 

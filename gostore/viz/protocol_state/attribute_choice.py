@@ -33,6 +33,8 @@ FLAG_WORDS: Final = frozenset({
     "token", "elected", "infected", "informed", "want", "wants", "wanted", "requesting", "recording",
 })  # fmt: skip
 LOG_WORDS: Final = frozenset({"log", "entries", "history", "ledger", "chain", "blocks", "slots", "journal"})
+START_WORDS: Final = frozenset({"first", "base", "offset", "included", "compacted", "snapshot"})
+"""An integer with such a name is the index of a compacted log's first entry ("first"), or of the entry before it."""
 COMMIT_WORDS: Final = ("commit", "committed", "decided", "applied", "executed", "delivered")
 WEIGHTS: Final = (
     dict.fromkeys(("term", "epoch", "view", "clock", "timestamp", "balance"), 6)
@@ -153,7 +155,8 @@ class AttributeChooser:
             informative = [one for one in labels if one.text not in _UNSET or _weight_of(one.path) >= ESSENTIAL]
             labels = (informative or labels[:1])[:LABELS_MAX]
         return NodeChoice(
-            role, source is not None and source.kind == "class", tuple(labels), tuple(logs[:LOGS_MAX]),
+            role, source is not None and source.kind == "class", tuple(labels),
+            tuple(_renumbered(log, fields) for log in logs[:LOGS_MAX]),
             _commit_counter(fields, logs), frozenset(watched),
         )  # fmt: skip
 
@@ -172,6 +175,8 @@ class AttributeChooser:
             for one in fields:
                 if one.node == node and office in words_in(one.path):
                     return office, one
+        if (own := self._self_reference(node, fields)) is not None:
+            return label_of(own.path), own
         if holds_lock and not self._is_explicit:
             return HOLDS_LOCK, None
         for one in self._flags(fields):
@@ -179,6 +184,13 @@ class AttributeChooser:
                 return label_of(one.path).strip("_").removeprefix("is_").replace("_", " "), one
         classes = (one for one in fields if one.kind == "class" and self._evidence[one.path].varies)
         return next(((one.text, one) for one in classes), ("", None))
+
+    def _self_reference(self, node: str, fields: Sequence[Field]) -> Field | None:
+        """Return an attribute with an unknown name that was unset and now names its own node, as ``boss`` might."""
+        if any(words_in(one.path) & {*OFFICES} for one in fields):
+            return None
+        own = (one for one in fields if one.node == node and not words_in(one.path) & {"vote", "voted", "last"})
+        return next((one for one in own if "none" in self._evidence[one.path].kinds), None)
 
     def _is_enumeration(self, one: Field) -> bool:
         evidence = self._evidence[one.path]
@@ -236,6 +248,22 @@ def _weight_of(path: str) -> int:
 def matches(name: str, path: str) -> bool:
     """Return whether ``name`` selects a field: it is the field's path, or a part of it such as ``view``."""
     return f".{name}." in f".{path}."
+
+
+def _renumbered(log: Field, fields: Sequence[Field]) -> Field:
+    """Shift the positions of a compacted log by the attribute that says where it begins, so that the logs align."""
+    if not words_in(log.path) & LOG_WORDS or not log.text.startswith("["):
+        return log
+    for one in fields:
+        if one.kind == "integer" and words_in(one.path) & START_WORDS and "term" not in words_in(one.path):
+            shift = integer_in(one.text) - ("first" in words_in(one.path))
+            return log._replace(cells=tuple((at + shift, term, text) for at, term, text in log.cells))
+    return log
+
+
+def integer_in(text: str) -> int:
+    """Return the integer that a field's text spells, or 0 if it was too long and has been shortened."""
+    return int(text) if text.lstrip("-").isdecimal() else 0
 
 
 def _commit_counter(fields: Sequence[Field], logs: Sequence[Field]) -> Field | None:

@@ -19,6 +19,7 @@ from gostore.viz.protocol_state.attribute_choice import (
     AttributeChooser,
     NodeChoice,
     describe_change,
+    integer_in,
     label_of,
     names_for,
 )
@@ -116,7 +117,9 @@ class StatePicture:
             node["requests"] = [] if is_down else list(outline.requests)
             counters = [fact for fact in node["facts"] if fact[0] in ("sent", "received", "saves", "delivered")]
             state = [[names[one.path], one.text] for one in outline.fields]
-            node["facts"] = [["process", node["state"] + "; last known state:" * is_down], *state, *counters]
+            cause = picture["answers"][f"node:{node['id']}"][1]
+            process = f"{cause} Its last state follows." if is_down else node["state"]
+            node["facts"] = [["node", process], *state, *counters]
             if not node["plain"]:
                 roles.setdefault(role, []).append(node["id"])
         picture["logs"] = _log_tables(choices) or _delivery_table(nodes)
@@ -142,18 +145,16 @@ def _log_tables(choices: Mapping[str, NodeChoice]) -> list[dict[str, Any]]:
     for path in paths:
         logs = {node: log for node, choice in choices.items() for log in choice.logs if log.path == path}
         commits = {node: choices[node].commit for node in logs if choices[node].logs[0].path == path}
-        counts = {node: _number(commit.text) for node, commit in commits.items() if commit is not None}
+        counts = {node: integer_in(commit.text) for node, commit in commits.items() if commit is not None}
         # A counter beyond the end of the list does not count its entries, for example after a compaction.
         if any(count > (logs[node].cells[-1][0] if logs[node].cells else 0) for node, count in counts.items()):
             counts = {}
         counter = next((label_of(commit.path) for commit in commits.values() if commit is not None and counts), "")
         cells = {node: log.cells for node, log in logs.items()}
-        tables.append(_table(label_of(path), cells, counts, f"filled: position ≤ {counter}" if counter else ""))
+        note = f"filled: position ≤ {counter}" if counter else ""
+        has_gaps = any(log.text[0] == "{" for log in logs.values())
+        tables.append(_table(label_of(path), cells, counts, note, has_gaps=has_gaps))
     return tables
-
-
-def _number(text: str) -> int:
-    return int(text) if text.lstrip("-").isdecimal() else 0
 
 
 def _delivery_table(nodes: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
@@ -167,7 +168,12 @@ def _delivery_table(nodes: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
 
 
 def _table(
-    name: str, cells: Mapping[str, Sequence[tuple[int, str, str]]], counts: Mapping[str, int], note: str
+    name: str,
+    cells: Mapping[str, Sequence[tuple[int, str, str]]],
+    counts: Mapping[str, int],
+    note: str,
+    *,
+    has_gaps: bool = False,
 ) -> dict[str, Any]:
     """Align the last entries of the nodes' logs by position.
 
@@ -183,8 +189,8 @@ def _table(
             position: [term, text, _cell_color(term, text), position <= counts.get(node, 0)]
             for position, term, text in row
         }
-        # An entry before those that the node has reported exists, although its content is unknown.
-        first = row[0][0] if row and name == "delivered" else 0
+        # Entries before the first that a node has reported are compacted or too old. In numbered slots, they are gaps.
+        first = row[0][0] if row and not has_gaps else 0
         unknown = ["", "…", CELL_COLORS, False]
         rows.append([node, [entries.get(column, unknown if column < first else None) for column in columns]])
     hidden = f"the first {ROWS_MAX} of {len(cells)} nodes" if len(cells) > ROWS_MAX else ""
@@ -193,4 +199,4 @@ def _table(
 
 def _cell_color(term: str, text: str) -> int:
     """Colour an entry by its term, or else by its content, so that logs which diverge look different."""
-    return (_number(term) - 1 if term else zlib.crc32(text.encode(errors="replace"))) % CELL_COLORS
+    return (integer_in(term) - 1 if term else zlib.crc32(text.encode(errors="replace"))) % CELL_COLORS

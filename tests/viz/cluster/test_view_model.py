@@ -205,3 +205,12 @@ def test_a_graph_that_was_read_back_stands_as_before(tmp_path: Path, feed: Modul
     again = GraphView(nx.read_graphml(tmp_path / "b.graphml"))
     places = {node["id"]: node["y"] for node in GraphView(graph_of(feed.snapshot(5))).picture["nodes"]}
     assert {node["id"]: node["y"] for node in again.picture["nodes"]} == pytest.approx(places, abs=1e-4)
+
+
+def test_the_tree_layout_has_one_row_for_each_hop_and_no_crossing() -> None:
+    tree = nx.DiGraph([("a", "b"), ("a", "c"), ("c", "e"), ("b", "d")])
+    tree.add_node("alone")
+    at = {node["id"]: (node["y"], node["x"]) for node in graph_picture(tree, layout="tree")["nodes"]}
+    assert sorted(at, key=at.__getitem__) == ["a", "b", "c", "d", "e", "alone"]
+    assert len({y for y, _ in at.values()}) == 4
+    assert graph_picture(nx.DiGraph(), layout="tree")["nodes"] == []

@@ -47,6 +47,18 @@ def test_all_controls_work_without_starting_a_thread(cluster: Any, view: Any, mo
     assert view.walkthrough == {}
 
 
+def test_a_rumour_is_laid_out_by_hop(cluster: Any, view: Any) -> None:
+    cluster.faults.kill_sync("n2")
+    cluster.wait_state_sync("n2", "offline")
+    view.step(2)
+    rumour, places = view.follow_rumour("n2", "offline"), view.walkthrough["places"]
+    rows = sorted({y for _, y in places.values()})
+    assert len(rows) == len(view.walkthrough["rows"])
+    assert places["n2"][1] == rows[-1]
+    for source, target in rumour.graph().edges:
+        assert rows.index(places[target][1]) == rows.index(places[source][1]) + 1
+
+
 def test_a_displayed_rumour_grows_while_it_spreads(cluster: Any, view: Any) -> None:
     cluster.faults.kill_sync("n2")
     cluster.events.wait_for_sync("member", where=lambda event: event.data["state"] == "offline")

@@ -14,7 +14,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import Unavailable
 from gostore.viz.live import lecture_demos
-from gostore.viz.live.lecture_demos import SCENES, DemoRunner, LectureDemo, Question
+from gostore.viz.live.lecture_demos import FILES, SCENES, DemoRunner, LectureDemo, Question, describe_reads
 
 WAIT_S = 300.0
 ROUNDS = int(os.environ.get("SCENE_ROUNDS", "10"))
@@ -120,3 +120,10 @@ def test_each_scene_runs_again_and_again_beside_other_clusters() -> None:
                         failed.append((number, scene.title, shown["text"]))
                     room.director.close()
     assert failed == []
+
+
+def test_the_answer_about_a_dead_node_reports_the_failover_pause() -> None:
+    fast = [0.01] * FILES
+    assert describe_reads("n5", [*fast[2:], 1.5, 3.0]).endswith("2 waited up to 3.0 s for the failover.")
+    assert describe_reads("n5", fast).endswith("none had to wait this time.")
+    assert describe_reads("n5", fast[1:]).startswith(f"{FILES - 1} of {FILES} files")

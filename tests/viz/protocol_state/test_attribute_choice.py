@@ -31,6 +31,8 @@ def choice_after(*states, show=None):
         ([{"currentLeader": "n1"}], "leader"),
         ([{"leader": "n2", "calm": False}, {"leader": "n2", "calm": True}], ""),
         ([{"voted_for": "n1", "leader": None}], ""),
+        ([{"boss": None}, {"boss": "n1"}], "boss"),
+        ([{"my_name": "n1"}], ""),
         ([{"is_leader": True}], "leader"),
         ([{"has_token": True}], "has token"),
         ([{"heard": None}, {"heard": 0.25}], "heard"),
@@ -55,6 +57,12 @@ def test_a_list_that_only_grows_is_a_log_and_a_queue_is_not():
     )
     assert [one.path for one in choice.logs] == ["seen"]
     assert choice.commit.text == "2"
+
+
+@pytest.mark.parametrize("start", [{"first": 5}, {"snapshot_term": 2, "last_included_index": 4}])
+def test_a_compacted_log_keeps_its_positions(start):
+    (log,) = choice_after(start | {"log": [[2, "a"], [2, "b"]]}).logs
+    assert [position for position, _, _ in log.cells] == [5, 6]
 
 
 def test_show_replaces_the_choice():

@@ -3,7 +3,7 @@
 const BESIDE = [320, 400]; // minimum and initial width of the panel, in pixels
 const BESIDE_PROTOCOL = 480; // initial width for a protocol, whose nodes have labels, if the window is wide enough
 const BESIDE_STEP = 40;
-const CODE = 600; // minimum width of the notebook in pixels, of which its cells get about 450
+const CODE = 700; // minimum width of the notebook in pixels, of which its cells get about 500
 
 // The tabs of JupyterLab's left sidebar (such as the file browser). A click on a tab collapses or expands it.
 const SIDEBAR = ".jp-SideBar.jp-mod-left .lm-TabBar-tab";

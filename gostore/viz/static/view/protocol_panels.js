@@ -117,7 +117,7 @@ class ProtocolPanels {
     }
     timers.forEach(([name, left], i) => {
       const [text, expire] = this.timers.children[i].children;
-      say(text, `timer ${name}: ${formatSeconds(left)} left`);
+      say(text, `timer ${name}: ${formatSeconds(left)}`);
       expire.hidden = !view.picture.clock;
       expire.disabled = !this.isLive();
     });
