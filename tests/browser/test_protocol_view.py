@@ -58,6 +58,11 @@ def test_an_election_is_steered_in_the_dock_which_the_newest_view_takes_over(too
 
     page.run_to_end(0)
     view.wait("the new view in the dock", lambda: page.script(VIEWS) == [["beside", 4]])
+    page.command("notebook:clear-all-cell-outputs")
+    view.wait("the dock to close with its output", lambda: page.script(VIEWS) == [])
+    page.run_to_end(0)
+    view.click(".gs-to-beside")
+    assert page.script(VIEWS) == [["beside", 5]]
     assert page.errors() == []
     assert tools.errors_of(chromium) == []
     kernel = lab.kernel_of("election.ipynb")

@@ -206,6 +206,8 @@ class ProtocolWatch:
         """Add the nodes' states, the message types and the invariants to a cluster's picture."""
         sent = {row["type"]: row["sent"] for row in snapshot.get("messages", ())}
         with self._lock:
+            if not snapshot["running"]:
+                self._running, self._flights = [], []
             self._state.decorate(picture, snapshot["nodes"])
             picture["types"] = [[label, sent.get(label, 0)] for label in list(self._types)]
             picture["invariants"] = [

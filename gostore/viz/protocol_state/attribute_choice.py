@@ -153,12 +153,18 @@ class AttributeChooser:
         watched = {one.path for one in (*labels, *logs, *filter(self._is_enumeration, fields), *self._flags(fields))}
         if not self._is_explicit:
             informative = [one for one in labels if one.text not in _UNSET or _weight_of(one.path) >= ESSENTIAL]
-            labels = (informative or labels[:1])[:LABELS_MAX]
+            chosen = (informative or labels[:1])[:LABELS_MAX]
+            labels = sorted((one for one in fields if one in chosen), key=self._place_of)
         return NodeChoice(
             role, source is not None and source.kind == "class", tuple(labels),
             tuple(_renumbered(log, fields) for log in logs[:LOGS_MAX]),
             _commit_counter(fields, logs), frozenset(watched),
         )  # fmt: skip
+
+    def _place_of(self, one: Field) -> tuple[int, bool]:
+        """Order the chosen labels by a key that changes less often than their scores, so that they keep still."""
+        weight = _weight_of(one.path)
+        return -weight, not (weight or self._evidence[one.path].varies)
 
     def _candidates(self, fields: Sequence[Field]) -> list[Field]:
         if self._show is None:

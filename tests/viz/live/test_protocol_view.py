@@ -208,6 +208,18 @@ def test_an_invariant_is_an_indicator_and_the_debugger_opens_at_the_moment():
         assert view.picture["invariants"][0][1] == "inconclusive"
 
 
+@pytest.mark.parametrize("start", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
+def test_a_cluster_that_has_not_started_or_has_stopped_says_so(start):
+    cluster = start(2, protocol=Copy)
+    with contextlib.closing(cluster.view()) as view:
+        assert view.picture["story"]["head"] == "The cluster has not been started."
+    with cluster:
+        cluster.ask_sync("n1", "write", 3)
+    with contextlib.closing(cluster.view()) as view:
+        assert view.picture["story"]["head"] == "The cluster has stopped."
+        assert view.picture["motion"]["timers"] == {}
+
+
 def test_show_takes_names_or_a_function_and_refuses_a_typo():
     with gs.simulate(2, protocol=Copy, seed=1) as cluster:
         cluster.ask_sync("n1", "write", 3)

@@ -1,4 +1,4 @@
-// -- which view has the dock: the newest one, for as long as its notebook is open
+// -- which view has the dock: the newest one, for as long as its notebook is open and its cell has the output
 
 extend(
   View,
@@ -19,7 +19,8 @@ extend(
       this.edge.open(Boolean(this.picture.motion));
       // Closing a notebook removes its panel from the page, which changes the panel's size.
       const panel = (this.panel ??= this.home.closest(".jp-MainAreaWidget"));
-      this.panelWatcher = new ResizeObserver(() => this.leaveClosedNotebook());
+      this.outputs ??= this.home.closest(".jp-OutputArea");
+      this.panelWatcher = new ResizeObserver(() => this.leaveIfOrphaned());
       if (panel) this.panelWatcher.observe(panel);
     }
 
@@ -30,8 +31,12 @@ extend(
       this.edge.hide();
     }
 
-    leaveClosedNotebook() {
-      if (this.panel && !this.panel.isConnected) this.setLayout("page");
+    // While its cell runs again, the view keeps the dock for the view that may follow.
+    leaveIfOrphaned() {
+      if (this.layout !== "beside") return;
+      const isRunning = this.outputs?.closest(".jp-Cell")?.querySelector(".jp-InputPrompt")?.textContent.includes("*");
+      const isCleared = this.outputs && !this.outputs.contains(this.home) && !isRunning;
+      if (isCleared || (this.panel && !this.panel.isConnected)) this.setLayout("page");
     }
   },
 );

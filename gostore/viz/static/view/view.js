@@ -74,6 +74,7 @@ class View {
   // Move the view into another element of the page, keeping its state.
   moveTo(element) {
     this.home = element;
+    this.outputs = element.closest(".jp-OutputArea");
     if (this.layout !== "page") return element.replaceChildren(this.away());
     element.replaceChildren(this.root);
     if (this.focused && document.activeElement === document.body) this.focused.focus({ preventScroll: true });
@@ -277,7 +278,7 @@ class View {
     // A closed browser cannot report that it is gone, so a visible view sends periodic heartbeats.
     this.beats = ((this.beats ?? 0) + 1) % SIGHT_BEATS;
     if (!this.beats && !this.recorded) this.model.send({ type: "sight", view: this.id, seen: true });
-    this.leaveClosedNotebook();
+    this.leaveIfOrphaned();
     this.stage.fade();
     if (!this.picture.clock && this.bar.t === null) this.stage.runTimers();
     this.film.trim();
