@@ -20,6 +20,8 @@ from typing import NamedTuple
 
 import gostore as gs
 from gostore.core.errors import Unavailable
+from gostore.protocol import prepare
+from gostore.protocol.class_loading import Runnable
 from tests.explore.differential.programs import GeneratedProgram, generate_program, view_of
 
 SIMULATIONS = 20
@@ -42,15 +44,16 @@ def compare_with_simulations(program: GeneratedProgram, seed: int) -> Comparison
     if result.outcome != "holds":
         return Comparison(result.outcome, causes, result.violation)
     duplicates = result.checked.bounds["duplicates"] == "unlimited"
+    protocol = prepare(spec.protocol)  # loading the class takes a quarter of a simulation's time
     for run in range(SIMULATIONS):
-        if missed := simulated_views(program, seed * SIMULATIONS + run, duplicates=duplicates) - searched:
+        if missed := simulated_views(program, protocol, seed * SIMULATIONS + run, duplicates=duplicates) - searched:
             return Comparison("holds", (), f"simulation {run} reaches {missed.pop()}, but: {result.summary}")
     target = random.Random(seed).choice(sorted(searched, key=repr))
     refuted = gs.explore(spec, always=lambda nodes: view_of(nodes) != target, max_states=MAX_STATES, limit_s=600)
     return Comparison("holds", (), "" if refuted.violation else f"no counterexample leads to {target}: {refuted}")
 
 
-def simulated_views(program: GeneratedProgram, seed: int, *, duplicates: bool) -> set[tuple]:
+def simulated_views(program: GeneratedProgram, protocol: Runnable, seed: int, *, duplicates: bool) -> set[tuple]:
     """Return the states of one simulation under random faults."""
     rng, views = random.Random(seed), set()
     scale_s, down = rng.choice((0.01, 1.0, 3.0)), set()
@@ -80,7 +83,7 @@ def simulated_views(program: GeneratedProgram, seed: int, *, duplicates: bool) -
         await asyncio.gather(*(crash() for _ in range(program.crashes)), *map(send_requests, cluster.nodes))
         await cluster.sleep(SETTLE_S)
 
-    with gs.simulate(2, protocol=program.source(), channels=program.channels, seed=seed, record=False) as cluster:
+    with gs.simulate(2, protocol=protocol, channels=program.channels, seed=seed, record=False) as cluster:
         cluster.always(lambda nodes: views.add(view_of(nodes)) if len(nodes) == 2 else None)
         cluster.run(disturb())
     return views
