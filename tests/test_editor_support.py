@@ -90,7 +90,8 @@ def test_the_stub_of_a_callable_package_matches_it(name):
 
 @pytest.mark.slow
 def test_mypy_accepts_the_examples_of_the_readme(tmp_path):
-    blocks = [one.code for one in find_examples((ROOT / "README.md").read_text("utf-8")) if one.language == "python"]
+    cells = [one.code for one in find_examples((ROOT / "README.md").read_text("utf-8")) if one.language == "python"]
+    blocks = re.split(r"(?m)^(?=import gostore as gs$)", "".join(cells))[1:]  # a cell without it continues the last one
     assert len(blocks) >= 2
     # A user's defaults, on top of the project's configuration, whose cache is then shared with `make types`.
     header = (
@@ -108,8 +109,7 @@ def use(history: gs.check.History) -> None:
 """
     files = [tmp_path / f"example_{number}.py" for number in range(len(blocks) + 1)]
     for file, code in zip(files, [*blocks, calls], strict=True):
-        imports = "" if "import gostore as gs" in code else "import gostore as gs\n"
-        file.write_text(f"{header}\n{imports}{code}", encoding="utf-8")
+        file.write_text(f"{header}\n{code}", encoding="utf-8")
     command = [sys.executable, "-m", "mypy", "--no-error-summary", *map(str, files)]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.stderr == ""

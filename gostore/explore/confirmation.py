@@ -95,7 +95,7 @@ def _replayed_violation(trace: Trace) -> str:
 
 def _is_replayed(trace: Trace) -> bool:
     try:
-        return trace.replayed.same
+        return trace.replayed.reproduced
     except BadRequest:
         return False
 

@@ -15,10 +15,11 @@ import re
 import sys
 from collections import deque
 from collections.abc import Callable, Hashable, Mapping
-from functools import lru_cache, partial
+from functools import partial
 from operator import is_
 from types import FrameType, MemberDescriptorType, ModuleType
 from typing import Any, Final, NamedTuple, TypeVar
+from weakref import WeakKeyDictionary
 
 from gostore.protocol.node import Action, CancelTimer, Core, Me, SetTimer, Write
 from gostore.protocol.stand_ins import StandIn
@@ -252,10 +253,10 @@ class _Shadow:
             self.text = f"{{{text}}}"
         elif isinstance(value, set | frozenset) and not is_extended:
             texts = sorted((text_of_value(member, above) for member in value), key=lambda text: (len(text), text))
-            may_change = any(type(member).__hash__ is object.__hash__ for member in value if member is not None)
+            may_change = any(map(_is_hashed_by_identity, value))
             self.copy = _DIFFERENT if may_change else frozenset(value)
             self.text = f"{{{', '.join(texts)}}}" if texts else "set()"
-        elif kind.__module__ == "numpy" and getattr(value, "ndim", 0):  # its repr omits the middle of a long array
+        elif kind.__module__ == "numpy" and getattr(value, "shape", None):  # its repr omits the middle of a long array
             items = value.tolist()
             self.copy = _Equal(lambda other: type(other) is kind and other.tolist() == items)
             self.text = f"array{text_of_value(items, above)}"
@@ -341,7 +342,7 @@ def _fields_of(value: Any) -> dict[str, Any] | None:
         return None
     if (fields := _own_fields(value)) is None:
         return None
-    shared = {name: getattr(kind, name) for name in _mutable_class_attributes(kind)}
+    shared = {name: getattr(kind, name) for name in _layout_of(kind).shared}
     content = next(({"items": base(value)} for base in _CONTAINERS if isinstance(value, base)), {})
     return content | shared | fields if content or shared else fields
 
@@ -349,7 +350,7 @@ def _fields_of(value: Any) -> dict[str, Any] | None:
 def _own_fields(value: Any) -> dict[str, Any] | None:
     """Return the slots and the ``__dict__`` of an object, or None if it has neither."""
     fields: dict[str, Any] | None = getattr(value, "__dict__", None)
-    if not (slots := _slots_of(type(value))):
+    if not (slots := _layout_of(type(value)).slots):
         return fields
     return ({name: getattr(value, name) for name in slots if hasattr(value, name)} | (fields or {})) or None
 
@@ -362,15 +363,35 @@ def _is_extended(value: Any) -> bool:
     )
 
 
+def _is_hashed_by_identity(value: Any) -> bool:
+    method: Any = type(value).__hash__
+    return value is not None and method is object.__hash__
+
+
 def _is_opaque(kind: type) -> bool:
     return str(kind.__module__).partition(".")[0] in _OPAQUE
 
 
-@lru_cache(maxsize=256)
-def _slots_of(kind: type) -> tuple[str, ...]:
-    """Return the names of the slots of a class and its bases. Private names are mangled."""
-    owners = [owner for owner in reversed(kind.__mro__) if "__slots__" in vars(owner)]
-    return tuple(name for owner in owners for name, slot in vars(owner).items() if type(slot) is MemberDescriptorType)
+class _Layout(NamedTuple):
+    """The names of a class's slots, and of the class attributes that an instance can change in place."""
+
+    slots: tuple[str, ...]
+    shared: tuple[str, ...]
+
+
+_layouts: Final[WeakKeyDictionary[type, _Layout]] = WeakKeyDictionary()
+
+
+def _layout_of(kind: type) -> _Layout:
+    if (layout := _layouts.get(kind)) is None:
+        members = [
+            item for owner in reversed(kind.__mro__) if "__slots__" in vars(owner) for item in vars(owner).items()
+        ]
+        layout = _layouts[kind] = _Layout(
+            tuple(name for name, member in members if type(member) is MemberDescriptorType),  # with mangled names
+            tuple(name for name, value in _class_attributes(kind).items() if isinstance(value, _CONTAINERS)),
+        )
+    return layout
 
 
 def _class_attributes(kind: type) -> dict[str, Any]:
@@ -382,9 +403,3 @@ def _class_attributes(kind: type) -> dict[str, Any]:
         if not name.startswith(("__", "_abc_", "_is_protocol", "_is_runtime_protocol"))
         and not (callable(value) or hasattr(type(value), "__get__") or isinstance(value, ModuleType))
     }  # fmt: skip
-
-
-@lru_cache(maxsize=256)
-def _mutable_class_attributes(kind: type) -> tuple[str, ...]:
-    """Return the class attributes that an instance can change in place. The others become fields when assigned."""
-    return tuple(name for name, value in _class_attributes(kind).items() if isinstance(value, _CONTAINERS))

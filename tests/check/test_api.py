@@ -91,7 +91,7 @@ def test_the_order_of_deliveries_with_equal_values_and_between_all_nodes() -> No
         assert order(delivered(**{f"n{number}": values for number, values in enumerate(wrong)})) is not None
 
 
-def test_a_request_that_gave_false_was_refused_and_true_is_done() -> None:
+def test_a_reply_of_false_means_rejected_and_true_means_success() -> None:
     held = [(0, 1, "a", "enter", [], True), (2, 3, "b", "leave", [], False)]
     assert gostore.check(requests(*held, (4, 5, "a", "leave", [], True), (6, 7, "b", "enter", [], True)), "lock")
     answer = gostore.check(requests(*held, (4, 5, "b", "enter", [], True)), "lock")

@@ -37,7 +37,7 @@ def recorded(cls: type) -> Any:
         return cluster.history
 
 
-def test_a_class_may_begin_with_zero() -> None:
+def test_a_register_may_be_initialized_with_zero() -> None:
     history = recorded(FromZero)
     answer = gs.check(history, "register")
     assert answer
@@ -61,13 +61,13 @@ def reads(*steps: tuple[int, int, str, Any]) -> Any:
 
 
 @pytest.mark.parametrize("first", [0, None, "", False, 0.0, [], {}])
-def test_any_empty_value_may_be_the_first(first: Any) -> None:
+def test_any_empty_value_may_be_the_initial_value(first: Any) -> None:
     answer = gs.check(reads((0, 1, "read", first), (2, 3, "write", 5)), "register")
     assert answer
     assert ("initially" in str(answer)) == (first is not None), "the usual one is not named"
 
 
-def test_the_first_value_may_also_be_written_later() -> None:
+def test_the_initial_value_may_also_be_written_later() -> None:
     fine = [(0, 9, "write", 0), (1, 2, "read", 0), (3, 4, "write", 7), (5, 6, "read", 7), (7, 8, "read", 0)]
     assert "initially 0" in str(gs.check(reads(*fine), "register"))
     assert not gs.check(reads(*fine), "register", initial=None), "one write of 0 cannot explain both reads of it"
@@ -85,7 +85,7 @@ def test_a_stale_read_of_an_empty_value_is_wrong() -> None:
     assert not gs.check(reads((0, 1, "read", 0), (2, 3, "write", 3), (4, 5, "read", 0)), "register")
 
 
-def test_other_objects_can_begin_with_something() -> None:
+def test_other_models_accept_an_initial_value() -> None:
     taken = requests((0, 1, "a", "take", [], 4))
     assert not gs.check(taken, "queue")
     assert gs.check(taken, "queue", initial=[4, 5])

@@ -40,7 +40,7 @@ def test_thaw_undoes_freeze(value: object) -> None:
     assert repr(thaw(frozen)) == repr(value) or thaw(frozen) == value  # maps come back in another order
 
 
-def test_freeze_keeps_apart_what_python_calls_equal() -> None:
+def test_freeze_distinguishes_values_that_python_considers_equal() -> None:
     kinds = [1, 1.0, True, "1", [1], ["array", 1], {"1": 1}, None, 0, False, [], {}, {1}, {True}, set()]
     assert len({freeze(value) for value in kinds}) == len(kinds)
     assert freeze([1, {"a": 2}]) == freeze((1, {"a": 2}))
@@ -95,7 +95,7 @@ def test_object_versions_only_grow() -> None:
     assert run("object", operation("set", 5, 3), operation("delete", None, 4), operation("set", 6, 4))[-1] == "refused"
 
 
-def test_a_read_teaches_the_version_of_an_unknown_write() -> None:
+def test_a_read_reveals_the_version_of_a_write_with_unknown_outcome() -> None:
     unknown = operation("set", 6, known=False)
     seen = operation("get", result=[6, 9])
     assert run("object", unknown, operation("get", result=[6, None]), seen, seen) == [
@@ -123,7 +123,7 @@ def test_an_operation_that_the_model_lacks(model: str, wrong: Operation) -> None
         model_named("stack")
 
 
-def test_words() -> None:
+def test_operations_are_formatted_for_messages() -> None:
     assert show_operation(operation("cas", [1, 2], True)) == "cas [1, 2] -> True"
     assert show_operation(operation("write", 1, known=False)) == "write 1 -> ?"
     assert show_operation(operation("read")) == "read -> None"

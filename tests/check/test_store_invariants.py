@@ -87,7 +87,7 @@ def test_one_commit_per_index() -> None:
     assert judge(first, again, other) == ("violated", ["one commit per index"])
 
 
-def test_epochs_grow_as_long_as_a_node_lives() -> None:
+def test_epochs_are_monotonic_within_an_incarnation() -> None:
     e = Feed()
     start, five = e("n1", "node_started", incarnation=1), e("n1", "view", epoch=5, online=["n1"])
     assert judge(start, five, e("n1", "view", epoch=7, online=["n1"]), Feed()("n2", "view", epoch=4, online=[])) == (
@@ -99,7 +99,7 @@ def test_epochs_grow_as_long_as_a_node_lives() -> None:
     assert judge(start, five, again[1]) == ("violated", ["epochs grow"])
 
 
-def test_a_missing_event_is_unknown_never_fine() -> None:
+def test_a_missing_event_makes_the_check_inconclusive() -> None:
     e = Feed()
     first, _, third = (e("n1", "node_started", incarnation=n) for n in range(3))
     assert judge(first, third)[0] == "unknown"

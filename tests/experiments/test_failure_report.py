@@ -97,7 +97,7 @@ def test_the_command_explains_the_first_seed_that_fails_and_replays_it(tmp_path:
 
 
 @pytest.mark.slow
-def test_a_fine_run_has_nothing_to_explain() -> None:
+def test_a_run_without_a_violation_has_no_explanation() -> None:
     status, figures, _ = gostore("sim", "--seed", "3", "--seconds", "1", "--faults", "none", "--nodes", "3")
     assert (status, figures["violations"], figures["unknown"]) == (0, 0, 0)
     assert "replay" not in figures

@@ -32,7 +32,7 @@ LESSONS: dict[str, tuple[dict[str, Any], list[Step]]] = {
 @pytest.mark.parametrize(
     "lesson", [pytest.param(name, marks=[] if name == "R + W <= N" else pytest.mark.slow) for name in LESSONS]
 )
-def test_the_checker_finds_what_a_policy_does_not_promise_and_raft_survives_it(lesson: str) -> None:
+def test_weak_policies_violate_linearizability_where_raft_does_not(lesson: str) -> None:
     db, schedule = LESSONS[lesson]
     found = next((lesson for seed in range(1, 41) if (lesson := run_scenario(seed, schedule, db=db)).is_violated), None)
     assert found is not None
@@ -61,7 +61,7 @@ def test_the_checker_finds_what_a_policy_does_not_promise_and_raft_survives_it(l
 
 
 @pytest.mark.slow
-def test_without_faults_all_is_well() -> None:
+def test_every_policy_is_linearizable_without_faults() -> None:
     for db in ({"replication": "quorum"}, {"replication": "primary_backup"}, {}):
         lesson = run_scenario(1, [], seconds=2.0, db=db)
         assert lesson.verdict.verdict is Verdict.LINEARIZABLE, lesson.text()

@@ -80,6 +80,6 @@ def test_the_attributes_of_the_first_callbacks_are_available_as_plain_values() -
 
 
 @pytest.mark.parametrize("value", [list(range(10**5)), dict.fromkeys(range(10**5)), set(range(10**5)), "x" * 10**5])
-def test_a_large_attribute_is_told_by_its_beginning(value: Any) -> None:
+def test_a_large_attribute_is_previewed_by_its_first_items(value: Any) -> None:
     assert len(preview_value(value)) <= 60
     assert isinstance(value, str) or preview_value(value).startswith("100000: ")

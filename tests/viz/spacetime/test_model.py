@@ -125,7 +125,7 @@ def test_faults_of_disks_and_pauses_end_too() -> None:
     assert bands == [("disk", 1, 4), ("paused", 2, 3), ("disk", 5, 6), ("down", 7, 8)]
 
 
-def test_what_a_node_says_of_its_part_in_a_fault_is_not_told_twice() -> None:
+def test_a_fault_that_nodes_also_report_is_shown_once() -> None:
     story = Story()
     story.fault("isolate", node="n1")
     story.add("n1", "fault", fault="link", arguments={"node": "n1", "peer": "n2", "drop": 1.0})
@@ -136,7 +136,7 @@ def test_what_a_node_says_of_its_part_in_a_fault_is_not_told_twice() -> None:
     ]
 
 
-def test_a_fault_that_changes_nothing_is_not_told() -> None:
+def test_a_fault_without_effect_is_omitted() -> None:
     story = Story()
     story.fault("delay", delay_s=0.0)
     story.fault("duplicate", probability=0.0)
@@ -171,7 +171,7 @@ def _journal(events: list[Event]) -> Journal:
     return journal
 
 
-def test_repeated_names_are_drawn_over_the_arrows_and_a_row_is_one_thing_to_choose() -> None:
+def test_repeated_names_cover_the_arrows_and_each_row_is_one_selectable_element() -> None:
     story = Story()
     first = story.send("n1", "n2", "get")
     for number in range(40):
@@ -184,7 +184,7 @@ def test_repeated_names_are_drawn_over_the_arrows_and_a_row_is_one_thing_to_choo
     assert focus == ["40", "41"]
 
 
-def test_nonsense_is_refused() -> None:
+def test_invalid_arguments_are_refused() -> None:
     story, violation = lost_write()
     with pytest.raises(BadRequest, match="events_max must be between 1 and 2000, got 0"):
         space_time(story.events, events_max=0)
@@ -196,7 +196,7 @@ def test_nonsense_is_refused() -> None:
         space_time(story.events[:-1], violation)
 
 
-def test_nothing_is_a_diagram_too() -> None:
+def test_an_empty_journal_gives_an_empty_diagram() -> None:
     diagram = space_time([])
     assert diagram.note == "no events"
     assert diagram.text().startswith("Space-time diagram\nno events\n")
@@ -264,7 +264,7 @@ def test_many_nodes_and_long_names_stay_legible(names: list[str]) -> None:
     check_picture(diagram)
 
 
-def test_a_picture_follows_the_readers_choice_of_dark() -> None:
+def test_a_diagram_follows_the_dark_theme() -> None:
     """Every coloured element has a class, whose colour the rule for dark screens replaces."""
     story, violation = lost_write()
     svg = space_time(story.events, violation).svg()

@@ -30,7 +30,7 @@ def cut(feed: ModuleType) -> list[Any]:
     return events
 
 
-def test_it_names_the_two_operations_the_cut_and_the_missed_news(cut: list[Any]) -> None:
+def test_the_diagram_shows_both_operations_the_partition_and_the_missed_view_change(cut: list[Any]) -> None:
     history = [
         operation(1, "n1", "write", 27, 0.5),
         operation(2, "n5", "write", 78, 3.0),
@@ -50,6 +50,6 @@ def test_it_names_the_two_operations_the_cut_and_the_missed_news(cut: list[Any])
     assert "x = 27" in both.text()
 
 
-def test_without_a_write_to_miss_it_says_where_to_look() -> None:
+def test_a_read_without_an_earlier_write_is_refused_with_a_remedy() -> None:
     with pytest.raises(BadRequest, match="diagram"):
         mistake("x", [operation(1, "n1", "read", None, 1.0)], [])
