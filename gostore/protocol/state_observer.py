@@ -262,7 +262,9 @@ class _Shadow:
             self.text = f"array{text_of_value(items, above)}"
         elif (fields := _fields_of(value)) is not None:
             copies, text = self._update_members(fields, True, path, above, removed)
-            self.copy = _Equal(lambda other: type(other) is kind and copies == _fields_of(other))
+            is_plain = fields is getattr(value, "__dict__", None)  # the fast path for the entries of a log
+            read: Callable[[Any], Any] = vars if is_plain else _fields_of
+            self.copy = _Equal(lambda other: type(other) is kind and copies == read(other))
             self.text = f"{kind.__name__}({text})"
         else:
             text = self.text = _repr(value)
