@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 import traceback
-from collections.abc import Callable, Coroutine, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, NoReturn, cast
@@ -37,7 +37,7 @@ HOSTS_MAX: Final = 2_000
 STARTUP_S: Final = 0.01
 """The virtual time for which a start or restart waits, so that a program that needs no peer is listening afterwards."""
 
-Program = Callable[[], Coroutine[Any, Any, Any]]
+Program = Callable[[], Any]
 
 
 def simulate_hosts(
@@ -244,7 +244,9 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
 async def _main(record: _HostRecord, node: SimNode) -> None:
     """Run a host's program. An exception or ``sys.exit`` ends its process, as it would under ``asyncio.run``."""
     try:
-        await record.program()
+        if not inspect.isawaitable(started := record.program()):
+            raise TypeError(f"the function of host {node.name} returned {started!r:.60}; define it with `async def`")
+        await started
     except DeterminismError:
         pass  # the guard has stopped the run, which raises this error
     except (Exception, SystemExit) as error:

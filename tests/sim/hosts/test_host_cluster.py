@@ -106,6 +106,11 @@ def test_bad_hosts_are_refused(hosts):
         gs.simulate_hosts(hosts)
 
 
+def test_a_function_that_is_not_async_is_reported():
+    with gs.simulate_hosts({"a": lambda: None}) as cluster:
+        assert "define it with `async def`" in cluster.failures[0].error
+
+
 def test_the_features_of_protocol_classes_are_refused():
     with gs.simulate_hosts({"a": idle}) as cluster:
         for call in (lambda: cluster.ask_sync("a", "read"), cluster.recording_sync, cluster.turning_point):
