@@ -16,12 +16,25 @@ from typing import Any, Final
 
 from gostore.core.errors import Timeout
 from gostore.faults.generators import Allowed, StepwiseFaults
+from gostore.lab.attacks.search import attack
+from gostore.lab.attacks.target import Target
 from gostore.lab.sandbox.client import RemoteProgram, SandboxProcess
 from gostore.protocol.node import Core
 from gostore.sim.links import Link
 from gostore.usercode.runtime.virtual_time import Clock
 
-__all__ = ["CLOCKS_S", "LATE", "Adversary", "Allowed", "LateLink", "OtherClocks", "crash_after_vote", "two_stand"]
+__all__ = [
+    "CLOCKS_S",
+    "LATE",
+    "Adversary",
+    "Allowed",
+    "LateLink",
+    "OtherClocks",
+    "Target",
+    "attack",
+    "crash_after_vote",
+    "two_stand",
+]
 
 CLOCKS_S: Final = 60.0
 """The maximum skew between the clocks of two nodes."""

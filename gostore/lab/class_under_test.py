@@ -255,6 +255,9 @@ class _SharedRun(NamedTuple):
 class ProtocolSubject(Subject):
     """A submitted protocol class, which checks can simulate, model-check or run on real nodes."""
 
+    attack_share = 1.0
+    """The fraction of a lab's budget that the adversary spends on this kind of submission."""
+
     def __init__(self, source: PolicySource, *, trusted: bool = False) -> None:
         super().__init__(source, protocol=True, trusted=trusted)
         self.hash_seed = 0

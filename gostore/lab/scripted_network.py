@@ -64,7 +64,11 @@ class ScriptedNetwork:
 
     def drop(self, senders: Collection[str] | None = None, receivers: Collection[str] | None = None) -> None:
         """Lose the selected messages. Diagrams show them as lost."""
-        for message in self.take(senders, receivers):
+        self.lose(self.take(senders, receivers))
+
+    def lose(self, messages: Iterable[Message]) -> None:
+        """Lose messages from :meth:`take`."""
+        for message in messages:
             self._lose(message, "loss")
 
     def deliver(self, messages: Iterable[Message]) -> None:

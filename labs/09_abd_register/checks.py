@@ -8,7 +8,7 @@ import asyncio
 import gostore as gs
 from gostore.core.errors import GoStoreError, Timeout
 from gostore.lab import Wrong, asked, check, last_fault, require, simplest
-from gostore.lab.adversary import Adversary, Allowed
+from gostore.lab.adversary import Adversary, Allowed, Target, attack
 
 NODES = ["n1", "n2", "n3", "n4", "n5"]
 PATIENCE_S = 30.0
@@ -574,10 +574,39 @@ def no_order_breaks_it(register, rng):
         register.explore(SPECIFICATION, ask=ask, timers=0, crashes=crashes, worlds_max=25_000)
 
 
+class ReadsAndWrites(Target):
+    """The clients during the adversary's attacks. They use one key, and write different values."""
+
+    faults = TROUBLE
+
+    async def request(self, node):
+        if sum(not operation.known for operation in self.cluster.history) >= 8:  # each multiplies the orders to check
+            return False
+        operation = READ if self.rng.random() < 0.5 else ("write", "x", len(self.cluster.history))
+        try:
+            await self.cluster.ask(node, *operation, timeout_s=10 * PATIENCE_S)
+        except GoStoreError:
+            return False
+        return True
+
+    async def finish(self):
+        for node in self.entry_nodes:
+            await ask(self.cluster, node, *READ)
+
+    def judge(self):
+        if any(operation.known for operation in self.cluster.history):
+            in_order(self.cluster)
+
+
+def adversary_attacks(register, rng):
+    attack(register, rng, ReadsAndWrites, nodes=(3, 3, 5), budget=4_000)
+
+
 @check(
     points=2,
     title="Histories under random faults are linearizable",
     hint="Open the diagram at this moment. Which copies did each operation see?",
+    directed=adversary_attacks,
 )
 def every_result_fits_one_order(register, rng):
     in_order(register.run(use, rng))

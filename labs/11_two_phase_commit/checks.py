@@ -11,7 +11,7 @@ from gostore.check import Outcome
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError, RequestFailed
 from gostore.lab import Wrong, asked, check, last_fault, request_events, simplest
-from gostore.lab.adversary import Adversary, Allowed
+from gostore.lab.adversary import Adversary, Allowed, Target, attack
 
 NODES = 5
 START = 1000  # on every account
@@ -585,10 +585,41 @@ def a_transfer_counts_once(bank, rng):
         rng.number += 1
 
 
+class Transfers(Target):
+    """The clients during the adversary's attacks. Each balance shows which of their six transfers it includes."""
+
+    faults, timeout_s = TROUBLE, 3.0
+
+    def __init__(self, cluster, rng):
+        super().__init__(cluster, rng)
+        self.client = Client(cluster)
+
+    async def request(self, node):
+        if len(self.client.transfers) == 6:
+            return True
+        amount = 3 ** len(self.client.transfers)
+        payer, payee = self.rng.sample(self.entry_nodes, 2)
+        return await self.client.transfer(node, {payer: -amount, payee: amount}) is not None
+
+    async def finish(self):
+        await self.client.settle()
+        await self.client.free(
+            "n1", "n2", "n3", hint="All nodes are up again. Which transfer still has money reserved?"
+        )
+
+    def judge(self):
+        """The balances are judged only when all transfers have ended."""
+
+
+def adversary_attacks(bank, rng):
+    attack(bank, rng, Transfers, nodes=[NODES], budget=8_000)
+
+
 @check(
     points=4,
     title="Transfers are atomic under random faults",
     hint="Open the diagram at this moment. Who was told what about this transfer?",
+    directed=adversary_attacks,
 )
 def all_or_nothing(bank, rng):
     """Random, four rounds: nodes lose their power, links are cut, messages are lost, late, and come twice."""

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 import gostore as gs
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, Allowed, two_stand
+from gostore.lab.adversary import Adversary, Allowed, Target, attack, two_stand
 
 NODES = 5
 IMPATIENT_S = 0.2
@@ -611,9 +611,36 @@ def any_order_of_a_later_election(leader, rng):
                 leader.explore(later, start=cluster, worlds_max=10_000, **more)
 
 
-@check(
-    points=3, title="Each term has one leader under random faults", hint=VOTED, directed=any_order_of_a_later_election
-)
+class Elections(Target):
+    """The observer during the adversary's attacks. A request succeeds at a node that names itself as the leader."""
+
+    faults = TROUBLE
+
+    def __init__(self, cluster, rng):
+        super().__init__(cluster, rng)
+        self.observer = Observer(cluster)
+
+    async def request(self, node):
+        answer = await self.observer.ask(node)
+        return answer is not None and answer[1] == node
+
+    async def finish(self):
+        await self.observer.agreed(self.entry_nodes, within_s=6.0)
+
+    def judge(self):
+        """The observer compares each reply with the earlier ones."""
+
+
+def adversary_attacks(leader, rng):
+    attack(leader, rng, Elections, nodes=(3, 3, 5), budget=7_000)
+
+
+def searches_and_attacks(leader, rng):
+    any_order_of_a_later_election(leader, rng)
+    adversary_attacks(leader, rng)
+
+
+@check(points=3, title="Each term has one leader under random faults", hint=VOTED, directed=searches_and_attacks)
 def one_name_for_each_term(leader, rng):
     """Random: nodes lose their power and come back, links are cut, messages are lost, late, and come twice."""
 

@@ -9,10 +9,11 @@ import gostore as gs
 from gostore.check.deliveries import Delivered
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, Allowed, crash_after_vote, two_stand
+from gostore.lab.adversary import Adversary, Allowed, Target, attack, crash_after_vote, two_stand
 
 NODES = 5
 IMPATIENT_S = 0.4
+PATIENT_S = 16.0
 TROUBLE = Allowed(loss=[0.0, 0.1], twice=[0.0, 0.2], slow_s=[0.01, 0.1], late_s=[0.0, 3.0], off=2, cut_off=2)
 
 
@@ -616,10 +617,39 @@ def a_repeated_command_counts_once(log, rng):
     play(log, rng, at_a_deposed_leader, "The entry of this command was replaced. What do you still remember of it?")
 
 
+class Appends(Target):
+    """The clients during the adversary's attacks. They append new commands, and retry some earlier ones."""
+
+    faults = TROUBLE
+
+    def __init__(self, cluster, rng):
+        super().__init__(cluster, rng)
+        self.client, self.commands = Client(cluster), []
+
+    async def request(self, node):
+        if self.commands and self.rng.random() < 0.15:
+            await self.client.try_once(node, self.rng.choice(self.commands), PATIENT_S)
+        self.commands.append(command := f"c{len(self.commands)}")
+        return await self.client.try_once(node, command, PATIENT_S) is not None
+
+    async def finish(self):
+        await self.client.append("the end", self.entry_nodes, within_s=PATIENT_S)
+        for node in self.entry_nodes:
+            await arrived(self.cluster, node, "the end", within_s=PATIENT_S)
+
+    def judge(self):
+        judge(self.cluster, self.client, answers="the end" in self.client.answered)
+
+
+def adversary_attacks(log, rng):
+    attack(log, rng, Appends, nodes=(3, 3, 3, 3, 5), budget=18_000)
+
+
 @check(
     points=4,
     title="All logs agree under random faults",
     hint="Open the diagram at this moment. Who had which entry, and who led?",
+    directed=adversary_attacks,
 )
 def the_same_log_everywhere(log, rng):
     """Random: nodes lose their power and come back, links are cut, messages are lost, late, and come twice."""

@@ -12,11 +12,12 @@ from gostore.check import Outcome
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, Allowed, crash_after_vote, two_stand
+from gostore.lab.adversary import Adversary, Allowed, Target, attack, crash_after_vote, two_stand
 
 NODES = 5
 IMPATIENT_S = 0.25
 WITHIN_S = 8.0
+PATIENT_S = 16.0
 TROUBLE = Allowed(loss=[0.0, 0.1], twice=[0.0, 0.2], slow_s=[0.01, 0.05], late_s=[0.0, 3.0], off=2, cut_off=2)
 CLIENTS = [f"client {number}" for number in range(10)]
 KEYS = [f"key {number}" for number in range(10)]
@@ -712,10 +713,50 @@ async def only(cluster, center, others, spared=()):
             await cluster.faults.restart(node)
 
 
+class Adds(Target):
+    """The clients during the adversary's attacks. Each adds 1 to one key once, and some retry later."""
+
+    faults, backlog = TROUBLE, 90
+
+    def __init__(self, cluster, rng):
+        super().__init__(cluster, rng)
+        self.clients = Clients(cluster)
+
+    async def request(self, node):
+        clients = self.clients
+        if clients.begun and self.rng.random() < 0.15:
+            await clients.try_once(node, self.rng.choice(list(clients.begun)), PATIENT_S)
+        return await clients.try_once(node, clients.request(f"c{len(clients.begun)}"), PATIENT_S) is not None
+
+    async def finish(self):
+        """A snapshot may bring a node the first of two more requests. Retrying older ones could cause another one."""
+        for _ in range(2):
+            await self.add_everywhere()
+
+    async def add_everywhere(self):
+        clients, last = self.clients, self.clients.request("the last client")
+        await clients.repeat(last, clients.nodes, within_s=PATIENT_S)
+        answer = clients.answers[last]
+        for node in self.entry_nodes:
+            while (shown := (await clients.totals(node) or {}).get("x", 0)) < answer.result:
+                if self.cluster.sim.now > answer.returned_s + WITHIN_S:
+                    raise Wrong(f"{node} shows {shown} for 'x', {WITHIN_S:g} s after a reply with {answer.result}",
+                                about=[answer, self.cluster.history.latest])  # fmt: skip
+                await self.cluster.sleep(0.1)
+
+    def judge(self):
+        self.clients.judge()
+
+
+def adversary_attacks(store, rng):
+    attack(store, rng, Adds, nodes=(3, 3, 3, 3, 5), budget=18_000)
+
+
 @check(
     points=4,
     title="Each request is applied once under random faults",
     hint="Open the diagram at this moment. Who had counted this request, and who led?",
+    directed=adversary_attacks,
 )
 def each_request_counts_once_whatever_happens(store, rng):
     """Random: nodes lose their power and come back, links are cut, messages are lost, late, and come twice."""

@@ -4,6 +4,7 @@ A directed check runs fixed schedules of requests and faults. A random check gen
 """
 
 import asyncio
+from contextlib import suppress
 from functools import partial
 from itertools import pairwise
 
@@ -12,11 +13,12 @@ from gostore.check import Outcome
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, Allowed
+from gostore.lab.adversary import Adversary, Allowed, Target, attack
 
 GROUPS = {1: ["n1", "n2", "n3"], 2: ["n4", "n5", "n6"]}
 IMPATIENT_S = 0.25
 WITHIN_S = 8.0
+PATIENT_S = 16.0
 TROUBLE = Allowed(loss=[0.0, 0.1], twice=[0.0, 0.2], slow_s=[0.01, 0.05], late_s=[0.0, 3.0], off=2, cut_off=2)
 
 CALM = "No fault has occurred, and no shard moves. Which node replies to the client, and when?"
@@ -30,8 +32,8 @@ class Clients:
     Each has one request under way, and repeats it until it has an answer.
     """
 
-    def __init__(self, cluster, hint=""):
-        self.cluster, self.hint = cluster, hint
+    def __init__(self, cluster, hint="", within_s=WITHIN_S):
+        self.cluster, self.hint, self.within_s = cluster, hint, within_s
         self.nodes = list(cluster.nodes)
         self.latest = {}  # client -> its latest request
         self.begun = {}  # request -> when it was made
@@ -46,10 +48,10 @@ class Clients:
         self.begun[made] = self.cluster.sim.now
         return made
 
-    async def try_once(self, node, request):
+    async def try_once(self, node, request, patience_s=IMPATIENT_S):
         """The total, or None: refused, or no answer in time."""
         try:
-            total = await self.cluster.ask(node, "add", *request, timeout_s=IMPATIENT_S)
+            total = await self.cluster.ask(node, "add", *request, timeout_s=patience_s)
         except GoStoreError:
             return None
         latest = self.cluster.history.latest
@@ -66,13 +68,13 @@ class Clients:
     async def _until(self, attempt, what, nodes, hint, facts):
         """Ask one node after the other until one answers; that node."""
         begin = self.cluster.sim.now
-        while self.cluster.sim.now < begin + WITHIN_S:
+        while self.cluster.sim.now < begin + self.within_s:
             for node in nodes or self.nodes:
                 if await attempt(node):
                     self.nodes = [node, *(other for other in self.nodes if other != node)]  # probably the next one, too
                     return node
             await self.cluster.sleep(0.05)
-        raise Wrong(f"no node answered {what} within {WITHIN_S:g} s", hint=hint or self.hint,
+        raise Wrong(f"no node answered {what} within {self.within_s:g} s", hint=hint or self.hint,
                     about=facts())  # fmt: skip
 
     async def repeat(self, request, nodes=None, hint=""):
@@ -692,10 +694,57 @@ def any_majority_of_a_group_goes_on(store, rng):
     play(store, rng, long_outage, "No majority existed for a long time. How long are your timeouts by now?")
 
 
+class AddsAndMoves(Target):
+    """The clients during the adversary's attacks. In some runs, the administrator moves their shard back and forth."""
+
+    faults, backlog = TROUBLE, 90
+
+    def __init__(self, cluster, rng):
+        super().__init__(cluster, rng)
+        self.clients = Clients(cluster, within_s=PATIENT_S)
+        self.moves = rng.random() < 0.35
+        self.move = None  # the move that has no reply yet
+        self.quorum_groups = list(GROUPS.values()) if self.moves else [GROUPS[1]]
+        self.entry_nodes = [node for group in self.quorum_groups for node in group]
+
+    async def request(self, node):
+        clients = self.clients
+        if self.moves and self.rng.random() < 0.3:
+            await self.try_move(node)
+        if clients.begun and self.rng.random() < 0.15:
+            await clients.try_once(node, self.rng.choice(list(clients.begun)), PATIENT_S)
+        return await clients.try_once(node, clients.request(f"c{len(clients.begun)}"), PATIENT_S) is not None
+
+    async def try_move(self, node):
+        if self.move is None:
+            self.clients.moves += 1
+            self.move = (self.clients.moves, "a", 1 + self.clients.moves % 2)
+        move = self.move
+        with suppress(GoStoreError):
+            if await self.cluster.ask(node, "move", *move, timeout_s=IMPATIENT_S) is True and self.move == move:
+                self.move = None
+
+    async def finish(self):
+        """The owner must go on without the node that has replied, so a node that is stuck is needed."""
+        self.moves = False
+        if self.move is not None:
+            await self.clients.repeat_move(*self.move)
+        await self.cluster.faults.power_cut(await self.clients.add("ann"))
+        await self.clients.add("ann")
+
+    def judge(self):
+        self.clients.judge()
+
+
+def adversary_attacks(store, rng):
+    attack(store, rng, AddsAndMoves, nodes=[6], budget=24_000)
+
+
 @check(
     points=4,
     title="Each request is applied once under random faults",
     hint="Open the diagram at this moment. Which group had the shard?",
+    directed=adversary_attacks,
 )
 def each_request_counts_once_whatever_happens(store, rng):
     """Random: shards move while nodes lose their power, links are cut, and messages are lost, late, and come twice."""

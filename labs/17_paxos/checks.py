@@ -12,7 +12,7 @@ from itertools import product
 import gostore as gs
 from gostore.core.errors import GoStoreError, Timeout
 from gostore.lab import Wrong, check, simplest
-from gostore.lab.adversary import Adversary, Allowed
+from gostore.lab.adversary import Adversary, Allowed, Target, attack
 from gostore.lab.scripted_network import ScriptedNetwork
 
 LIMIT_S = 30.0  # for a reply, once a majority is stable
@@ -871,7 +871,30 @@ async def finish_everywhere(cluster, proposals):
 RANDOM = "Open the diagram. Which ballot chose the first value, and why did a later proposer not adopt it?"
 
 
-@check(points=2, title="Consensus holds under random faults", hint=RANDOM, directed=require_basics)
+class Proposals(Target):
+    """The clients during the adversary's attacks. Each proposes a value of its own."""
+
+    faults, phases = FAULTS, 3
+
+    async def request(self, node):
+        with suppress(GoStoreError):
+            await self.cluster.ask(node, "propose", f"value {len(self.cluster.history)}", timeout_s=FOREVER_S)
+            return True
+        return False
+
+    async def finish(self):
+        await finish_everywhere(self.cluster, [])
+
+    def judge(self):
+        judge(self.cluster)
+
+
+def adversary_attacks(paxos, rng):
+    require_basics(paxos, rng)
+    attack(paxos, rng, Proposals, nodes=(3, 3, 3, 4, 5), budget=8_000)
+
+
+@check(points=2, title="Consensus holds under random faults", hint=RANDOM, directed=adversary_attacks)
 def consensus_holds_under_random_faults(paxos, rng):
     play(paxos, rng, rng.choice((3, 3, 4, 5)), partial(random_ballots, rng=rng), RANDOM)
     random_faults(paxos, rng)

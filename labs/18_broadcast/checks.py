@@ -14,7 +14,7 @@ from typing import NamedTuple
 import gostore as gs
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, check, last_fault, require
-from gostore.lab.adversary import Adversary, Allowed
+from gostore.lab.adversary import Adversary, Allowed, Target, attack
 
 NODES = ("n1", "n2", "n3")
 NETWORK = Allowed(twice=[0.0, 0.3], slow_s=[0.01, 0.1, 0.3], late_s=[0.0, 3.0])
@@ -175,13 +175,16 @@ class Run:
         """Run a schedule, heal the network, wait for the deliveries, and judge them."""
         try:
             await script(self, *args)
-            await self.cluster.faults.heal()
-            await self.cluster.sleep(self.delay_s + 1.0)
-            await self.wait(PATIENCE_S, step_s=1.0)
-            self.judge()
+            await self.conclude()
         finally:
             for _, _, task in self.requests:
                 task.cancel()
+
+    async def conclude(self):
+        await self.cluster.faults.heal()
+        await self.cluster.sleep(self.delay_s + 1.0)
+        await self.wait(PATIENCE_S, step_s=1.0)
+        self.judge()
 
     async def wait(self, seconds, step_s):
         for _ in range(round(seconds / step_s)):
@@ -371,6 +374,12 @@ async def any_payloads(run):
     await run.broadcast("n1", "x" * 10_000)
 
 
+async def many_large_payloads(run):
+    """Together, these payloads do not fit into one message."""
+    for number in range(110):
+        await run.broadcast(run.correct[number % 2], f"{number:<10000}", 0.01)
+
+
 async def equal_payloads(run):
     await run.cluster.faults.duplicate(0.5)
     for node in ("n2", "n2", "n3"):
@@ -462,6 +471,30 @@ def random_run(cls, rng, stage):
         STUCK if stage is STAGE_4 else "Follow this message in the diagram. Was it not relayed, or is it held back?"
     )
     play(cls, rng, stage, random_faults, rng, nodes=rng.randint(2, 6), missing=missing)
+
+
+def attack_stage(cls, rng, stage):
+    """Let the adversary hold back and duplicate the messages of a few broadcasts."""
+
+    class Broadcasts(Target):
+        faults = NETWORK
+
+        def __init__(self, cluster, rng):
+            super().__init__(cluster, rng)
+            self.run = Run(cluster, stage, missing=STUCK if stage is STAGE_4 else UNBLOCKED)
+
+        async def request(self, node):
+            if len(self.run.requests) < 8:
+                await self.run.broadcast(node, f"m{len(self.run.requests) + 1}", 0.02)
+            return True
+
+        async def finish(self):
+            await self.run.conclude()
+
+        def judge(self):
+            """The deliveries are judged only when all messages have arrived."""
+
+    attack(cls, rng, Broadcasts, nodes=(3, 3, 4), budget=1_000)
 
 
 def random_causal_run(cls, rng):
@@ -609,6 +642,9 @@ def causal_schedules(cls, rng):
     schedule(late_at, "n2", "n3", ["n1"], LONG_S, causal=IMPATIENT)
     schedule(gap, missing=GAP)
     schedule(lost_cause, nodes=4, missing=GAP, causal=IMPATIENT)
+    schedule(reversed_at, "n3", ["n1", "n1", "n2"], missing=UNBLOCKED)
+    schedule(many_large_payloads, nodes=2)
+    attack_stage(cls, rng, STAGE_3)
 
 
 @check(
@@ -660,6 +696,7 @@ def total_schedules(cls, rng):
     schedule(late_from, "n2", "n3", LONG_S, **impatient)
     schedule(late_at, "n2", "n3", ["n1"], LONG_S, **impatient)
     schedule(late_at, "n1", "n2", ["n2"] * 40, missing=MANY)
+    attack_stage(cls, rng, STAGE_4)
 
 
 @check(

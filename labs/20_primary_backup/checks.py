@@ -5,13 +5,14 @@ A scenario is a coroutine function of a ``Run``. It learns the roles of the serv
 
 import asyncio
 from contextlib import suppress
+from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple
 
 import gostore as gs
-from gostore.core.errors import GoStoreError
+from gostore.core.errors import GoStoreError, Timeout
 from gostore.lab import Wrong, asked, check, last_fault, require
-from gostore.lab.adversary import Adversary, Allowed
+from gostore.lab.adversary import Adversary, Allowed, Target, attack
 
 DEADLINE_S = 10.0
 SILENCE_S = 4.5  # the view service has noticed a failure by then
@@ -30,6 +31,7 @@ LOST = "The new primary lacks an operation. Did the state transfer and every lat
 VIEW_SAVED = "The view service must save the view and its acknowledgement before any node learns of them."
 SUCCESSION = "Only the backup has the state. If it cannot take over, the view service must wait."
 SPURIOUS = "Replace only a primary or backup that has been silent for well over a second, or has restarted."
+GRACE = "After its restart, the view service has not heard from any server yet. That is no failure: give them time."
 OLD_LIFE = "This heartbeat was sent before the server restarted. Ignore it if you know a later me.life."
 EARLY_ACK = "A view is acknowledged only when the backup has confirmed the state transfer of this very view."
 UNACKNOWLEDGED = "Until a view is acknowledged, the view service may only replace its failed backup."
@@ -417,6 +419,13 @@ def the_service_resumes(cls, rng):
         await run.restart(primary)
         await run.wait_for(lambda view: view[1:3] == (backup, primary), f"{primary} as the backup", NO_VIEW)
 
+    async def only_view_service_restarts(run):
+        view = await run.settled()
+        for _ in range(4):
+            await run.faults.power_cut("view")
+            await run.faults.restart("view")
+            await run.stays(view, 1.3, "when only the view service had restarted", GRACE)
+
     async def long_outage(run):
         """A reply is lost, many other operations follow, and then all links are cut for a minute."""
         await run.start()
@@ -436,6 +445,7 @@ def the_service_resumes(cls, rng):
     play(cls, rng, successive, clocks_differ=True)
     play(cls, rng, backup_fails_during_transfer, servers=4, clients=1)
     play(cls, rng, view_service_restarts, servers=2, clients=1)
+    play(cls, rng, only_view_service_restarts, clients=0)
     play(cls, rng, long_outage, servers=1)
 
 
@@ -714,8 +724,10 @@ def restarted_servers_are_not_promoted(cls, rng):
         await run.delay("view", primary, 1.0)
         await run.sleep(0.9)
         await run.restart(primary)
-        await run.read("client1", "old", RESTARTED, if_silent=RESTARTED)
+        begun = await run.begin("client1", *GET)
+        await asyncio.wait([begun[1]], timeout=3.0)
         await run.faults.heal()
+        await run.read("client1", "old", RESTARTED, begun=begun, if_silent=RESTARTED)
         await run.crash((await run.settled()).primary)
         await run.read("client1", "old", RESTARTED)
 
@@ -820,11 +832,33 @@ def no_stale_reads(cls, rng):
         await run.faults.heal(silent)
         await stale_read(run, 2.5, NOT_PRIMARY)
 
+    async def view_service_crashes_as_it_replies(run):
+        """It has heard from no server since its restart, and then only from the primary."""
+        primary, backup = await run.start()
+        await run.faults.partition("view", backup)
+        silent = await run.faults.partition("view", primary)
+        await run.faults.power_cut("view")
+        await run.faults.restart("view")
+        await run.sleep(SILENCE_S)
+        await run.faults.heal(silent)
+        with suppress(Timeout):
+            await run.cluster.events.wait_for("send", node="view", where=lambda event: event.data["to"] == primary)
+        await run.faults.power_cut("view")
+        await run.sleep(0.1)
+        await run.faults.heal()
+        await run.faults.partition([primary, "client1"])
+        await run.faults.restart("view")
+        for client, request in (("client1", ("put", "k", "new")), ("client2", GET)):
+            await asyncio.wait([(await run.begin(client, *request))[1]], timeout=DEADLINE_S)
+        run.linearizable(VIEW_SAVED)
+
     play(cls, rng, lambda run: partitioned(run, "primary"), servers=2)
     play(cls, rng, lambda run: partitioned(run, "backup"), servers=2)
     play(cls, rng, reaches_its_successor, servers=2, clients=3)
     play(cls, rng, late_confirmation, servers=2)
     play(cls, rng, knows_that_it_is_deposed)
+    for seed in range(rng.number, rng.number + 3):  # a save that a power cut interrupts may survive
+        play(cls, seed, view_service_crashes_as_it_replies, servers=2)
 
 
 @check(points=2, title="Operations involve only the client and two servers", hint=DELTA, once=True)
@@ -865,7 +899,52 @@ def only_two_servers_work(cls, rng):
 MESSAGE_FAULTS = Allowed(loss=[0.0, 0.1], twice=[0.0, 0.2], slow_s=[0.0, 0.05, 0.2], late_s=[0.0, 4.0])
 
 
-@check(points=2, title="Histories under random faults are linearizable", hint=WHICH_VIEW)
+class Operations(Target):
+    """The clients during the adversary's attacks. Each request is an append and a get, in either order."""
+
+    faults = replace(MESSAGE_FAULTS, off=1)
+    timeout_s, has_quorums, phases = SILENCE_S, False, 3
+
+    def __init__(self, cluster, rng):
+        super().__init__(cluster, rng)
+        self.run = Run(cluster)
+        self.entry_nodes, self.diskless = self.run.clients, [*self.run.servers, *self.run.clients]
+        self.waiting = 0
+
+    async def request(self, node):
+        if self.waiting >= 4:  # many concurrent appends have too many orders to check
+            return False
+        self.waiting += 1
+        try:
+            for request in self.rng.sample([GET, ("append", "k", f" {len(self.cluster.history)}")], 2):
+                await self.cluster.ask(node, *request, timeout_s=1000.0)
+        except GoStoreError:
+            return False
+        finally:
+            self.waiting -= 1
+        return True
+
+    async def finish(self):
+        """A crash of a server may have stopped the service. If not, a failover shows what the backup has."""
+        run = self.run
+        if any(len(self.cluster.events.of_kind("node_started", node=server)) > 1 for server in run.servers):
+            await asyncio.wait([(await run.begin("client1", *GET))[1]], timeout=SILENCE_S)
+            return
+        await run.ask("client1", *GET)
+        if (view := await run.view()).acknowledged and view.backup:
+            await run.faults.kill(view.primary)
+            await asyncio.wait([(await run.begin("client2", *GET))[1]], timeout=DEADLINE_S)
+
+    def judge(self):
+        if any(operation.known for operation in self.cluster.history if operation.kind != "view"):
+            self.run.linearizable()
+
+
+def adversary_attacks(cls, rng):
+    attack(cls, rng, Operations, nodes=(roles(2), roles(3), roles(3), roles(4)), budget=18_000)
+
+
+@check(points=2, title="Histories under random faults are linearizable", hint=WHICH_VIEW, directed=adversary_attacks)
 def histories_are_linearizable(cls, rng):
     """Three clients work while servers are cut off and nodes of all roles restart."""
     restarted = set()

@@ -35,6 +35,8 @@ def check_lab(name: str) -> None:
 class ProgramSubject(ProtocolSubject):
     """Presents an external program to the checks as a :class:`gostore.lab.class_under_test.ProtocolSubject`."""
 
+    attack_share = 0.05  # each restart of a node starts a process
+
     def __init__(self, program: Program) -> None:
         super().__init__(program.source)
         self._program = replace(program, values=True)

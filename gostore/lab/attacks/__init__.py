@@ -1,0 +1,11 @@
+"""The adversary of the protocol labs. It decides the fate of every message, and knows nothing about their types.
+
+An *episode* is one simulated run that follows a *plan*: a few *phases*, each with its own links, crashes and requests
+(:mod:`~gostore.lab.attacks.plan`). Within a phase, messages travel in rounds, so that a crash or the next phase can
+follow one particular step of the protocol (:mod:`~gostore.lab.attacks.episode`). A step is recognized only by the
+sender, receiver, label and size of its messages. Plans that have led to new steps are continued in later episodes, and
+a plan that fails is shrunk (:mod:`~gostore.lab.attacks.search`).
+
+The adversary never makes a timer expire early or late, and never changes a message. A lab's
+:class:`~gostore.lab.attacks.target.Target` may demand progress only after all faults have ended.
+"""

@@ -1,0 +1,173 @@
+"""The plans of the adversary: random sequences of phases, and the simpler variants of a plan."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from enum import Enum, auto
+from random import Random
+from typing import Any, Final
+
+from gostore.lab.attacks.target import Target
+
+
+class Shape(Enum):
+    """The links that work during a phase."""
+
+    ALL = auto()
+    ISOLATE = auto()
+    """One node, often the one that acted last, is cut off, perhaps together with another one."""
+    QUORUM = auto()
+    """One node, the actor, reaches a bare majority. The other nodes of its group reach nobody."""
+    DUEL = auto()
+    """Two actors reach majorities that share one node. Their first messages are held until both have sent some."""
+
+
+class Restart(Enum):
+    """The nodes that crash when a phase begins."""
+
+    NONE = auto()
+    LATEST = auto()
+    """The node that acted last."""
+    CUT_OFF = auto()
+    MEMBERS = auto()
+    """The nodes that an actor reaches. They stay down until it has sent a message, so its timer expires first."""
+    ALL = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Phase:
+    """One part of a plan. The defaults inject no fault. ``seed`` selects the nodes and the single messages."""
+
+    seed: int
+    shape: Shape = Shape.ALL
+    steps: int = 0
+    """The number of rounds with a new kind of message after which the phase is cut short, or 0 for no limit."""
+    requests: int = 1
+    """The number of successful requests that ends the phase."""
+    concurrency: int = 1
+    """The number of requests that a node gets at the same moment."""
+    stale_requests: int = 0
+    """The number of requests that the node which acted last gets before the phase, when no message arrives."""
+    backlog: int = 0
+    """The number of further requests that the connected nodes get at once. An isolated node gets more."""
+    duration: float = 0.0
+    """If it is not 0, the phase lasts for this fraction of a timeout, whatever becomes of its requests."""
+    is_patient: bool = True
+    """Whether the phase waits a whole timeout for something new to happen, instead of a part of it."""
+    restart: Restart = Restart.NONE
+    keeps_down: bool = False
+    """Whether the nodes that are cut off are down instead."""
+    crashes_members: bool = False
+    """Whether the node that both majorities share crashes at the instant of each new kind of response."""
+    crashes_unsaved: bool = False
+    """Whether a node crashes if it sends or replies while it is still saving."""
+    hold: float = 0.0
+    """The probability that a message on a working link is held back."""
+    release: float = 0.0
+    """The probability that a round also delivers messages that were held back earlier."""
+
+
+Plan = tuple[Phase, ...]
+
+_WITH_QUORUMS: Final = (Shape.ALL, *[Shape.ISOLATE] * 2, *[Shape.QUORUM] * 9, *[Shape.DUEL] * 2)
+_WITHOUT_QUORUMS: Final = (Shape.ALL, Shape.ISOLATE, Shape.ISOLATE)
+_BEFORE_ACTORS: Final = (Restart.NONE, Restart.LATEST, Restart.MEMBERS, Restart.ALL, Restart.ALL)
+_OTHERWISE: Final = (*[Restart.NONE] * 6, Restart.LATEST, Restart.CUT_OFF, Restart.ALL)
+
+
+def draw_phase(rng: Random, target: type[Target], *, is_first: bool) -> Phase:
+    """Return a random phase that stays within the target's fault model."""
+    shape = rng.choice(_WITH_QUORUMS if target.has_quorums else _WITHOUT_QUORUMS)
+    if is_first and target.has_quorums and rng.random() < 0.4:
+        shape = Shape.DUEL  # the nodes are still equal, so both actors can win
+    has_actors = shape in (Shape.QUORUM, Shape.DUEL)
+    phase = Phase(
+        rng.getrandbits(32),
+        shape,
+        steps=rng.randint(1, 7) if rng.random() < (0.5 if shape is Shape.QUORUM else 0.2) else 0,
+        requests=rng.choice((0, 1, 1, 1, 2) if shape is Shape.QUORUM else (1, 1, 2)),
+        concurrency=rng.choice((1, 1, 1, 2, 3)),
+        duration=0.0 if target.has_quorums else rng.choice((1.0, 1.0, 1.0, 0.2)) if shape is Shape.ISOLATE else 0.2,
+        is_patient=not has_actors or rng.random() < (0.7 if shape is Shape.QUORUM else 0.3),
+        stale_requests=rng.choice((0, 1, 2, 4)) if target.has_quorums else 0,
+        hold=rng.choice((0.0, 0.0, 0.0, 0.25)),
+        release=rng.choice((0.0, 0.0, 0.4)),
+    )
+    if not target.faults.off:
+        return phase
+    restarts = _BEFORE_ACTORS if has_actors else _OTHERWISE
+    return replace(
+        phase,
+        restart=rng.choice(restarts),
+        keeps_down=rng.random() < 0.2,
+        crashes_members=rng.random() < (0.7 if shape is Shape.DUEL else 0.25),
+        crashes_unsaved=rng.random() < (0.6 if target.has_quorums else 0.9),
+    )
+
+
+def draw_plan(rng: Random, target: type[Target], prefix: Plan = ()) -> Plan:
+    """Return ``prefix`` followed by random phases."""
+    count = rng.randint(1, (target.phases + 1) // 2) if prefix else rng.randint((target.phases + 1) // 2, target.phases)
+    return (*prefix, *(draw_phase(rng, target, is_first=not (prefix or index)) for index in range(count)))[
+        : 2 * target.phases
+    ]
+
+
+def draw_backlog_plan(rng: Random, target: type[Target]) -> Plan:
+    """Return a plan in which the node that replied last is cut off, and both sides then get many requests."""
+    backlog = rng.randint(target.backlog // 2, target.backlog)
+    return Phase(rng.getrandbits(32)), Phase(rng.getrandbits(32), Shape.ISOLATE, backlog=backlog)
+
+
+def simpler_phases(phase: Phase) -> Iterator[dict[str, Any]]:
+    """Yield changes to a phase, as values of its fields, each of which removes one kind of fault."""
+    harmless = Phase(phase.seed)
+    crashes = "crashes_unsaved", "crashes_members", "restart", "keeps_down"
+    for name in (*crashes, "concurrency", "stale_requests", "hold", "release"):
+        if getattr(phase, name) != getattr(harmless, name):
+            yield {name: getattr(harmless, name)}
+
+
+@dataclass(slots=True)
+class Topology:
+    """The part that each node plays in one phase."""
+
+    actors: Sequence[str] = ()
+    members: Sequence[str] = ()
+    """The other nodes of the actors' majorities. The first one belongs to all of them."""
+    cut_off: Sequence[str] = ()
+    blocked: set[tuple[str, str]] = field(default_factory=set)
+    """The links that carry no message, as pairs of a sender and a receiver."""
+
+
+def draw_topology(phase: Phase, rng: Random, target: Target, latest: str) -> Topology:
+    """Assign the nodes to the parts of a phase. ``latest`` is the node that acted last."""
+    nodes = list(target.cluster.nodes)
+    with_disk = [node for node in nodes if node not in target.diskless]
+    if phase.shape is Shape.ALL:
+        return Topology(members=[rng.choice(with_disk or nodes)])
+    if phase.shape is Shape.ISOLATE:
+        servers = [node for node in nodes if node not in target.entry_nodes] or nodes
+        first = (
+            latest if phase.backlog or (latest in servers and rng.random() < 0.4) else rng.choice(servers + with_disk)
+        )
+        others = [node for node in target.entry_nodes if node != first]
+        side = [first, rng.choice(others)] if len(nodes) > 3 and not phase.backlog and rng.random() < 0.5 else [first]
+        rest = [node for node in nodes if node not in side]
+        directions = [(side, rest), (rest, side)]
+        if not phase.backlog and rng.random() < 0.2:
+            directions.remove(rng.choice(directions))
+        blocked = {(one, other) for senders, receivers in directions for one in senders for other in receivers}
+        return Topology(members=[rng.choice(with_disk or rest)], cut_off=side, blocked=blocked)
+    group = list(rng.choice(target.quorum_groups))
+    rng.shuffle(group)
+    half = len(group) // 2
+    first, shared, *rest = group
+    majorities = {first: [shared, *rest[: half - 1]]}
+    if phase.shape is Shape.DUEL:
+        majorities[rest[-1]] = [shared, *rest[-half:-1]]
+    members = list(dict.fromkeys(node for majority in majorities.values() for node in majority))
+    links = {frozenset((actor, node)) for actor, majority in majorities.items() for node in majority}
+    blocked = {(one, other) for one in group for other in group if one != other and {one, other} not in links}
+    return Topology(list(majorities), members, [node for node in rest if node not in (*majorities, *members)], blocked)
