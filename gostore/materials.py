@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-from gostore.compat.lab_folders import released_lab_name
+from gostore.compat.lab_names import released_lab_name
 from gostore.core.errors import BadRequest, NotFound
 from gostore.system.files.replacement import replace_file
 from gostore.system.package_root import PACKAGE_ROOT

@@ -288,7 +288,7 @@ class _Progress:
 
 def _print_first_failure(failed: Any) -> None:
     """Print a submission's first failed check while the other checks are still running."""
-    say(f"{failed.title}: {failed.told[0]}\nThe other checks go on.")
+    say(f"{failed.title}: {failed.told[0]}\nRunning the remaining checks.")
 
 
 def _check_one(files: tuple[Path, ...], reference: bool, program: str | None) -> None:
@@ -354,7 +354,7 @@ def lab_prove(name: str, solutions: bool, mutants: bool, folder: str | None, see
     for line in (*inconclusive, *result.bounds, *proof.report(result), *starter):
         click.echo(line)
     caught = sum(mistake.caught for mistake in result.mistakes)
-    mistakes = "" if solutions else f"; {caught} of {len(result.mistakes)} mistakes caught as intended"
+    mistakes = "" if solutions else f"; {caught} of {len(result.mistakes)} planted bugs caught"
     full = f"{sum(result.solutions.values())} of {len(result.solutions)} solutions have full marks"
     partial = f"; inconclusive results: {len(inconclusive)}" if inconclusive else ""
     seeds_used = "1 seed" if result.seeds == 1 else f"{result.seeds} seeds"

@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Any, Final
 
+from gostore.compat.renames import renamed_members
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import BadRequest, GoStoreError, Timeout
 from gostore.faults.nemesis import STOPPING, Arguments, Injection, Nemesis, Step
@@ -227,30 +228,34 @@ def _ring(nodes: list[str]) -> list[tuple[list[str], ...]]:
     return cuts
 
 
+@renamed_members(
+    twice="duplicate", slow_s="delay_s", late_s="outlier_delay_s", off="max_down", cut_off="max_partitioned"
+)
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Allowed:
+class FaultModel:
     """The fault model of a lab exercise: the faults that its text allows. A run picks one value from each sequence.
 
-    ``loss`` and ``twice`` are the probabilities that a message is lost or duplicated. ``slow_s`` is the maximum delay
-    of every message. ``late_s`` is the maximum delay of a few messages, which others overtake. ``off`` limits the nodes
-    that are without power at a time, and ``cut_off`` the nodes on the smaller side of a partition.
+    ``loss`` and ``duplicate`` are the probabilities that a message is lost or duplicated. ``delay_s`` is the maximum
+    delay of every message, and ``outlier_delay_s`` that of a few messages, which others overtake. ``max_down`` limits
+    the nodes that are without power at a time, and ``max_partitioned`` the nodes on the smaller side of a partition.
     """
 
     loss: Sequence[float] = (0.0,)
-    twice: Sequence[float] = (0.0,)
-    slow_s: Sequence[float] = (0.0,)
-    late_s: Sequence[float] = (0.0,)
-    off: int = 0
-    cut_off: int = 0
+    duplicate: Sequence[float] = (0.0,)
+    delay_s: Sequence[float] = (0.0,)
+    outlier_delay_s: Sequence[float] = (0.0,)
+    max_down: int = 0
+    max_partitioned: int = 0
 
 
+@renamed_members(begin="start", strike="inject_fault", end="heal")
 class StepwiseFaults(ABC):
     """Injects the faults of a fault model when its caller asks for the next one.
 
-    Call :meth:`begin` once, :meth:`strike` repeatedly, and :meth:`end` once.
+    Call :meth:`start` once, :meth:`inject_fault` repeatedly, and :meth:`heal` once.
     """
 
-    def __init__(self, cluster: Any, rng: Random, allowed: Allowed) -> None:
+    def __init__(self, cluster: Any, rng: Random, allowed: FaultModel) -> None:
         self.cluster = cluster
         self.nodes = list(cluster.nodes)
         self.dead: list[str] = []
@@ -260,35 +265,35 @@ class StepwiseFaults(ABC):
         self._allowed = allowed
         self._partitions: list[Injection] = []
 
-    async def begin(self) -> None:
+    async def start(self) -> None:
         """Inject the randomly chosen message loss, duplication, delays and slow disks that last for the whole run."""
         allowed, inject, choose = self._allowed, self._nemesis.inject, self._rng.choice
-        loss, duplication, slow_s = choose(allowed.loss), choose(allowed.twice), choose(allowed.slow_s)
-        self._set_late(choose(allowed.late_s))
+        loss, duplication, slow_s = choose(allowed.loss), choose(allowed.duplicate), choose(allowed.delay_s)
+        self._set_late(choose(allowed.outlier_delay_s))
         if loss:
             await inject("loss", probability=loss)
         if duplication:
             await inject("duplicate", probability=duplication)
         if slow_s:
             await inject("delay", delay_s=0.0, jitter_s=slow_s)
-        if allowed.off:
+        if allowed.max_down:
             for node in self.nodes:
                 if sync_s := choose(DISKS_S):
                     await inject("slow_disk", node=node, sync_s=sync_s)
 
-    async def strike(self) -> None:
+    async def inject_fault(self) -> None:
         """At random, if the fault model allows it, cut or restore one node's power and create or heal one partition."""
         rng, allowed = self._rng, self._allowed
-        if allowed.off:
-            if rng.random() < 0.4 and len(self.dead) < allowed.off:
+        if allowed.max_down:
+            if rng.random() < 0.4 and len(self.dead) < allowed.max_down:
                 await self.power_cut(rng.choice([node for node in self.nodes if node not in self.dead]))
             elif self.dead and rng.random() < 0.6:
                 await self.restart()
-        if allowed.cut_off:
+        if allowed.max_partitioned:
             if self._partitions and rng.random() < 0.5:
                 await self._nemesis.undo(self._partitions.pop(0))
             elif rng.random() < 0.4:
-                side = rng.sample(self.nodes, rng.randrange(1, allowed.cut_off + 1))
+                side = rng.sample(self.nodes, rng.randrange(1, allowed.max_partitioned + 1))
                 others = [node for node in self.nodes if node not in side]
                 self._partitions.append(await self._nemesis.inject("partition", side, others))
 
@@ -305,7 +310,7 @@ class StepwiseFaults(ABC):
         """Restart the node that has been without power the longest."""
         await self.cluster.faults.restart(self.dead.pop(0))
 
-    async def end(self) -> None:
+    async def heal(self) -> None:
         """Heal the network and the disks, and restart all nodes that are without power."""
         self._set_late(0.0)
         self._partitions.clear()
@@ -317,4 +322,4 @@ class StepwiseFaults(ABC):
 
     @abstractmethod
     def _set_late(self, late_s: float) -> None:
-        """Delay a few messages by up to ``late_s`` seconds from now on. :class:`Faults` has no such fault."""
+        """Delay a few messages by up to ``outlier_delay_s`` seconds from now on. :class:`Faults` has no such fault."""

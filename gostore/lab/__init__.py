@@ -1,6 +1,6 @@
 """Programming labs and their autograder.
 
-``gs.lab("07")`` opens a lab. Each of its checks is then a function: ``gs.lab("07").never_two_inside(Turn)``.
+``gs.lab("07")`` opens a lab. Each check is then a function: ``gs.lab("07").mutual_exclusion_holds(Turn)``.
 
 A lab is a folder ``labs/NN_name`` with these files:
 

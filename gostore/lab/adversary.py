@@ -1,9 +1,9 @@
-"""The adversary of the labs: seeded random faults within a lab's fault model, and scripted attacks on elections.
+"""The faults with which labs test a protocol, within the fault model that a lab declares (:class:`FaultModel`).
 
-A lab's random checks declare the fault model (:class:`Allowed`) and decide when faults occur. Every lab is then tested
-against the faults on which protocols often fail: a message that is seconds late, so that it arrives in another term or
-after its request has ended; a power cut while ``me.save`` is in progress; a node that is down while the others
-continue; and clocks that differ by a minute.
+* :func:`attack` searches for a failure by steering every message and crash; see :mod:`gostore.lab.attacks`.
+* :class:`Adversary` injects random faults into a scenario that the check drives: loss, messages that are seconds late,
+  partitions, and power cuts while ``me.save`` is in progress.
+* Two scripted elections give better hints for two common bugs.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from random import Random
 from typing import Any, Final
 
 from gostore.core.errors import Timeout
-from gostore.faults.generators import Allowed, StepwiseFaults
+from gostore.faults.generators import FaultModel, StepwiseFaults
 from gostore.lab.attacks.search import attack
 from gostore.lab.attacks.target import Target
 from gostore.lab.sandbox.client import RemoteProgram, SandboxProcess
@@ -27,13 +27,13 @@ __all__ = [
     "CLOCKS_S",
     "LATE",
     "Adversary",
-    "Allowed",
-    "LateLink",
-    "OtherClocks",
+    "DelayedLink",
+    "FaultModel",
+    "SkewedClocks",
     "Target",
     "attack",
+    "competing_candidates",
     "crash_after_vote",
-    "two_stand",
 ]
 
 CLOCKS_S: Final = 60.0
@@ -44,7 +44,7 @@ LATE: Final = 0.05
 
 
 @dataclass(slots=True)
-class LateLink(Link):
+class DelayedLink(Link):
     """A simulated link on which a few messages are late by up to ``late_s`` seconds."""
 
     late_s: float = 0.0
@@ -57,7 +57,7 @@ class LateLink(Link):
 class Adversary(StepwiseFaults):
     """Injects the faults that a lab's fault model allows into one simulated cluster, including very late messages.
 
-    Call :meth:`begin` once, :meth:`strike` repeatedly, and :meth:`end` once.
+    Call :meth:`start` once, :meth:`inject_fault` repeatedly, and :meth:`heal` once.
     """
 
     def _set_late(self, late_s: float) -> None:
@@ -66,10 +66,10 @@ class Adversary(StepwiseFaults):
         prompt = Link(**settings)
         for node in self.nodes:  # Client requests are never late.
             links.put(client, node, prompt)
-        links.default = LateLink(**settings, late_s=late_s)
+        links.default = DelayedLink(**settings, late_s=late_s)
 
 
-class OtherClocks(RemoteProgram):
+class SkewedClocks(RemoteProgram):
     """Runs a submission on nodes whose clocks are skewed by up to a minute from their first start."""
 
     def __init__(self, student: SandboxProcess, rng: Random) -> None:
@@ -83,7 +83,7 @@ class OtherClocks(RemoteProgram):
         return super().core(name, peers, clock=lambda: wall_s() + ahead_s, **more)
 
 
-async def two_stand(cluster: Any) -> None:
+async def competing_candidates(cluster: Any) -> None:
     """Restart a cluster of five nodes so that the first two become candidates at about the same time.
 
     The second candidate reaches two voters. The first reaches three, but the replies of two of them are delayed.

@@ -18,6 +18,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from gostore.check.history import Operation
+from gostore.compat.renames import renamed_keywords, renamed_members
 from gostore.core.events import Event
 from gostore.core.verdict import VIOLATED
 from gostore.protocol.values import pack
@@ -131,13 +132,14 @@ def last_fault(cluster: Any, word: str, node: str | None = None) -> Event:
     return latest
 
 
+@renamed_members(given="starter_passes")
 @dataclass(frozen=True, slots=True)
 class Check:
     """One graded check of a lab: a test function with its points and its hint.
 
     ``once`` marks a directed (scripted) test, which is the same for all seeds and so runs only once. ``hidden`` means
-    that students do not get its source. ``given`` means that the starter code passes it too, so it earns no points on
-    its own. ``directed`` is a scripted test or a model-checking run that precedes the random runs, once, and reliably
+    that students do not get its source. ``starter_passes`` means that it earns no points on its own.
+    ``directed`` is a scripted test or a model-checking run that precedes the random runs, once, and reliably
     finds bugs that they would hit only by chance. ``title`` is shown in grade tables and reports; it defaults to
     ``name`` with spaces. ``stage`` names the part of the lab to which the check belongs, if the lab has stages.
     """
@@ -148,21 +150,32 @@ class Check:
     function: CheckFunction
     once: bool = False
     hidden: bool = False
-    given: bool = False
+    starter_passes: bool = False
     directed: CheckFunction | None = None
     title: str = ""
     stage: str = ""
+    alias: str = ""
+    """The name that users type and see, if it differs from ``name``, under which grades are stored."""
+
+    @property
+    def shown_name(self) -> str:
+        return self.alias or self.name
+
+    def is_named(self, name: str) -> bool:
+        """Return whether ``name`` is the check's name or its alias."""
+        return name in (self.name, self.shown_name)
 
 
+@renamed_keywords(given="starter_passes")
 def check(
-    *, points: int, hint: str, title: str = "", once: bool = False, given: bool = False,
+    *, points: int, hint: str, title: str = "", once: bool = False, starter_passes: bool = False,
     directed: CheckFunction | None = None, stage: str = "",
 ) -> Callable[[CheckFunction], CheckFunction]:  # fmt: skip
     """Decorate a function of a lab's ``checks.py`` as a graded check worth ``points``. ``hint`` is shown when it fails.
 
     ``title`` names the check in grade tables and reports, by default with the words of the function's name.
-    ``once`` marks a scripted test, which runs once instead of with every seed. ``given`` marks a check that the starter
-    code passes too, so it earns no points on its own. ``directed`` is a scripted test or a model-checking run that
+    ``once`` marks a scripted test, which runs once instead of with every seed. ``starter_passes`` marks a check that
+    the starter code passes, so it earns no points alone. ``directed`` is a scripted test or a search that
     precedes the check's random runs. ``stage`` names a part of the lab; a grade then says which stage is next.
 
     Raises ``TypeError`` for a coroutine function, a generator function, or a function that does not take two arguments.
@@ -176,7 +189,10 @@ def check(
             )
         if len(inspect.signature(function).parameters) != 2:
             raise TypeError(f"{name}: a check gets the student's class and random numbers: def {name}(cls, rng)")
-        declared = Check(name, points, hint, function, once, given=given, directed=directed, title=title, stage=stage)
+        declared = Check(
+            name, points, hint, function, once, starter_passes=starter_passes, directed=directed,
+            title=title, stage=stage,
+        )  # fmt: skip
         function.gostore_check = declared  # type: ignore[attr-defined]
         return function
 

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from gostore.check.history import Outcome
 from gostore.check.specification import Specification
-from gostore.compat.renames import renamed_keywords
+from gostore.compat.renames import renamed_keywords, renamed_members
 from gostore.core.errors import GoStoreError
 from gostore.core.plural import plural
 from gostore.core.policy_slots import PolicySource
@@ -179,6 +179,7 @@ class Subject:
         self._students.clear()
 
 
+@renamed_members(elsewhere="in_process_with_other_hashes", beside="in_second_process")
 class ClassSubject(Subject):
     """A submitted class that is not a protocol.
 
@@ -188,11 +189,11 @@ class ClassSubject(Subject):
     def __call__(self, *args: Any, **options: Any) -> RemoteObject:
         return self.student().new(*args, **options)
 
-    def elsewhere(self, *args: Any, **options: Any) -> RemoteObject:
+    def in_process_with_other_hashes(self, *args: Any, **options: Any) -> RemoteObject:
         """Instantiate the student's class in a second process with other string hashes, as if on another machine."""
         return self.student(1).new(*args, **options)
 
-    def beside(self, *args: Any, **options: Any) -> RemoteObject:
+    def in_second_process(self, *args: Any, **options: Any) -> RemoteObject:
         """Instantiate the student's class in a second process with the same string hashes.
 
         This serves checks that are not about hashes.
@@ -252,6 +253,7 @@ class _SharedRun(NamedTuple):
     withheld: Inconclusive | None
 
 
+@renamed_members(in_both_worlds="run_simulated_and_real")
 class ProtocolSubject(Subject):
     """A submitted protocol class, which checks can simulate, model-check or run on real nodes."""
 
@@ -280,11 +282,11 @@ class ProtocolSubject(Subject):
         ``nodes`` is their number, their names, or a mapping of roles with None for the student's class.
         ``clocks_differ`` skews the nodes' clocks by up to a minute.
         """
-        from gostore.lab.adversary import OtherClocks
+        from gostore.lab.adversary import SkewedClocks
         from gostore.sim import simulate
 
         seed = draws if isinstance(draws, int) else draws.number
-        program = OtherClocks(self.student(self.hash_seed), Random(seed)) if clocks_differ else self.program()
+        program = SkewedClocks(self.student(self.hash_seed), Random(seed)) if clocks_differ else self.program()
         if isinstance(nodes, Mapping):
             scenario: dict[str, Any] = {"nodes": with_protocol(roles_in(nodes), program)}
         else:
@@ -395,7 +397,8 @@ class ProtocolSubject(Subject):
                 where = line_below(self.source.place_like(first.line, first.text), first.text)
                 hint = (
                     "Your class raised an error. The line is shown; print() in it appears in the diagram. If the line "
-                    "usually works, look for a late or duplicated message, or a timer that was not cancelled."
+                    "usually works, look for a late or duplicated message, or a timer that was not cancelled. A wrong "
+                    "value may also come from another node, whose attribute has changed across an await."
                 )
                 if remote.FLOOD in first.error:
                     hint = "Follow one message in the diagram. Does it ever stop?"
@@ -424,7 +427,7 @@ class ProtocolSubject(Subject):
             )
         return None
 
-    def in_both_worlds(self, nodes: int | Mapping[str, Any], script: Callable[[Any], Any]) -> None:
+    def run_simulated_and_real(self, nodes: int | Mapping[str, Any], script: Callable[[Any], Any]) -> None:
         """Run the coroutine function ``script(cluster)`` on simulated nodes, and then on as many real processes.
 
         The simulation exposes bugs in the class deterministically. The real nodes must then pass the same script,

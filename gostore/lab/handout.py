@@ -148,7 +148,9 @@ def check_starter_notebook(lab: Lab) -> list[str]:
     if "defines no class" in result.reason:
         return [f"{file.name}: {result.reason}"]
     passed = [check.name for check in result.checks if check.points]
-    return [f"{file.name}: its class passes {name} unchanged: mark this check with given=True" for name in passed]
+    return [
+        f"{file.name}: its class passes {name} unchanged: mark this check with starter_passes=True" for name in passed
+    ]
 
 
 _CLASS = {

@@ -3,7 +3,7 @@
 ``wrong.py`` lists the bugs::
 
     MISTAKES = [
-        Mistake("always says yes", "never_two_inside", "Defer requests while inside.", ("if busy:", "if False:")),
+        Mistake("always says yes", "mutual_exclusion_holds", "Defer the request.", ("if busy:", "if False:")),
     ]
 """
 

@@ -27,13 +27,13 @@ import sys
 import tomllib
 import unicodedata
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final
 
 from gostore.check.specification import Specification
-from gostore.compat.lab_folders import current_lab_name, released_lab_name
+from gostore.compat.lab_names import check_names, current_lab_name, released_lab_name
 from gostore.core.errors import BadRequest, NotFound
 from gostore.lab.checks import Check, checks_of, place_in
 from gostore.materials import folder
@@ -109,6 +109,14 @@ class Lab:
     def reference(self) -> Path:
         """The path of the reference solution."""
         return self.of_teacher("reference.py")
+
+    def check(self, name: str) -> Check:
+        """Return the check with this name or alias. Raises ``NotFound``."""
+        for check in self.checks:
+            if check.is_named(name):
+                return check
+        names = ", ".join(check.shown_name for check in self.checks)
+        raise NotFound(f"lab {self.name} has no check {name!r}; its checks are {names}")
 
     def of_teacher(self, name: str) -> Path:
         """Return the path of a teacher-only file. If the lab's folder lacks it, use the copy installed with GoStore."""
@@ -226,7 +234,7 @@ def load_lab(folder: Path, name: str) -> Lab:
     lab = folder / matches[0]
     about = _about(lab / "lab.toml")
     module = load_module(lab, "checks")
-    checks = tuple(checks_of(module))
+    checks = tuple(_with_both_names(lab.name, check) for check in checks_of(module))
     if (lab / "hidden.py").is_file():
         checks += tuple(checks_of(load_module(lab, "hidden"), hidden=True))
     if not any(check.points > 0 for check in checks):
@@ -235,6 +243,12 @@ def load_lab(folder: Path, name: str) -> Lab:
     general_check = getattr(module, "GENERAL_CHECK", None)
     names, requires, public = (tuple(about[key]) for key in ("names", "requires", "public"))
     return Lab(lab, *settings, *_declared_specification(module), names, general_check, about["hours"], requires, public)
+
+
+def _with_both_names(lab: str, check: Check) -> Check:
+    """Let a built-in check that was renamed keep its released name in grades, and show its present one."""
+    released, present = check_names(lab, check.name)
+    return check if released == present else replace(check, name=released, alias=present)
 
 
 def _declared_specification(checks: ModuleType) -> tuple[Specification | None, str]:

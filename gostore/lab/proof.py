@@ -132,8 +132,9 @@ def _try(
     lab: Lab, mistake: Mistake, reference: Submission, seed: int, say: Callable[[str], None]
 ) -> tuple[MistakeResult, CheckResult]:
     """Grade one planted bug, and return the outcome together with the result of the check that should catch it."""
-    checks = {check.name: check for check in lab.checks}
-    if mistake.check not in checks:
+    intended = next((check for check in lab.checks if check.is_named(mistake.check)), None)
+    if intended is None:
+        checks = [check.shown_name for check in lab.checks]
         raise BadRequest(
             f"mistake {mistake.name!r}: the lab has no check {mistake.check!r}; it has {', '.join(checks)}"
         )
@@ -142,7 +143,7 @@ def _try(
     suggestion = ""
     if searches_of(named) and named.outcome != VIOLATED and not (named.message and named.hint == mistake.hint):
         say(f"trying wider search bounds for: {mistake.name}")
-        suggestion = find_wider_bounds(lab, checks[mistake.check], source, reference, seed)
+        suggestion = find_wider_bounds(lab, intended, source, reference, seed)
     failed = [named] if named.message else grade(lab, source, seed=seed, trusted=True).checks
     by = next((check for check in failed if check.message), None)
     if by is None:

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Any, Final
 
-from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome, Verdict, outcome_of
+from gostore.core.errors import BadRequest
+from gostore.core.plural import plural
+from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome, Verdict, outcome_of, verdict_line
 
 NOT_RUN: Final = "No check has run yet. Fix this first."
 """The hint that every check shows when a submission cannot be graded at all."""
 
-ON_A_COMPUTER: Final = "on a computer: this check runs in real processes, which a browser tab does not have"
+ON_A_COMPUTER: Final = "Skipped: this check needs real processes, and so a local installation."
 """The message of a check that cannot run in the browser. It does not indicate a bug in the class."""
 
 POINTS_KEPT: Final = "No violation was found in the part that was checked, so you get the points."
@@ -43,6 +46,8 @@ class CheckResult(Verdict):
     checked: CheckCoverage = field(default_factory=CheckCoverage, hash=False)
     title: str = field(default="", compare=False)
     """The check's name for readers. It defaults to ``name`` with spaces."""
+    draw: Callable[..., Any] | None = field(default=None, compare=False, repr=False)
+    """Runs the check again and draws that run. Only results that ``gs.lab(...)`` returns have it."""
 
     def __post_init__(self) -> None:
         if not self.title:
@@ -52,6 +57,26 @@ class CheckResult(Verdict):
     def outcome(self) -> CheckOutcome:
         """One of "holds", "violated" and "inconclusive"."""
         return outcome_of(self.message and not self.reason, self.reason)
+
+    @property
+    def violation(self) -> str:
+        """What has violated the check's property, or an empty string."""
+        return "" if self.reason else self.message
+
+    @property
+    def summary(self) -> str:
+        """The verdict in one line."""
+        points = f"({self.points} of {plural(self.points_max, 'point')})"
+        return verdict_line(self.outcome, [f'"{self.title}"'], self.violation or self.reason or points)
+
+    def __str__(self) -> str:
+        return "\n".join([self.summary, *self.told[1:]])
+
+    def space_time(self, **options: Any) -> Any:
+        """Return the space-time diagram of the check's run. Raises :class:`BadRequest` if there is none to draw."""
+        if self.draw is None:
+            raise BadRequest(f'this result keeps no run; use gs.lab(LAB).show(CLASS, "{self.name}", seed={self.seed})')
+        return self.draw(**options)
 
     @property
     def missing(self) -> bool:

@@ -47,7 +47,7 @@ def enough(placement, sample, count, expected, hint):
             raise Wrong(f"owners({key!r}) = {owners!r}: expected {expected}", hint=hint)
 
 
-@beside("owners_are_distinct_known_and_enough")
+@beside("preference_lists_are_well_formed")
 def other_lists(ring, rng):
     """Directed: other numbers of replicas and tokens, a very small weight, and unusual names and keys."""
     sample = keys(rng, 200)
@@ -73,8 +73,8 @@ def other_lists(ring, rng):
     enough(ring(dict.fromkeys(HOSTS, 1.0), 3, 32), [*odd_keys, *sample[:50]], 3, f"3 of {HOSTS}", hint)
 
 
-@check(points=1, title="Preference lists are well formed", hint=LISTS, given=True, directed=other_lists)
-def owners_are_distinct_known_and_enough(ring, rng):
+@check(points=1, title="Preference lists are well formed", hint=LISTS, starter_passes=True, directed=other_lists)
+def preference_lists_are_well_formed(ring, rng):
     for count in (5, 9, 3, 2, 1, 0):
         placement = ring(names(count), 3, 32)
         sample = keys(rng, 200)
@@ -122,14 +122,14 @@ def other_orders(ring, rng):
     points=1,
     title="Every node computes the same lists",
     hint="Python's hash() of strings and bytes differs between processes. Use hashlib.",
-    given=True,
+    starter_passes=True,
     directed=other_orders,
 )
 def every_node_computes_the_same(ring, rng):
     nodes = names(7)
     sample = keys(rng, 200)
     here = ring(nodes, 3, 32).owners.each(sample)
-    elsewhere = ring.elsewhere(nodes, 3, 32).owners.each(sample)
+    elsewhere = ring.in_process_with_other_hashes(nodes, 3, 32).owners.each(sample)
     shuffled = list(nodes)
     while shuffled == list(nodes):
         rng.shuffle(shuffled)
@@ -143,7 +143,7 @@ def every_node_computes_the_same(ring, rng):
             )
 
 
-@beside("a_join_moves_one_part_in_n")
+@beside("join_moves_keys_only_to_new_node")
 def growing_cluster(ring, rng):
     """Directed: a cluster with two replicas grows from one node to six, whose names come in no order."""
     sample, nodes, before = keys(rng, 300), {}, []
@@ -166,7 +166,7 @@ def growing_cluster(ring, rng):
     hint="Only keys that the new node takes over may move. Does a position depend on the number of nodes?",
     directed=growing_cluster,
 )
-def a_join_moves_one_part_in_n(ring, rng):
+def join_moves_keys_only_to_new_node(ring, rng):
     """Metric: the fraction of the keys that moves when a tenth node joins, 0.1 in theory."""
     sample = keys(rng, 2000)
     before = lists(ring(names(9), 3, 64), sample)
@@ -292,7 +292,7 @@ def shrinking_cluster(ring, rng):
     points=2,
     title="The second owner takes over",
     hint="The second owner already has a replica, so it must become the first. Do you keep the ring's order?",
-    given=True,
+    starter_passes=True,
     directed=shrinking_cluster,
 )
 def the_next_owner_takes_over(ring, rng):
@@ -321,7 +321,7 @@ class MyRing:
     title="A real cluster runs on the ring",
     hint="Run gs.launch(4, placement=MyRing) in the notebook and read the error it shows.",
     once=True,
-    given=True,
+    starter_passes=True,
 )
 def a_real_cluster_runs_on_it(ring, rng):
     import gostore as gs

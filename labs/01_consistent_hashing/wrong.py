@@ -21,7 +21,7 @@ class MyRing:
 
 MISTAKES = [
     Mistake(
-        "hash % n", "a_join_moves_one_part_in_n",
+        "hash % n", "join_moves_keys_only_to_new_node",
         "Only keys that the new node takes over may move. Does a position depend on the number of nodes?",
         source=MODULO,
     ),
@@ -36,7 +36,7 @@ MISTAKES = [
         ("round(weight * tokens_per_node)", "tokens_per_node"),
     ),
     Mistake(
-        "copies chosen by a second hash", "a_join_moves_one_part_in_n",
+        "copies chosen by a second hash", "join_moves_keys_only_to_new_node",
         "A replica moved between two old nodes. Choose all owners by one walk along the ring.",
         ("name = self.points[(start + step) % len(self.points)][1]",
          "name = self.points[start % len(self.points)][1] if step == 0 else "
@@ -48,17 +48,17 @@ MISTAKES = [
         ('(token(f"{name}/{number}".encode()), name)', '(token(f"{list(nodes).index(name)}/{number}".encode()), name)'),
     ),
     Mistake(
-        "a node twice in a list", "owners_are_distinct_known_and_enough",
+        "a node twice in a list", "preference_lists_are_well_formed",
         "Two replicas on one node fail together. Skip nodes that are already in the list.",
         (FOUND, "            if True:"),
     ),
     Mistake(
-        "does not go round the circle", "owners_are_distinct_known_and_enough",
+        "does not go round the circle", "preference_lists_are_well_formed",
         "Does your walk wrap around from the last token of the ring to the first?",
         ("for step in range(len(self.points)):", "for step in range(len(self.points) - start):"),
     ),
     Mistake(
-        "wants more nodes than there are", "owners_are_distinct_known_and_enough",
+        "wants more nodes than there are", "preference_lists_are_well_formed",
         "The cluster has fewer nodes than replicas, so every node is an owner.",
         ("self.replicas = min(replicas, len(nodes))", "self.replicas = replicas; self.count = len(nodes)"),
         ("        return tuple(found)", "        return tuple(found) if self.count >= self.replicas else ()"),
@@ -98,23 +98,23 @@ MISTAKES = [
         origin="DeCandia and others: Dynamo (SOSP 2007), section 4.2: points by capacity",
     ),
     Mistake(
-        "a weight is a share of all weights", "a_join_moves_one_part_in_n",
+        "a weight is a share of all weights", "join_moves_keys_only_to_new_node",
         "The tokens of a node must not depend on the weights of other nodes.",
         ("round(weight * tokens_per_node)", "round(weight * len(nodes) / sum(nodes.values()) * tokens_per_node)"),
         origin="libketama, which divides 160 points a server by the total weight",
     ),
     Mistake(
-        "a ring without nodes fails", "owners_are_distinct_known_and_enough",
+        "a ring without nodes fails", "preference_lists_are_well_formed",
         "Your class raised an error, or returned a value that cannot be used. Fix this first.",
         ("for step in range(len(self.points)):", "for step in range(max(1, len(self.points))):"),
     ),
     Mistake(
-        "three copies at most", "owners_are_distinct_known_and_enough",
+        "three copies at most", "preference_lists_are_well_formed",
         "The length of a preference list depends on `replicas`. Is a number fixed in your code?",
         ("min(replicas, len(nodes))", "min(replicas, len(nodes), 3)"),
     ),
     Mistake(
-        "a node with a small disk has no point", "owners_are_distinct_known_and_enough",
+        "a node with a small disk has no point", "preference_lists_are_well_formed",
         "One node has a very small weight. Does it still get a token on the ring?",
         ("max(1, round(weight * tokens_per_node))", "round(weight * tokens_per_node)"),
     ),
@@ -134,12 +134,12 @@ MISTAKES = [
         ("(token(key), \"\")", "(token(key.decode().lower().encode()), \"\")"),
     ),
     Mistake(
-        "parses a number out of the name", "owners_are_distinct_known_and_enough",
+        "parses a number out of the name", "preference_lists_are_well_formed",
         "Your class raised an error, or returned a value that cannot be used. Fix this first.",
         ('f"{name}/{number}"', 'f"{int(name[1:])}/{number}"'),
     ),
     Mistake(
-        "an empty key has no owners", "owners_are_distinct_known_and_enough",
+        "an empty key has no owners", "preference_lists_are_well_formed",
         "owners() returns a tuple of names: as many as there are replicas, or nodes if those are fewer.",
         ("        found = []\n", "        found = []\n        if not key:\n            return ()\n"),
     ),
@@ -156,7 +156,7 @@ MISTAKES = [
         ("return tuple(found)", "return self.cache.setdefault(token(key) % 4096, tuple(found))"),
     ),
     Mistake(
-        "small clusters get more tokens", "a_join_moves_one_part_in_n",
+        "small clusters get more tokens", "join_moves_keys_only_to_new_node",
         "The tokens of a node must depend only on its own name and weight.",
         ("round(weight * tokens_per_node)", "round(weight * tokens_per_node * (4 if len(nodes) < 5 else 1))"),
     ),

@@ -8,7 +8,7 @@ from gostore.check import Outcome
 from gostore.check.deliveries import Delivered
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_message, request_events, simplest
-from gostore.lab.adversary import Adversary, Allowed
+from gostore.lab.adversary import Adversary, FaultModel
 from gostore.protocol.values import pack
 from gostore.sim.links import Link
 from gostore.sim.net import NetConfig
@@ -22,7 +22,9 @@ FORGOTTEN = "The sender stopped retransmitting this text. Did it take the acknow
 UNANSWERED = "Call request.reply() as soon as you have stored the text, without waiting for the receiver."
 QUIET_S = 20.0
 LONG_S = 60.0
-TROUBLE = Allowed(loss=[0.0, 0.1, 0.3], twice=[0.0, 0.3], slow_s=[0.0, 0.02, 0.3], late_s=[0.0, 3.0], cut_off=2)
+TROUBLE = FaultModel(
+    loss=[0.0, 0.1, 0.3], duplicate=[0.0, 0.3], delay_s=[0.0, 0.02, 0.3], outlier_delay_s=[0.0, 3.0], max_partitioned=2
+)
 STEADY = NetConfig(link=Link(sigma=0.0))  # requests that are sent together arrive at the same instant, in order
 ODD = ["", " a, b: 1; [2] ", "two\nlines", "Two\nlines", "7", "ack", "ACK", "None", "\u00e9|\u2713\0", "long " * 600]
 
@@ -380,7 +382,7 @@ def no_text_comes_twice(post, rng):
     hint="The network reorders messages. Hold a text back until all earlier ones are delivered.",
     once=True,
 )
-def the_order_is_that_of_sending(post, rng):
+def texts_are_in_fifo_order(post, rng):
     """Directed: messages overtake each other, at last by seconds."""
     basics(post, rng)
 
@@ -406,11 +408,11 @@ def the_order_is_that_of_sending(post, rng):
     title="Model checking finds no violation",
     hint="Open the diagram, and follow this text from its sender to its receiver.",
     once=True,
-    given=True,
+    starter_passes=True,
 )
-def no_order_breaks_it(post, rng):
+def model_checking_finds_no_violation(post, rng):
     """Model-check all interleavings of the messages of two senders, with two timeouts."""
-    post.explore(SPECIFICATION, timers=2, worlds_max=40_000, answers=False)
+    post.explore(SPECIFICATION, timers=2, max_states=40_000, answers=False)
 
 
 @check(
@@ -423,14 +425,14 @@ def exactly_once_in_order(post, rng):
 
     async def all_of_it(cluster, letters):
         adversary = Adversary(cluster, rng, TROUBLE)
-        await adversary.begin()
+        await adversary.start()
         for number in range(30):
             source, target = rng.sample(list(cluster.nodes), 2)
             await letters.send(source, target, f"{source} to {target}: {rng.choice(['again', number])}")
             if number % 6 == 5:
                 await cluster.sleep(rng.random())
-                await adversary.strike()
-        await adversary.end()
+                await adversary.inject_fault()
+        await adversary.heal()
 
     run(post, rng, all_of_it, clocks_differ=True).judge()
 
@@ -440,9 +442,9 @@ def exactly_once_in_order(post, rng):
     title="The nodes become quiescent",
     hint="An acknowledgement was lost, so the sender retransmits. Do you acknowledge duplicates, too?",
     once=True,
-    given=True,
+    starter_passes=True,
 )
-def it_comes_to_rest(post, rng):
+def nodes_become_quiescent(post, rng):
     """Directed: once everything has been delivered, nobody sends any more."""
     calm = "Nothing was lost. Does an acknowledgement stop the retransmissions?"
     simplest(lambda: rests(post, rng, 0.5), lambda: rests(post, rng, 0.0, calm))
@@ -467,7 +469,7 @@ def rests(post, rng, loss, hint="", texts=10):
 
         sent = cluster.run(play())
         if sent:
-            raise Wrong(f"all was delivered, and {len(sent)} more messages were sent within a minute",
+            raise Wrong(f"all messages were delivered, and {len(sent)} more messages were sent within a minute",
                         time_s=cluster.sim.now,
                         hint=hint, about=[*cluster.deliveries[-1:], sent[0]])  # fmt: skip
 
@@ -477,9 +479,9 @@ def rests(post, rng, loss, hint="", texts=10):
     title="A text costs at most two messages",
     hint="Without loss, a text needs one message and one acknowledgement. What else do you send?",
     once=True,
-    given=True,
+    starter_passes=True,
 )
-def messages_a_text(post, rng):
+def messages_per_text(post, rng):
     """Metric: messages per text without loss; 2 are enough."""
     with post.simulate(2, rng) as cluster:
         letters = Letters(cluster)
@@ -502,7 +504,7 @@ def messages_a_text(post, rng):
     title="Memory does not grow",
     hint="Delete a text once it is acknowledged or delivered. One counter can stand for all earlier texts.",
     once=True,
-    given=True,
+    starter_passes=True,
 )
 def memory_does_not_grow(post, rng):
     """Directed: the values that two nodes hold after few and after many texts; also with duplicates and reordering."""
@@ -543,7 +545,7 @@ def grows(post, rng, twice, hint, jitter_s=0.0, texts=300):
     title="The class runs in real processes",
     hint="Run gs.launch(3, protocol=Post) in the notebook. Which errors do the nodes report?",
     once=True,
-    given=True,
+    starter_passes=True,
 )
 def it_runs_in_real_processes(post, rng):
     """One text after the other, so that the speed of the machine changes nothing."""
@@ -561,4 +563,4 @@ def it_runs_in_real_processes(post, rng):
         if got != [f"text {number}" for number in range(1, 6)]:
             raise Wrong(f"n1 sent n2 five texts, and n2 delivered {got}", about=[asked(cluster, "n1", "send")])
 
-    post.in_both_worlds(3, letters)
+    post.run_simulated_and_real(3, letters)

@@ -72,7 +72,7 @@ MISTAKES = [
         (EARLY, ON_ARRIVAL),
     ),
     Mistake(
-        "keeps only the highest number seen", "the_order_is_that_of_sending",
+        "keeps only the highest number seen", "texts_are_in_fifo_order",
         "Text 7 can arrive before text 6. Do you then mistake text 6 for a duplicate?",
         (EARLY, IF_NEWER),
     ),
@@ -88,7 +88,7 @@ MISTAKES = [
          "            self.next = dict.fromkeys(self.next, self.next[sender] + 1)\n"),
     ),
     Mistake(
-        "delivers on arrival", "the_order_is_that_of_sending",
+        "delivers on arrival", "texts_are_in_fifo_order",
         "The network reorders messages. Hold a text back until all earlier ones are delivered.",
         (EARLY, ON_ARRIVAL),
     ),
@@ -101,7 +101,7 @@ MISTAKES = [
          "            self.early[sender, text] = True\n"),
     ),
     Mistake(
-        "no answer to a repeated text", "it_comes_to_rest",
+        "no answer to a repeated text", "nodes_become_quiescent",
         'An acknowledgement was lost, so the sender retransmits. Do you acknowledge duplicates, too?',
         (ANSWER, "        if number >= self.next[sender]:\n    " + ANSWER),
     ),
@@ -135,7 +135,7 @@ MISTAKES = [
         ("        if self.open[to]:\n            self.me.timer(to, AGAIN_S)\n", ""),
     ),
     Mistake(
-        "confirms what comes early, and throws it away", "the_order_is_that_of_sending",
+        "confirms what comes early, and throws it away", "texts_are_in_fifo_order",
         "This text arrived before an earlier one. Either buffer it, or do not acknowledge it.",
         (EARLY, """        if number == self.next[sender]:
             self.me.deliver(message["text"])
@@ -143,7 +143,7 @@ MISTAKES = [
 """),
     ),
     Mistake(
-        "sends everything twice, to be safe", "messages_a_text",
+        "sends everything twice, to be safe", "messages_per_text",
         "Without loss, a text needs one message and one acknowledgement. What else do you send?",
         ('        self.me.send(to, {"type": "text", "number": self.sent[to], "text": text})\n',
          '        for _ in range(2):\n'
@@ -155,7 +155,7 @@ MISTAKES = [
         ("self.early[sender].pop(self.next[sender])", "self.early[sender][self.next[sender]]"),
     ),
     Mistake(
-        "one bit instead of a number", "the_order_is_that_of_sending",
+        "one bit instead of a number", "texts_are_in_fifo_order",
         "A duplicate can be seconds late. Can the receiver tell it from a new text?", source=ALTERNATING,
         origin="Bartlett, Scantlebury and Wilkinson (CACM 12(5), 1969): right for links that keep the order",
     ),
@@ -275,7 +275,7 @@ MISTAKES = [
         ('= message["text"]', '= message["text"].encode("ascii", "replace").decode()'),
     ),
     Mistake(
-        "sends a keep-alive every 45 seconds", "it_comes_to_rest",
+        "sends a keep-alive every 45 seconds", "nodes_become_quiescent",
         "Nothing was lost. Does an acknowledgement stop the retransmissions?",
         ("            self.me.timer(to, AGAIN_S)\n",
          "            self.me.timer(to, AGAIN_S)\n        else:\n"

@@ -24,7 +24,7 @@ def clocks(clock):
     """Return a clock for each node. One runs in another process, so that they cannot share any state."""
     if clock("n1", NAMES).event() is None:
         raise Wrong("event() returned None, which is not a timestamp", hint=NO_RETURN)
-    return {name: (clock.elsewhere if name == "n4" else clock)(name, NAMES) for name in NAMES}
+    return {name: (clock.in_process_with_other_hashes if name == "n4" else clock)(name, NAMES) for name in NAMES}
 
 
 def read(node, letter):
@@ -60,7 +60,7 @@ def less(a, b):
     hint="A timestamp must cover the node's own events and everything that the received timestamps cover.",
     once=True,
 )
-def stamps_hold_what_is_known(clock, rng):
+def timestamps_record_the_causal_past(clock, rng):
     """Directed: if your stamps hold a number for each node, they are compared here, and not by your `before`."""
     node = clocks(clock)
     n1, n2, n3 = node["n1"], node["n2"], node["n3"]
@@ -86,7 +86,7 @@ def stamps_hold_what_is_known(clock, rng):
     hint="Compare [1, 0] with [2, 0], with [1, 1] and with [0, 1] by hand.",
     once=True,
 )
-def stamps_are_compared_well(clock, rng):
+def timestamps_are_compared_correctly(clock, rng):
     """Directed: if your stamps hold a number for each node, `before` gets some that were written by hand.
 
     Otherwise it gets the timestamps of a short run.
@@ -135,8 +135,8 @@ def causes_come_first(clock, rng):
     wants(n1, first, told, True, "n1 sent a message to n2, and then n2 sent one to n3", TRANSITIVE)
 
 
-@check(points=2, title="Concurrent events are unordered", hint=CONCURRENT, once=True, given=True)
-def strangers_have_no_order(clock, rng):
+@check(points=2, title="Concurrent events are unordered", hint=CONCURRENT, once=True, starter_passes=True)
+def concurrent_events_are_unordered(clock, rng):
     """Directed: two nodes that never exchanged a message."""
     node = clocks(clock)
     early, late = node["n1"].event(), node["n2"].event()
@@ -233,9 +233,9 @@ def agrees(clock, rng, names=NAMES, count=30, hint=""):
     title="Timestamps are never modified",
     hint="A returned timestamp changed later. Do you return the clock's own list instead of a copy?",
     once=True,
-    given=True,
+    starter_passes=True,
 )
-def a_stamp_stays_as_it_is(clock, rng):
+def timestamps_are_never_modified(clock, rng):
     """Directed: the stamps of n1 are kept, as a program keeps a list, while n1 goes on, and n2 reads one."""
     node = clocks(clock)
     n1, n2 = node["n1"], node["n2"]
@@ -274,7 +274,7 @@ def a_stamp_stays_as_it_is(clock, rng):
     points=1,
     title="Random histories have no false order",
     hint="These events are concurrent. Does receive() merge with max(), and does before() compare every entry?",
-    given=True,
+    starter_passes=True,
 )
 def no_order_is_invented(clock, rng):
     """Random: the concurrent pairs among thirty events."""
@@ -289,7 +289,7 @@ def no_order_is_invented(clock, rng):
     hint="Draw these two events and the messages between them, and compute their timestamps by hand.",
     directed=many,
 )
-def before_is_what_the_letters_say(clock, rng):
+def order_equals_happened_before(clock, rng):
     """Random: every pair of thirty events, whose messages may be received late, twice, or never."""
     agrees(clock, rng)
 
@@ -318,7 +318,7 @@ class Chatter:
     hint="Your clock disagrees with the causal order that the simulator recorded. Compute both timestamps by hand.",
     once=True,
 )
-def a_journal_of_a_cluster_agrees(clock, rng):
+def order_matches_a_simulated_cluster(clock, rng):
     """The messages of four nodes in virtual time: your clock against `journal.happens_before`."""
     import gostore as gs
 
@@ -374,9 +374,9 @@ def stays_small(clock):
     title="A timestamp has at most one number per node",
     hint="One counter per node is enough: the latest event of a node stands for all its earlier events.",
     once=True,
-    given=True,
+    starter_passes=True,
 )
-def numbers_a_stamp(clock, rng):
+def timestamp_size(clock, rng):
     """Metric: the numbers in a timestamp after thirty events; one per node is enough."""
     stamps = [stamp for _, stamp, _ in history(clock, rng)[1]]
     try:

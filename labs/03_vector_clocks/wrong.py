@@ -99,11 +99,11 @@ class Clock:
 
 MISTAKES = [
     Mistake(
-        "one Lamport counter", "strangers_have_no_order",
+        "one Lamport counter", "concurrent_events_are_unordered",
         "These events are concurrent, so before() must be false both ways. One counter cannot express that.",
         source=LAMPORT,
     ),
-    Mistake("wall clock", "strangers_have_no_order",
+    Mistake("wall clock", "concurrent_events_are_unordered",
             "Physical time does not show causality, and the clocks of two machines differ.", source=WALL),
     Mistake(
         "takes the sender's stamp over", "causes_come_first",
@@ -116,7 +116,7 @@ MISTAKES = [
         (BEFORE, "all(one < other for one, other in zip(a, b))"),
     ),
     Mistake(
-        "compares the sums", "strangers_have_no_order",
+        "compares the sums", "concurrent_events_are_unordered",
         "These events are concurrent, so before() must be false both ways. One counter cannot express that.",
         (BEFORE, "sum(a) < sum(b)"),
     ),
@@ -126,7 +126,7 @@ MISTAKES = [
         ("    def event(self):\n        self.known[self.mine] += 1\n", "    def event(self):\n"),
     ),
     Mistake(
-        "Python's a < b on lists", "strangers_have_no_order",
+        "Python's a < b on lists", "concurrent_events_are_unordered",
         "[1, 5] and [2, 0] are concurrent. Compare entry by entry; Python's < on lists does not.", (BEFORE, "a < b"),
     ),
     Mistake("an event is before itself", "causes_come_first",
@@ -142,7 +142,7 @@ MISTAKES = [
         (MERGED, "[max(own, told) if told == max(stamp) else own for own, told in zip(self.known, stamp)]"),
     ),
     Mistake(
-        "remembers every event", "numbers_a_stamp",
+        "remembers every event", "timestamp_size",
         "One counter per node is enough: the latest event of a node stands for all its earlier events.",
         source=EVERYTHING,
     ),
@@ -151,19 +151,19 @@ MISTAKES = [
         "Receiving is an event that happens after the send. Does its timestamp alone show that?", source=SHARED,
     ),
     Mistake(
-        "hands out its own list", "a_stamp_stays_as_it_is",
+        "hands out its own list", "timestamps_are_never_modified",
         "A returned timestamp changed later. Do you return the clock's own list instead of a copy?",
         ("return list(self.known)", "return self.known"),
         origin="Python's Programming FAQ: Why did changing list 'y' also change list 'x'?",
     ),
     Mistake(
-        "a count and a name for the rest", "strangers_have_no_order",
+        "a count and a name for the rest", "concurrent_events_are_unordered",
         "These events are concurrent, so before() must be false both ways. One counter cannot express that.",
         source=PAIR,
         origin="Lamport (1978): a total order is consistent with what happened before, and says more",
     ),
     Mistake(
-        "keeps only the three largest counts", "before_is_what_the_letters_say",
+        "keeps only the three largest counts", "order_equals_happened_before",
         "The nodes are ['a', 'A', 'a:1', 'a, b', '10.0.0.1', '7', 'x=1;y|z-']. "
         "Names are any strings, and their number varies.",
         ("        return list(self.known)",
@@ -178,7 +178,7 @@ MISTAKES = [
         origin="Fidge (1988) and Mattern (1989): the maximum, number by number",
     ),
     Mistake(
-        "writes into the letter", "a_stamp_stays_as_it_is",
+        "writes into the letter", "timestamps_are_never_modified",
         "receive() must not modify its argument, or keep it as the clock's own state.",
         (f"self.known = {MERGED}",
          "for place, own in enumerate(self.known):\n            stamp[place] = max(own, stamp[place])\n"
@@ -186,23 +186,23 @@ MISTAKES = [
         origin="Python's Programming FAQ: Why did changing list 'y' also change list 'x'?",
     ),
     Mistake(
-        "the place of a node from its name", "before_is_what_the_letters_say",
+        "the place of a node from its name", "order_equals_happened_before",
         "The nodes are rome, n2, n12, n1, n21, oslo, osaka, n11, n10, lima, n20, n22. "
         "What does your clock assume of their number or their names?",
         ("names.index(name)", "ord(name[-1]) % len(names)"),
     ),
     Mistake(
-        "counts have a byte each", "before_is_what_the_letters_say",
+        "counts have a byte each", "order_equals_happened_before",
         "How large can the counters in your timestamps get?",
         ("self.known[self.mine] += 1", "self.known[self.mine] = (self.known[self.mine] + 1) % 256"),
     ),
     Mistake(
-        "counters have ten bits", "before_is_what_the_letters_say",
+        "counters have ten bits", "order_equals_happened_before",
         "How large can the counters in your timestamps get?",
         ("self.known[self.mine] += 1", "self.known[self.mine] = (self.known[self.mine] + 1) % 1024"),
     ),
     Mistake(
-        "ignores the case of names", "before_is_what_the_letters_say",
+        "ignores the case of names", "order_equals_happened_before",
         "The nodes are ['a', 'A', 'a:1', 'a, b', '10.0.0.1', '7', 'x=1;y|z-']. "
         "Names are any strings, and their number varies.",
         ("names.index(name)", "[other.lower() for other in names].index(name.lower())"),
@@ -213,16 +213,16 @@ MISTAKES = [
         ("zip(a, b)", "zip(a[self.mine :], b[self.mine :])"),
     ),
     Mistake(
-        "receive() returns the clock's own list", "a_stamp_stays_as_it_is",
+        "receive() returns the clock's own list", "timestamps_are_never_modified",
         "receive() must copy, too: both its argument and its result belong to the caller.",
         ("return self.event()", "self.known[self.mine] += 1\n        return self.known"),
     ),
     Mistake(
-        "before() consumes its arguments", "a_stamp_stays_as_it_is", "before() must not modify its arguments.",
+        "before() consumes its arguments", "timestamps_are_never_modified", "before() must not modify its arguments.",
         (BEFORE, "a != b and all([a.pop() <= b.pop() for _ in range(len(a))])"),
     ),
     Mistake(
-        "carries its history in a string", "numbers_a_stamp",
+        "carries its history in a string", "timestamp_size",
         "One counter per node is enough: the latest event of a node stands for all its earlier events.",
         ("return list(self.known)", 'return ["|" * count for count in self.known]'),
         ("max(own, told)", "max(own, len(told))"),

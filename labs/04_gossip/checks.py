@@ -8,7 +8,7 @@ from contextlib import suppress
 import gostore as gs
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, request_events, simplest
-from gostore.lab.adversary import Adversary, Allowed
+from gostore.lab.adversary import Adversary, FaultModel
 from gostore.sim.errors import LimitError
 from gostore.sim.links import Link
 from gostore.sim.net import NetConfig
@@ -16,7 +16,7 @@ from gostore.sim.net import NetConfig
 NODES = 25
 SLOW = NetConfig(link=Link(latency_s=0.1, sigma=0.1))
 STEADY = NetConfig(link=Link(latency_s=0.1, sigma=0.0))  # requests that are sent together arrive at the same instant
-TROUBLE = Allowed(loss=[0.0, 0.1], twice=[0.0, 0.2], late_s=[0.0, 3.0])
+TROUBLE = FaultModel(loss=[0.0, 0.1], duplicate=[0.0, 0.2], outlier_delay_s=[0.0, 3.0])
 ODD = [
     "",
     " n1-1, n2: [3];",
@@ -178,7 +178,7 @@ def a_rumour_ends(rumour, rng):
     once=True,
 )
 @directed
-def a_cut_delays_and_loses_nothing(rumour, rng):
+def partition_loses_no_text(rumour, rng):
     """Directed: the network is cut in two while texts are told on both sides, and heals after seconds or minutes."""
     with start(rumour, rng) as cluster:
 
@@ -264,7 +264,7 @@ def source_crashes(rumour, rng, source, isolated):
     points=2, title="Any one node may be down", hint="Does the dissemination depend on n1, which is down?", once=True
 )
 @directed
-def nobody_is_needed(rumour, rng):
+def any_one_node_may_be_down(rumour, rng):
     """Directed: n1 is down; then the busiest other node is; then each of five nodes crashes during a run."""
     dead = "n1"
     for _ in range(2):
@@ -316,14 +316,14 @@ def everybody_hears_everything(rumour, rng):
         async def play():
             names = list(cluster.nodes)
             adversary = Adversary(cluster, rng, TROUBLE)
-            await adversary.begin()
+            await adversary.start()
             told = [f"text {number}" for number in range(15)]
             for text in told:
                 cut = await cluster.faults.partition(rng.sample(names, rng.randrange(1, 12)))
                 await tell(cluster, rng.choice(names), text, 2.0, CUT)
                 await cluster.sleep(rng.random())
                 await cluster.faults.heal(cut)
-            await adversary.end()
+            await adversary.heal()
             await cluster.sleep(SOON_S)
             await compare(cluster, told, names)
 
@@ -368,7 +368,7 @@ def busy(rumour, rng):
     hint="Forwarding to every peer costs n * (n - 1) messages. Send to a few peers only.",
     once=True,
 )
-def thirty_messages_a_text(rumour, rng):
+def fewer_than_30_messages_per_text(rumour, rng):
     """Metric: messages per text."""
     with start(rumour, rng) as cluster:
 
@@ -393,7 +393,7 @@ def thirty_messages_a_text(rumour, rng):
     hint="Several texts spread at the same time. Batch them into one message.",
     once=True,
 )
-def twenty_messages_a_text(rumour, rng):
+def fewer_than_20_messages_per_text(rumour, rng):
     figures = rumour.run(busy, rng)
     if figures["messages"] >= 20:
         raise Wrong(f"{figures['messages']:.1f} messages per text; fewer than 20 are enough", about=figures["told"])
@@ -406,7 +406,7 @@ def twenty_messages_a_text(rumour, rng):
     hint="Do your messages repeat old texts? Send new texts, and only a summary of the others.",
     once=True,
 )
-def bytes_a_text(rumour, rng):
+def bytes_per_message(rumour, rng):
     """Metric: bytes per text, over all nodes."""
     figures = rumour.run(busy, rng)
     if figures["bytes"] > 10_000:
@@ -450,4 +450,4 @@ def it_runs_in_real_processes(rumour, rng):
                                        cluster.history.latest])  # fmt: skip
                 await cluster.sleep(0.1)
 
-    rumour.in_both_worlds(5, one_text)
+    rumour.run_simulated_and_real(5, one_text)

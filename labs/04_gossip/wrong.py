@@ -35,27 +35,27 @@ MISTAKES = [
         source=PLAIN.replace("self.texts.append(text)", "self.texts.append(text)\n        if True:"),
     ),
     Mistake(
-        "everybody tells everybody", "thirty_messages_a_text",
+        "everybody tells everybody", "fewer_than_30_messages_per_text",
         "Forwarding to every peer costs n * (n - 1) messages. Send to a few peers only.", source=PLAIN,
     ),
     Mistake(
-        "sends once and forgets", "a_cut_delays_and_loses_nothing",
+        "sends once and forgets", "partition_loses_no_text",
         "Messages were lost in a partition. Nodes need anti-entropy: regularly compare which texts they have.",
         source=PLAIN.replace("            for peer in", "            for peer in () if sender != self.me.name else"),
     ),
     Mistake(
-        "all texts in every message", "bytes_a_text",
+        "all texts in every message", "bytes_per_message",
         "Do your messages repeat old texts? Send new texts, and only a summary of the others.",
         ("self.news(self.hot)", "self.news(self.texts)"),
     ),
     Mistake(
-        "all by way of one node", "nobody_is_needed", "Does the dissemination depend on n1, which is down?",
+        "all by way of one node", "any_one_node_may_be_down", "Does the dissemination depend on n1, which is down?",
         ("self.me.random.sample(self.me.peers, 2)",
          '(self.me.peers if self.me.name == "n1" else ["n1"])'),
         ("self.me.random.choice(self.me.peers)", '"n1" if self.me.name != "n1" else self.me.peers[0]'),
     ),
     Mistake(
-        "answers when everybody knows", "a_cut_delays_and_loses_nothing",
+        "answers when everybody knows", "partition_loses_no_text",
         "This node is partitioned from others. Reply at once, without waiting for any other node.",
         ("            request.reply()\n", "            self.waiting = request\n"),
         ('        theirs = message["upto"]\n',
@@ -73,7 +73,7 @@ MISTAKES = [
          "        for teller, number, text in news:\n            self.list.append(text)\n"),
     ),
     Mistake(
-        "every text travels alone", "twenty_messages_a_text",
+        "every text travels alone", "fewer_than_20_messages_per_text",
         "Several texts spread at the same time. Batch them into one message.",
         ("                self.me.send(peer, self.news(self.hot))\n",
          "                for key in self.hot:\n                    self.me.send(peer, self.news([key]))\n"),
@@ -84,7 +84,7 @@ MISTAKES = [
         ("ROUND_S = 0.2", "ROUND_S = 1.5"),
     ),
     Mistake(
-        "never compares", "a_cut_delays_and_loses_nothing",
+        "never compares", "partition_loses_no_text",
         "Messages were lost in a partition. Nodes need anti-entropy: regularly compare which texts they have.",
         (COMPARE, "pass"),
         origin="Demers and others (PODC 1987): rumours alone leave some nodes out",
@@ -105,12 +105,12 @@ MISTAKES = [
         origin="RFC 9562 (UUIDs): names that are made without asking anybody",
     ),
     Mistake(
-        "compares twice a minute", "a_cut_delays_and_loses_nothing",
+        "compares twice a minute", "partition_loses_no_text",
         "Messages were lost in a partition. Nodes need anti-entropy: regularly compare which texts they have.",
         ("COMPARE_S = 1.0", "COMPARE_S = 30.0"), origin="Demers and others (PODC 1987)",
     ),
     Mistake(
-        "compares how many texts there are", "a_cut_delays_and_loses_nothing",
+        "compares how many texts there are", "partition_loses_no_text",
         "Messages were lost in a partition. Nodes need anti-entropy: regularly compare which texts they have.",
         ("        missing = [", "        if sum(theirs.values()) == sum(self.upto.values()):\n            return\n"
          "        missing = ["),
@@ -124,31 +124,32 @@ MISTAKES = [
         ("[[*key, self.texts[key]] for key in keys]", '[[*key, " ".join(self.texts[key].split())] for key in keys]'),
     ),
     Mistake(
-        "all by way of the highest name", "nobody_is_needed", "Does the dissemination depend on n9, which is down?",
+        "all by way of the highest name", "any_one_node_may_be_down",
+        "Does the dissemination depend on n9, which is down?",
         ("self.me.random.sample(self.me.peers, 2)",
          '(self.me.peers if self.me.name > max(self.me.peers) else [max(self.me.peers)])'),
         ("self.me.random.choice(self.me.peers)",
          "max(self.me.peers) if self.me.name < max(self.me.peers) else self.me.peers[0]"),
     ),
     Mistake(
-        "always sends the first fifty", "a_cut_delays_and_loses_nothing",
+        "always sends the first fifty", "partition_loses_no_text",
         "The other side lacks seventy texts. If you limit a message, do later messages carry the remaining texts?",
         ("if key[1] > theirs.get(key[0], 0) and key not in self.hot]", "if key not in self.hot]"),
     ),
     Mistake(
-        "old texts expire from anti-entropy", "a_cut_delays_and_loses_nothing", LONG,
+        "old texts expire from anti-entropy", "partition_loses_no_text", LONG,
         (STORE, STORE + "                self.since[teller, number] = self.me.now()\n"),
         ("and key not in self.hot]", "and key not in self.hot and self.me.now() - self.since[key] < 120]"),
         ("        self.me = me\n", "        self.me = me\n        self.since = {}\n"),
     ),
     Mistake(
-        "stops comparing after a quiet minute", "a_cut_delays_and_loses_nothing", LONG,
+        "stops comparing after a quiet minute", "partition_loses_no_text", LONG,
         (STORE, STORE + "                self.latest = self.me.now()\n"),
         (COMPARE, "if self.me.now() - self.latest < 60:\n                " + COMPARE),
         ("        self.me = me\n", "        self.me = me\n        self.latest = me.now()\n"),
     ),
     Mistake(
-        "only the source repairs a loss", "nobody_is_needed",
+        "only the source repairs a loss", "any_one_node_may_be_down",
         "One node has crashed. Can every other node pass on every text, including those of the crashed node?",
         ("and key not in self.hot]", "and key[0] == self.me.name]"),
         (COMPARE, "for peer in self.me.random.sample(self.me.peers, min(4, len(self.me.peers))):\n                "

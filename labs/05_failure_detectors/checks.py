@@ -29,7 +29,7 @@ async def lists(cluster, nodes):
 
 def gone(cluster, node, dead):
     """Return the facts for a diagram: the crash or partition, and the list that ignores it."""
-    word = "partition" if cluster.life_of(dead).alive else "kill"
+    word = "partition" if cluster.process_state(dead).alive else "kill"
     return [last_fault(cluster, word, None if word == "partition" else dead), asked(cluster, node, "alive")]
 
 
@@ -118,8 +118,8 @@ SPECIFICATION = gs.Specification(
 NOT_SPECIFIED = "whether the lists are right: that depends on time, and here you can delay any message for ever"
 
 
-@check(points=2, title="Every node detects a crash", hint=NOTICE, once=True, given=True)
-def a_dead_node_is_off_all_lists(watch, rng):
+@check(points=2, title="Every node detects a crash", hint=NOTICE, once=True, starter_passes=True)
+def every_node_detects_a_crash(watch, rng):
     """Directed: one node crashes, then two more at the same moment; among 25, one crashes and restarts."""
 
     async def script(cluster, nodes):
@@ -154,7 +154,7 @@ def a_dead_node_is_off_all_lists(watch, rng):
     hint="n2 was unreachable for a moment. One missed message must not be enough to declare it dead.",
     once=True,
 )
-def a_short_silence_kills_nobody(watch, rng):
+def short_silence_causes_no_false_alarm(watch, rng):
     """Directed: n2 sends something, and for 20 milliseconds nothing from and to n2 arrives; ten times."""
 
     async def script(cluster, nodes):
@@ -177,7 +177,7 @@ def a_short_silence_kills_nobody(watch, rng):
     hint="One message in ten is lost. How likely is it that all your probes of a running node fail?",
     once=True,
 )
-def a_lost_message_kills_nobody(watch, rng):
+def message_loss_causes_no_false_alarm(watch, rng):
     """Directed: one message in ten is lost, for 20 seconds among five nodes and for eight among 25."""
 
     async def script(cluster, nodes):
@@ -200,7 +200,7 @@ def a_lost_message_kills_nobody(watch, rng):
     hint="Only one link is cut. Probe indirectly: ask other nodes to reach the silent one.",
     once=True,
 )
-def a_cut_link_kills_nobody(watch, rng):
+def cut_link_causes_no_false_alarm(watch, rng):
     """Directed: two nodes cannot reach each other, and all others can reach both; with two different links."""
 
     async def script(cluster, nodes):
@@ -266,9 +266,9 @@ async def long_outage(cluster, nodes):
     title="A node that returns is listed again",
     hint="n3 has restarted. How does it refute the news of its crash?",
     once=True,
-    given=True,
+    starter_passes=True,
 )
-def who_comes_back_is_listed(watch, rng):
+def returning_node_is_listed_again(watch, rng):
     """Directed: a node restarts three times; one is paused; one crashes again and again; outages of ten minutes."""
 
     async def restarted(cluster, nodes):
@@ -281,7 +281,7 @@ def who_comes_back_is_listed(watch, rng):
                 await compare(cluster, [[node for node in nodes if node != "n3"]], f"n3 died {off_s:g} s ago", NOTICE)
             await cluster.faults.restart("n3")
             await cluster.sleep(SOON_S)
-            await compare(cluster, [nodes], f"n3 was off for {off_s:g} s and came back {SOON_S:g} s ago", hint)
+            await compare(cluster, [nodes], f"n3 was down for {off_s:g} s and came back {SOON_S:g} s ago", hint)
             hint = "n3 lost its counters in the restart. Does its news still override older news about it? See me.life."
 
     async def paused(cluster, nodes):
@@ -305,7 +305,7 @@ def who_comes_back_is_listed(watch, rng):
     title="Clock skew causes no wrong list",
     hint="The clocks differ. Do you compare a time from another node with your own clock?",
     once=True,
-    given=True,
+    starter_passes=True,
 )
 def clocks_may_differ(watch, rng):
     """Directed: the clock of n2 is a minute late, and that of n4 a minute early, from their start on."""
@@ -327,9 +327,9 @@ def clocks_may_differ(watch, rng):
     title="Each side of a partition lists itself",
     hint="Each side of a partition must remove the other side, even if it is a minority.",
     once=True,
-    given=True,
+    starter_passes=True,
 )
-def each_side_of_a_cut_agrees(watch, rng):
+def each_side_of_a_partition_agrees(watch, rng):
     """Directed: two nodes are cut off from three, and come back."""
 
     async def script(cluster, nodes):
@@ -383,7 +383,7 @@ def changes(watch, rng):
     points=3,
     title="Every list is right under random faults",
     hint="Open the diagram. When did this node last get news of the other one, and from which node?",
-    given=True,
+    starter_passes=True,
 )
 def every_list_is_right(watch, rng):
     """Random: four changes, one after the other."""
@@ -417,7 +417,7 @@ def rest(watch, rng):
     hint="The messages of a node must not grow with the cluster. Probe a fixed number of peers per round.",
     once=True,
 )
-def bytes_a_node_a_second(watch, rng):
+def traffic_per_node(watch, rng):
     """Metric: bytes that a node sends in a second, among 25 nodes; at most 1.5 times as many as among five."""
     found = watch.run(rest, rng)
     (few, some), (many, more) = ([sum(found[count][what]) / count for what in ("bytes", "sent")] for count in (5, 25))
@@ -437,9 +437,9 @@ def bytes_a_node_a_second(watch, rng):
     title="The load is balanced",
     hint="One node does most of the work. Spread the probes evenly over the nodes.",
     once=True,
-    given=True,
+    starter_passes=True,
 )
-def busiest_against_idlest(watch, rng):
+def load_is_balanced(watch, rng):
     """Metric: the bytes of the busiest node divided by those of the idlest, among 25; at most 5."""
     sent = watch.run(rest, rng)[25]["bytes"]
     if max(sent) > 5 * min(sent):

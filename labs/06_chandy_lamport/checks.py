@@ -132,7 +132,7 @@ def play(bank, rng, script, nodes=3, last=True, **options):
     hint="These payments have left n1 and have not reached n2. They belong to the state of the channel.",
     once=True,
 )
-def payments_on_the_way_are_listed(bank, rng):
+def payments_in_flight_are_listed(bank, rng):
     """Directed: two payments on a slow link. Only the channels of the picture are judged, not the balances."""
 
     async def script(cluster, books):
@@ -156,7 +156,7 @@ def payments_on_the_way_are_listed(bank, rng):
     hint="n2 must record its balance before it accepts a payment that n1 sent after recording its own.",
     once=True,
 )
-def balances_belong_together(bank, rng):
+def balances_form_a_consistent_cut(bank, rng):
     """Directed: n1 has its part of the picture and pays n2, which the auditor's message reaches late.
 
     Only the balances are judged: what is on its way may be missing.
@@ -213,7 +213,7 @@ async def long_queue(cluster, books):
     hint="Record every payment that arrives on a channel between your own recording and that channel's marker.",
     once=True,
 )
-def money_on_the_way_counts(bank, rng):
+def snapshot_conserves_money(bank, rng):
     """Directed: snapshots at rest and with payments on a slow link; three and five nodes; unusual amounts."""
 
     async def script(cluster, books):
@@ -259,7 +259,7 @@ def money_on_the_way_counts(bank, rng):
     title="Payments continue during a snapshot",
     hint="A snapshot is in progress. Payments must not wait for it.",
     once=True,
-    given=True,
+    starter_passes=True,
 )
 def payments_go_on(bank, rng):
     """Directed: all links are slow, so that a picture takes seconds; customers pay meanwhile.
@@ -287,7 +287,7 @@ def payments_go_on(bank, rng):
     title="Each payment is counted once",
     hint="Send the markers at once when you record, and stop recording a channel when its marker arrives.",
     once=True,
-    given=True,
+    starter_passes=True,
 )
 def each_payment_counts_once(bank, rng):
     """Directed: payments right before and right after a node's part of the picture; one link is slow each time."""
@@ -345,7 +345,7 @@ async def long_series(cluster, books):
     hint="Two snapshots are in progress. Does each have its own identifier and its own state?",
     once=True,
 )
-def two_pictures_at_once(bank, rng):
+def concurrent_snapshots(bank, rng):
     """Directed: two auditors at two nodes, then two at one node, then many at the same instant; a long series."""
 
     async def script(cluster, books, auditors):
@@ -419,13 +419,13 @@ NOT_SPECIFIED = "whether each balance and channel of a snapshot is right, beyond
     title="Model checking finds no violation",
     hint="Open the diagram. Which payment is counted twice, or not at all?",
     once=True,
-    given=True,
+    starter_passes=True,
 )
-def no_order_breaks_it(bank, rng):
+def model_checking_finds_no_violation(bank, rng):
     """Model-check all interleavings of a few payments and one snapshot."""
-    bank.explore(SPECIFICATION, worlds_max=20_000)
+    bank.explore(SPECIFICATION, max_states=20_000)
     one_payer = {"n1": [("pay", "n2", 10), ("pay", "n2", 20)], "n3": ["picture"]}
-    bank.explore(SPECIFICATION, ask=one_payer, worlds_max=20_000)
+    bank.explore(SPECIFICATION, ask=one_payer, max_states=20_000)
 
 
 @check(
@@ -433,7 +433,7 @@ def no_order_breaks_it(bank, rng):
     title="Every snapshot is right in random runs",
     hint="Open the diagram. Which payment is counted twice, or not at all?",
 )
-def every_picture_is_right(bank, rng):
+def every_snapshot_is_right(bank, rng):
     """Random: every snapshot has the right sum and is a consistent cut."""
     bank.run(busy, rng)
 
@@ -443,9 +443,9 @@ def every_picture_is_right(bank, rng):
     title="A snapshot needs few messages",
     hint="One marker per channel and one report per node are enough. What else do you send?",
     once=True,
-    given=True,
+    starter_passes=True,
 )
-def messages_a_picture(bank, rng):
+def messages_per_snapshot(bank, rng):
     """Metric: messages per snapshot among five nodes at rest; n(n - 1) markers and n - 1 reports are enough."""
 
     async def script(cluster, books):

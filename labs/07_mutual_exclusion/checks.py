@@ -5,11 +5,11 @@ import asyncio
 import gostore as gs
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, require, simplest
-from gostore.lab.adversary import Adversary, Allowed
+from gostore.lab.adversary import Adversary, FaultModel
 
 NODES = 5
-TROUBLE = Allowed(twice=[0.0, 0.1, 0.5], slow_s=[0.0, 0.002, 0.01], late_s=[0.0, 0.0, 3.0])
-LATE_COPIES = Allowed(twice=[0.3], late_s=[3.0])
+TROUBLE = FaultModel(duplicate=[0.0, 0.1, 0.5], delay_s=[0.0, 0.002, 0.01], outlier_delay_s=[0.0, 0.0, 3.0])
+LATE_COPIES = FaultModel(duplicate=[0.3], outlier_delay_s=[3.0])
 ENTRIES = 6  # of each node
 PATIENCE_S = 60.0
 LONG_S = 180.0
@@ -83,7 +83,7 @@ def visits(turn_class, rng):
                 await turn(cluster, node, rng.random() * 0.004)
 
         async def play():
-            await Adversary(cluster, rng, TROUBLE).begin()
+            await Adversary(cluster, rng, TROUBLE).start()
             await cluster.faults.reorder(rng.choice([0.0, 0.2]))
             await asyncio.gather(*(visitor(node) for node in cluster.nodes), return_exceptions=True)
 
@@ -97,7 +97,7 @@ def visits(turn_class, rng):
     hint="n2 entered without the permission of n1. Whose permissions does a node need?",
     once=True,
 )
-def whoever_is_inside_is_alone(turn_class, rng):
+def holder_excludes_others(turn_class, rng):
     """Directed: n1 is inside and another asks."""
     with turn_class.simulate(NODES, rng) as cluster:
 
@@ -113,7 +113,7 @@ def whoever_is_inside_is_alone(turn_class, rng):
             await cluster.faults.heal(slow)
             await cluster.sleep(6.0)
             if second.done():
-                raise Wrong("n1 and n2 are both inside", hint=INSIDE, about=both(cluster))
+                raise Wrong("n1 and n2 both hold the lock", hint=INSIDE, about=both(cluster))
             await cluster.ask("n1", "leave")
             await admitted(cluster, second)
 
@@ -206,7 +206,7 @@ def in_turn(turn_class, rng, hint, **options):
 
 
 @check(points=1, title="Duplicated and late messages do no harm", hint="One answer came twice.", once=True)
-def an_answer_counts_once(turn_class, rng):
+def duplicates_do_no_harm(turn_class, rng):
     """Directed: every message comes twice, the second time perhaps much later; then a long run."""
     for scenario, hint in (
         (while_inside, ""),
@@ -231,7 +231,7 @@ def while_inside(turn_class, rng, copies, hint):
             second = asyncio.create_task(cluster.ask("n2", "enter", timeout_s=PATIENCE_S))
             await cluster.sleep(1.0)
             if second.done():
-                raise Wrong("n1 and n2 are both inside", hint=hint, about=both(cluster))
+                raise Wrong("n1 and n2 both hold the lock", hint=hint, about=both(cluster))
             await cluster.ask("n1", "leave")
             await admitted(cluster, second)
 
@@ -264,7 +264,7 @@ def long_run(turn_class, rng):
                 await turn(cluster, node, hint=WRAP)
 
         async def play():
-            await Adversary(cluster, rng, LATE_COPIES).begin()
+            await Adversary(cluster, rng, LATE_COPIES).start()
             await asyncio.gather(*map(visitor, cluster.nodes))
 
         cluster.run(play())
@@ -276,14 +276,14 @@ def alone(cluster, hint=""):
 
 
 @check(points=4, title="Model checking finds no violation", hint=BOTH, once=True)
-def no_order_breaks_it(turn_class, rng):
+def model_checking_finds_no_violation(turn_class, rng):
     """Model-check all interleavings: two nodes enter twice each, then three nodes enter once each."""
-    turn_class.explore(SPECIFICATION, ask={"n1": VISIT * 2, "n2": VISIT * 2}, worlds_max=100_000)
-    turn_class.explore(SPECIFICATION, ask={"n1": VISIT, "n2": VISIT, "n3": VISIT}, worlds_max=100_000)
+    turn_class.explore(SPECIFICATION, ask={"n1": VISIT * 2, "n2": VISIT * 2}, max_states=100_000)
+    turn_class.explore(SPECIFICATION, ask={"n1": VISIT, "n2": VISIT, "n3": VISIT}, max_states=100_000)
 
 
 @check(points=2, title="Mutual exclusion holds in random runs", hint=BOTH)
-def never_two_inside(turn_class, rng):
+def mutual_exclusion_holds(turn_class, rng):
     alone(turn_class.run(visits, rng))
 
 
@@ -292,7 +292,7 @@ def never_two_inside(turn_class, rng):
     title="Every request is granted",
     hint="Open the diagram. Which permission is missing, and why is it never sent?",
 )
-def everybody_gets_in(turn_class, rng):
+def every_request_is_granted(turn_class, rng):
     """First one leaves while two wait; then all ask at the same moment; then the random run."""
     with turn_class.simulate(3, rng) as cluster:
 
@@ -323,7 +323,7 @@ def everybody_gets_in(turn_class, rng):
     hint="A waiting node is overtaken again and again. Do you serve requests in the order of their age?",
     once=True,
 )
-def nobody_three_times_as_often(turn_class, rng):
+def lock_is_fair(turn_class, rng):
     """Directed: n1 has entered 40 times, and then competes with two newcomers; then all five compete; then two."""
     compete(turn_class, rng, ["n1", "n2", "n3"], 30, earlier=40)
     compete(turn_class, rng, ["n1", "n2", "n3", "n4", "n5"], 40, inside_s=0.02)
@@ -358,7 +358,7 @@ def compete(turn_class, rng, nodes, total, earlier=0, inside_s=0.002):
     hint="Follow one entry in the diagram. One request and one reply per peer are enough.",
     once=True,
 )
-def messages_an_entry(turn_class, rng):
+def messages_per_entry(turn_class, rng):
     """Metric: messages per entry; 2(n - 1) are enough, 8 for five nodes."""
     with turn_class.simulate(NODES, rng) as cluster:
 
@@ -391,4 +391,4 @@ def it_runs_in_real_processes(turn_class, rng):
             await cluster.ask(node, "enter", timeout_s=60.0)
             await cluster.ask(node, "leave", timeout_s=60.0)
 
-    turn_class.in_both_worlds(3, in_turn)
+    turn_class.run_simulated_and_real(3, in_turn)

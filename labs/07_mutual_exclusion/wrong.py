@@ -85,62 +85,63 @@ class Turn:
 
 MISTAKES = [
     Mistake(
-        "a majority is enough", "whoever_is_inside_is_alone",
+        "a majority is enough", "holder_excludes_others",
         "n2 entered without the permission of n1. Whose permissions does a node need?",
         (ENOUGH, "len(self.granted) >= len(self.me.peers) // 2 + 1"),
     ),
     Mistake(
-        "always says yes", "whoever_is_inside_is_alone",
+        "always says yes", "holder_excludes_others",
         "A node that is inside must defer other requests until it leaves.", (FIRST, "False"),
     ),
     Mistake(
-        "says yes while inside", "whoever_is_inside_is_alone",
+        "says yes while inside", "holder_excludes_others",
         "A node that is inside must defer other requests until it leaves.",
         (FIRST, FIRST + " and self.request is not None"),
     ),
     Mistake(
-        "no rule for equal numbers", "whoever_is_inside_is_alone",
+        "no rule for equal numbers", "holder_excludes_others",
         "Two requests can have the same timestamp. Do all nodes break the tie in the same way?",
         (FIRST, "self.want is not None and (self.want[0] < at[0] or self.request is None)"),
     ),
     Mistake(
-        "the clock doesn't learn", "whoever_is_inside_is_alone",
+        "the clock doesn't learn", "holder_excludes_others",
         "A new request must be ordered after every request that its node has seen. Does your clock advance?",
         ("self.clock = max(self.clock, at[0])", "pass"),
     ),
     Mistake(
-        "counts answers, not names", "an_answer_counts_once", "One answer came twice.",
+        "counts answers, not names", "duplicates_do_no_harm", "One answer came twice.",
         ("self.granted = set()", "self.granted = []"), ("self.granted.add(sender)", "self.granted.append(sender)"),
         (ENOUGH, "len(self.granted) >= len(self.me.peers)"),
     ),
     Mistake(
-        "an answer isn't tied to a request", "an_answer_counts_once",
+        "an answer isn't tied to a request", "duplicates_do_no_harm",
         'A late permission may belong to an earlier request. Does it say which request it answers?',
         ("elif at == self.want:", "elif self.want is not None:"),
     ),
     Mistake(
-        "forgets who waits", "everybody_gets_in", "A node has left. Does it answer every request that it deferred?",
+        "forgets who waits", "every_request_is_granted",
+        "A node has left. Does it answer every request that it deferred?",
         ("for peer, at in self.waiting:", "for peer, at in []:"),
     ),
     Mistake(
-        "answers only the first who waits", "everybody_gets_in",
+        "answers only the first who waits", "every_request_is_granted",
         "A node has left. Does it answer every request that it deferred?",
         ("for peer, at in self.waiting:", "for peer, at in self.waiting[:1]:"),
     ),
     Mistake(
-        "the first in the alphabet goes first", "nobody_three_times_as_often",
+        "the first in the alphabet goes first", "lock_is_fair",
         "A waiting node is overtaken again and again. Do you serve requests in the order of their age?",
         source=TOKEN.replace('token["queue"].pop(0)', 'token["queue"].pop(token["queue"].index(min(token["queue"])))'),
     ),
     Mistake(
-        "tells everybody when it leaves", "messages_an_entry",
+        "tells everybody when it leaves", "messages_per_entry",
         "Follow one entry in the diagram. One request and one reply per peer are enough.",
         ("            self.want = None\n",
          "            self.want = None\n            for peer in self.me.peers:\n"
          "                self.me.send(peer, {'type': 'left', 'at': [0, '']})\n"),
     ),
     Mistake(
-        "who is silent for long has left", "whoever_is_inside_is_alone",
+        "who is silent for long has left", "holder_excludes_others",
         "A node may stay inside for minutes. Its silence does not mean that it has left.",
         ("            self.request = request\n",
          "            self.request = request\n            self.me.timer(self.clock, 30.0)\n"),
@@ -151,27 +152,28 @@ MISTAKES = [
         origin="Gray and Cheriton: Leases (SOSP 1989)",
     ),
     Mistake(
-        "the time of day decides who was first", "whoever_is_inside_is_alone",
+        "the time of day decides who was first", "holder_excludes_others",
         "The clocks differ. Order the requests by a logical clock, not by me.now().",
         ("self.clock += 1", "self.clock = self.me.now()"), ("self.clock = max(self.clock, at[0])", "pass"),
         origin="Lamport: Time, Clocks, and the Ordering of Events in a Distributed System (CACM 21(7), 1978)",
     ),
     Mistake(
-        "quorums that wait for each other", "everybody_gets_in",
+        "quorums that wait for each other", "every_request_is_granted",
         "Deadlock: the lock is free, and several nodes want it. Do they wait for each other?", source=QUORUMS,
         origin="Maekawa: A sqrt(N) Algorithm for Mutual Exclusion in Decentralized Systems (TOCS 3(2), 1985)",
     ),
     Mistake(
-        "a request that comes after its end stays on the list", "everybody_gets_in",
+        "a request that comes after its end stays on the list", "every_request_is_granted",
         "Open the diagram. Which permission is missing, and why is it never sent?", source=LISTS,
         origin="Lamport (1978): his solution needs channels that keep the order",
     ),
     Mistake(
-        "four answers are all", "no_order_breaks_it", "Who should call request.reply(), and what does it wait for?",
+        "four answers are all", "model_checking_finds_no_violation",
+        "Who should call request.reply(), and what does it wait for?",
         (ENOUGH, "len(self.granted) == 4"),
     ),
     Mistake(
-        "the coordinator revokes the lock of other nodes", "whoever_is_inside_is_alone",
+        "the coordinator revokes the lock of other nodes", "holder_excludes_others",
         "n3 stayed inside for ten minutes. No timeout may take the lock away from it.",
         source=COORDINATOR + """        self.me.timer("lease", 60.0)
 
@@ -182,12 +184,12 @@ MISTAKES = [
 """,
     ),
     Mistake(
-        "timestamps have eight bits", "an_answer_counts_once",
+        "timestamps have eight bits", "duplicates_do_no_harm",
         "This run has hundreds of entries and very late messages. Do your numbers wrap around, or get reused?",
         ("self.clock += 1", "self.clock = (self.clock + 1) % 256"),
     ),
     Mistake(
-        "only the first three names take turns", "nobody_three_times_as_often",
+        "only the first three names take turns", "lock_is_fair",
         "A waiting node is overtaken again and again. Do you serve requests in the order of their age?",
         source=COORDINATOR.replace(
             "            self.queue.pop(0)\n",

@@ -49,7 +49,7 @@ def basics(cart):
 
 def shares(cart):
     """Fail if two carts in one process share state."""
-    phone, laptop, elsewhere = cart("phone"), cart("laptop"), cart.elsewhere("laptop")
+    phone, laptop, elsewhere = cart("phone"), cart("laptop"), cart.in_process_with_other_hashes("laptop")
     phone.add("milk")
     hint = "Two carts share state. Is it in a class attribute or a default argument instead of in __init__?"
     wants(laptop, [], "the phone added milk, and the laptop is a new cart", hint)
@@ -166,10 +166,10 @@ def a_remove_takes_what_it_saw(cart, rng):
     title="A concurrent addition wins",
     hint="The remove had not observed this addition, so the addition wins. Does every add() get a unique tag?",
     once=True,
-    given=True,
+    starter_passes=True,
 )
 @unshared
-def an_addition_at_the_same_time_wins(cart, rng):
+def concurrent_addition_wins(cart, rng):
     """Directed: both have milk. One removes it, the other adds it once more, and neither knows of the other.
 
     They are in two processes, as two devices are.
@@ -178,7 +178,7 @@ def an_addition_at_the_same_time_wins(cart, rng):
         ("remove", ""),
         ("add", "Physical time cannot tell whether a remove had observed an addition, and clocks differ."),
     ):
-        phone, laptop = cart("phone"), cart.elsewhere("laptop")
+        phone, laptop = cart("phone"), cart.in_process_with_other_hashes("laptop")
         phone.add("milk")
         swap(phone, laptop)
         wants(phone, ["milk"], "the phone added milk, and merged the state of an empty cart", TOLD)
@@ -193,7 +193,7 @@ def an_addition_at_the_same_time_wins(cart, rng):
         what = "the laptop removed the milk while the phone added it once more"
         wants(laptop, ["milk"], what, hint)
         wants(phone, ["milk"], what, hint)
-    phone, laptop = cart("phone"), cart.elsewhere("laptop")
+    phone, laptop = cart("phone"), cart.in_process_with_other_hashes("laptop")
     phone.add("milk")
     laptop.add("milk")
     laptop.remove("milk")
@@ -201,7 +201,7 @@ def an_addition_at_the_same_time_wins(cart, rng):
     what = "both added milk, and the laptop removed its own before it heard of the other"
     wants(phone, ["milk"], what)
     wants(laptop, ["milk"], what)
-    phone, other = cart("phone"), cart.elsewhere("phone1")
+    phone, other = cart("phone"), cart.in_process_with_other_hashes("phone1")
     for _ in range(11):
         phone.add("milk")
     phone.remove("milk")
@@ -219,7 +219,7 @@ def an_addition_at_the_same_time_wins(cart, rng):
     once=True,
 )
 @unshared
-def merging_again_changes_nothing(cart, rng):
+def merge_is_idempotent(cart, rng):
     """Directed: a state comes twice, a cart merges its own, and a state is lost."""
     basics(cart)
     phone, laptop = cart("phone"), cart("laptop")
@@ -248,7 +248,7 @@ def merging_again_changes_nothing(cart, rng):
     title="A state is an independent copy",
     hint="Two carts share a list or dictionary. Copy nested values in state() and in merge().",
     once=True,
-    given=True,
+    starter_passes=True,
 )
 @unshared
 def a_state_is_a_copy(cart, rng):
@@ -397,10 +397,10 @@ def carts_that_gossip_agree(cart, rng):
     points=3,
     title="The order of merges does not matter",
     hint="merge() must be commutative and associative: the order of the merges must not matter.",
-    given=True,
+    starter_passes=True,
 )
 @unshared
-def every_order_gives_the_same(cart, rng):
+def merge_order_does_not_matter(cart, rng):
     """Random: three carts shop on their own; each merges all states, in an order of its own, some of them twice."""
     basics(cart)
     carts, models = [cart(name) for name in NAMES], [Model() for _ in NAMES]
@@ -432,10 +432,10 @@ def every_order_gives_the_same(cart, rng):
     title="The state stays small",
     hint="Do you keep a tombstone for each removed addition? One counter per cart can stand for all of them.",
     once=True,
-    given=True,
+    starter_passes=True,
 )
 @unshared
-def bytes_of_a_state(cart, rng):
+def state_stays_small(cart, rng):
     """Metric: bytes of a state after one thing was added and removed a thousand times; 500 are enough."""
     basics(cart)
     phone, laptop = cart("phone"), cart("laptop")

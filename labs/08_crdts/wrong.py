@@ -194,12 +194,12 @@ MISTAKES = [
         "How does merge() tell an addition that was removed from one that is new?", source=UNION,
     ),
     Mistake(
-        "latest wall clock wins", "an_addition_at_the_same_time_wins",
+        "latest wall clock wins", "concurrent_addition_wins",
         "Physical time cannot tell whether a remove had observed an addition, and clocks differ.",
         source=CLOCK,
     ),
     Mistake(
-        "a remove takes additions it never saw", "an_addition_at_the_same_time_wins",
+        "a remove takes additions it never saw", "concurrent_addition_wins",
         "The remove had not observed this addition, so the addition wins. Does every add() get a unique tag?",
         source=ONE_COUNT,
     ),
@@ -214,7 +214,7 @@ MISTAKES = [
         ('"seen": dict(self.seen)', '"seen": self.seen'),
     ),
     Mistake(
-        "quantities are added in a merge", "merging_again_changes_nothing",
+        "quantities are added in a merge", "merge_is_idempotent",
         "merge() must be idempotent: merging a state a second time changes nothing.",
         source=QUANTITIES,
     ),
@@ -227,17 +227,17 @@ MISTAKES = [
          '        if "gone" not in self.things.get(item, {}):\n            self.things[item] = {self.name:'),
     ),
     Mistake(
-        "keeps what was removed for ever", "bytes_of_a_state",
+        "keeps what was removed for ever", "state_stays_small",
         "Do you keep a tombstone for each removed addition? One counter per cart can stand for all of them.",
         source=TOMBSTONES,
     ),
     Mistake(
-        "a set in a state", "bytes_of_a_state",
+        "a set in a state", "state_stays_small",
         "Your class raised an error, or returned a value that cannot be used. Fix this first.",
         ('return {"seen": dict(self.seen), ', 'return {"names": set(self.seen), "seen": dict(self.seen), '),
     ),
     Mistake(
-        "adds only what is missing", "an_addition_at_the_same_time_wins",
+        "adds only what is missing", "concurrent_addition_wins",
         "The remove had not observed this addition, so the addition wins. Does every add() get a unique tag?",
         ("    def add(self, item):\n",
          "    def add(self, item):\n        if item in self.things:\n            return\n"),
@@ -248,7 +248,7 @@ MISTAKES = [
         (KNOWN, "pass"),
     ),
     Mistake(
-        "takes the other's state over", "every_order_gives_the_same",
+        "takes the other's state over", "merge_order_does_not_matter",
         "merge() must be commutative and associative: the order of the merges must not matter.",
         ("        self.things = merged", '        self.things = state["things"]'),
     ),
@@ -258,13 +258,13 @@ MISTAKES = [
         (KNOWN, "self.seen[cart] = count"),
     ),
     Mistake(
-        "the class counts the carts", "an_addition_at_the_same_time_wins",
+        "the class counts the carts", "concurrent_addition_wins",
         "The remove had not observed this addition, so the addition wins. Does every add() get a unique tag?",
         ("        self.name = name",
          '        Cart.carts = getattr(Cart, "carts", 0) + 1\n        self.name = Cart.carts'),
     ),
     Mistake(
-        "the higher count wins", "an_addition_at_the_same_time_wins",
+        "the higher count wins", "concurrent_addition_wins",
         "The remove had not observed this addition, so the addition wins. Does every add() get a unique tag?",
         source=LAST,
         origin="Kingsbury: Jepsen: Cassandra (2013): last write wins",
@@ -275,7 +275,7 @@ MISTAKES = [
         origin="Shapiro and others: A Comprehensive Study of Convergent Data Types (2011)",
     ),
     Mistake(
-        "says only what is new", "merging_again_changes_nothing",
+        "says only what is new", "merge_is_idempotent",
         "States can be lost, so each state must be complete.",
         ('"things": {item: dict(added) for item, added in self.things.items()}}', '"things": self.fresh()}'),
         ("    def merge(self, state):\n",
@@ -285,7 +285,7 @@ MISTAKES = [
         origin="Almeida, Shoker and Baquero: Delta State Replicated Data Types (2018)",
     ),
     Mistake(
-        "the cart that knows more is right", "every_order_gives_the_same",
+        "the cart that knows more is right", "merge_order_does_not_matter",
         "merge() must be commutative and associative: the order of the merges must not matter.",
         ("        self.things = merged",
          '        if sum(state["seen"].values()) > sum(self.seen.values()):\n'
@@ -305,7 +305,7 @@ MISTAKES = [
         origin="RFC 4180: a field that contains the separator needs quotes",
     ),
     Mistake(
-        "additions with equal names", "an_addition_at_the_same_time_wins",
+        "additions with equal names", "concurrent_addition_wins",
         "Addition 1 of phone1 and addition 11 of phone need different tags.",
         source=TOMBSTONES.replace("{self.name} {self.count}", "{self.name}{self.count}"),
     ),
@@ -345,7 +345,7 @@ MISTAKES = [
         ("[*self.things, *state[\"things\"]]", "{**self.things, **state[\"things\"]}"),
     ),
     Mistake(
-        "keeps tombstones for the additions of other carts", "bytes_of_a_state",
+        "keeps tombstones for the additions of other carts", "state_stays_small",
         "Do you keep a tombstone for each removed addition? One counter per cart can stand for all of them.",
         ("        self.things.pop(item, None)",
          "        self.gone += [list(tag) for tag in self.things.pop(item, {}).items() if tag[0] != self.name]"),

@@ -8,7 +8,7 @@ import asyncio
 import gostore as gs
 from gostore.core.errors import GoStoreError, Timeout
 from gostore.lab import Wrong, asked, check, last_fault, require, simplest
-from gostore.lab.adversary import Adversary, Allowed, Target, attack
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack
 
 NODES = ["n1", "n2", "n3", "n4", "n5"]
 PATIENCE_S = 30.0
@@ -22,7 +22,14 @@ TYPES = "Values may have any type. Do you compare, sort or hash values, or only 
 EQUAL = "This write has a value that was written before. Does it still get a new version, on a majority?"
 STALLED = "A write was stalled for a minute. Did it take effect twice, with two different versions?"
 VALUES = [1, "one", None, [1, "a"], {"a": [1]}, 2.5]
-TROUBLE = Allowed(loss=[0.0, 0.1], twice=[0.0, 0.2], slow_s=[0.0, 0.02, 0.1], late_s=[0.0, 3.0], off=2, cut_off=2)
+TROUBLE = FaultModel(
+    loss=[0.0, 0.1],
+    duplicate=[0.0, 0.2],
+    delay_s=[0.0, 0.02, 0.1],
+    outlier_delay_s=[0.0, 3.0],
+    max_down=2,
+    max_partitioned=2,
+)
 
 WRITE, OVERWRITE, READ = ("write", "x", 1), ("write", "x", 2), ("read", "x")
 SPECIFICATION = gs.Specification(
@@ -205,7 +212,7 @@ def a_minority_serves_nobody(register, rng):
     hint="One read returned the new value, a later one the old. Is a value on a majority when it is read?",
     once=True,
 )
-def nobody_reads_the_past(register, rng):
+def no_stale_reads(register, rng):
     """Directed: chosen links are slow while operations overlap.
 
     Further schedules vary the values, stall a write for a minute, and send many requests to one node at once.
@@ -545,12 +552,12 @@ def use(register, rng):
 
     async def trouble(cluster):
         adversary = Adversary(cluster, rng, TROUBLE)
-        await adversary.begin()
+        await adversary.start()
         for _ in range(4):
             await cluster.sleep(0.3 * rng.random())
-            await adversary.strike()
+            await adversary.inject_fault()
         await cluster.sleep(0.5 * rng.random())
-        await adversary.end()
+        await adversary.heal()
 
     async def all_of_it(cluster):
         await asyncio.gather(trouble(cluster), *(client(cluster, node) for node in NODES))
@@ -564,14 +571,14 @@ def use(register, rng):
     hint="Open the diagram at this moment. Which copies did each operation see?",
     once=True,
 )
-def no_order_breaks_it(register, rng):
+def model_checking_finds_no_violation(register, rng):
     """Every order of messages of a few operations, and one power cut: the shortest failure."""
     for ask, crashes in (
         ({"n1": [WRITE], "n2": [READ, READ]}, 0),
         ({"n1": [WRITE], "n2": [OVERWRITE, READ]}, 0),
         ({"n1": [WRITE], "n2": [READ]}, 1),
     ):
-        register.explore(SPECIFICATION, ask=ask, timers=0, crashes=crashes, worlds_max=25_000)
+        register.explore(SPECIFICATION, ask=ask, timers=0, crashes=crashes, max_states=25_000)
 
 
 class ReadsAndWrites(Target):
@@ -608,7 +615,7 @@ def adversary_attacks(register, rng):
     hint="Open the diagram at this moment. Which copies did each operation see?",
     directed=adversary_attacks,
 )
-def every_result_fits_one_order(register, rng):
+def histories_are_linearizable(register, rng):
     in_order(register.run(use, rng))
 
 
@@ -618,7 +625,7 @@ def every_result_fits_one_order(register, rng):
     hint="Count the rounds in the diagram. How many does an operation need?",
     once=True,
 )
-def messages_an_operation(register, rng):
+def messages_per_operation(register, rng):
     """Metric: messages per operation without loss; 4n are enough, 20 for five nodes."""
 
     async def calm(cluster):
@@ -659,4 +666,4 @@ def it_runs_in_real_processes(register, rng):
             raise Wrong(f"n3 wrote 2, n1 was killed, and n2 read {value!r}",
                         about=[asked(cluster, "n3", "write"), cluster.history.latest])  # fmt: skip
 
-    register.in_both_worlds(3, in_turn)
+    register.run_simulated_and_real(3, in_turn)

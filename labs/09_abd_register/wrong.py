@@ -52,7 +52,7 @@ MISTAKES = [
          "                return\n"),
     ),
     Mistake(
-        "version from the own copy", "nobody_reads_the_past",
+        "version from the own copy", "no_stale_reads",
         "This node missed the last write. Does it ask a majority for the newest version?",
         ("copy = [[copy[0][0] + 1, id]",
          'copy = [[self.copies.get(asked["key"], NOTHING)[0][0] + 1, id]'),
@@ -64,14 +64,14 @@ MISTAKES = [
         ("if node not in answers:", "if len(answers) < 1 or node != self.me.name:"),
     ),
     Mistake(
-        "reads don't write back", "nobody_reads_the_past",
+        "reads don't write back", "no_stale_reads",
         "One read returned the new value, a later one the old. Is a value on a majority when it is read?",
         ('        if request.kind == "write":\n',
          '        if request.kind == "read":\n            request.reply(copy[1])\n            return\n'
          '        if request.kind == "write":\n'),
     ),
     Mistake(
-        "answers of the first phase count in the second", "nobody_reads_the_past",
+        "answers of the first phase count in the second", "no_stale_reads",
         "A late reply to the first phase arrives during the second. Can you tell the two apart?",
         ('self.ask(id + "!"', "self.ask(id"),
     ),
@@ -98,17 +98,17 @@ MISTAKES = [
         (MAJORITY, "if len(answers) == len(self.me.peers) + 1:"),
     ),
     Mistake(
-        "an old message overwrites a new value", "nobody_reads_the_past",
+        "an old message overwrites a new value", "no_stale_reads",
         "An old message arrives late. Can it overwrite a newer version?",
         ("if copy[0] > self.copies.get(key, NOTHING)[0]:", "if copy != self.copies.get(key):"),
     ),
     Mistake(
-        "equal versions of two writers", "nobody_reads_the_past",
+        "equal versions of two writers", "no_stale_reads",
         "Two concurrent writes chose the same counter. Do all nodes break the tie in the same way?",
         ("copy = [[copy[0][0] + 1, id]", 'copy = [[copy[0][0] + 1, ""]'),
     ),
     Mistake(
-        "equal versions of two clients at one node", "nobody_reads_the_past",
+        "equal versions of two clients at one node", "no_stale_reads",
         "Two clients write at n1 at the same moment. Whose version is higher?",
         ("copy = [[copy[0][0] + 1, id]", "copy = [[copy[0][0] + 1, self.me.name]"),
         origin="Lynch and Shvartsman: Robust Emulation of Shared Memory (FTCS 1997): a writer does one thing at a time",
@@ -123,13 +123,13 @@ MISTAKES = [
         origin="Kingsbury: Jepsen: etcd and Consul (2014)",
     ),
     Mistake(
-        "the time of day is the version", "nobody_reads_the_past",
+        "the time of day is the version", "no_stale_reads",
         "The nodes' clocks differ. Do you compare times from different nodes?",
         ("copy = [[copy[0][0] + 1, id]", "copy = [[self.me.now(), id]"),
         origin="Kingsbury: Jepsen: Cassandra (2013)",
     ),
     Mistake(
-        "the same names for questions after a restart", "nobody_reads_the_past",
+        "the same names for questions after a restart", "no_stale_reads",
         "n1 has restarted. Can it mistake a reply from before the restart for a new one?", (".{self.me.life}.", "."),
         origin="Birrell and Nelson: Implementing Remote Procedure Calls (TOCS 2(1), 1984)",
     ),
@@ -140,7 +140,7 @@ MISTAKES = [
         origin="Attiya, Bar-Noy and Dolev (1995): a copy is a value and its label",
     ),
     Mistake(
-        "a read repairs old copies, and does not wait for them", "nobody_reads_the_past",
+        "a read repairs old copies, and does not wait for them", "no_stale_reads",
         "One read returned the new value, a later one the old. Is a value on a majority when it is read?",
         ('        if request.kind == "write":\n',
          '        if request.kind == "read":\n            request.reply(copy[1])\n'
@@ -156,7 +156,7 @@ MISTAKES = [
         origin="Lynch and Shvartsman: Robust Emulation of Shared Memory (FTCS 1997)",
     ),
     Mistake(
-        "two equal copies are enough for a read", "nobody_reads_the_past",
+        "two equal copies are enough for a read", "no_stale_reads",
         "Only two of five nodes have this value. Will every later read find it?",
         ('        self.ask(id + "!", request',
          '        if request.kind == "read" and list(answers.values()).count(copy) >= 2:\n'
@@ -168,52 +168,53 @@ MISTAKES = [
         ("len(answers) > (len(self.me.peers) + 1) // 2", "len(answers) > 2"),
     ),
     Mistake(
-        "what was never written is 0", "nobody_reads_the_past",
+        "what was never written is 0", "no_stale_reads",
         "This key was never written. What do you find there?",
         ('NOTHING = [[0, ""], None]', 'NOTHING = [[0, ""], 0]'),
     ),
     Mistake(
-        "the last answer counts", "nobody_reads_the_past",
+        "the last answer counts", "no_stale_reads",
         "Three nodes have replied with different versions. Do you use the highest?",
         ("copy = max(answers.values(), key=lambda copy: copy[0])", "copy = list(answers.values())[-1]"),
     ),
     Mistake(
-        "a copy with the same number is newer", "nobody_reads_the_past",
+        "a copy with the same number is newer", "no_stale_reads",
         "Two concurrent writes chose the same counter. Do all nodes break the tie in the same way?",
         ("if copy[0] > self.copies.get(key, NOTHING)[0]:", "if copy[0][0] >= self.copies.get(key, NOTHING)[0][0]:"),
     ),
     Mistake(
-        "capitals do not count", "nobody_reads_the_past", "A key may be any text, and a value 0, False or empty.",
+        "capitals do not count", "no_stale_reads", "A key may be any text, and a value 0, False or empty.",
         ('"key": request.args[0]}', '"key": request.args[0].lower()}'),
     ),
     Mistake(
-        "an empty value is none", "nobody_reads_the_past", "A key may be any text, and a value 0, False or empty.",
+        "an empty value is none", "no_stale_reads", "A key may be any text, and a value 0, False or empty.",
         ('asked["copy"][1] if request.kind == "read"', 'asked["copy"][1] or None if request.kind == "read"'),
     ),
     Mistake(
-        "compares values when versions are equal", "nobody_reads_the_past",
+        "compares values when versions are equal", "no_stale_reads",
         "Your class raised an error. The line is shown; print() in it appears in the diagram. If the line "
-        "usually works, look for a late or duplicated message, or a timer that was not cancelled.",
+        "usually works, look for a late or duplicated message, or a timer that was not cancelled. A wrong "
+        "value may also come from another node, whose attribute has changed across an await.",
         ("copy = [[copy[0][0] + 1, id]", 'copy = [[copy[0][0] + 1, ""]'),
         ("if copy[0] > self.copies.get(key, NOTHING)[0]:", "if copy > self.copies.get(key, NOTHING):"),
         (", key=lambda copy: copy[0])", ")"),
     ),
     Mistake(
-        "a replica ignores a write of the value that it has", "nobody_reads_the_past",
+        "a replica ignores a write of the value that it has", "no_stale_reads",
         "This write has a value that was written before. Does it still get a new version, on a majority?",
         ("if copy[0] > self.copies.get(key, NOTHING)[0]:",
          "own = self.copies.get(key, NOTHING)\n"
          '            if copy[0] > own[0] and (copy[1] != own[1] or not isinstance(own[1], str)):'),
     ),
     Mistake(
-        "a write of the newest value skips its second phase", "nobody_reads_the_past",
+        "a write of the newest value skips its second phase", "no_stale_reads",
         "This write has a value that was written before. Does it still get a new version, on a majority?",
         ('        if request.kind == "write":\n',
          '        if request.kind == "write" and request.args[1] == copy[1]:\n'
          '            request.reply()\n            return\n        if request.kind == "write":\n'),
     ),
     Mistake(
-        "a stalled write starts again with a new version", "nobody_reads_the_past",
+        "a stalled write starts again with a new version", "no_stale_reads",
         "A write was stalled for a minute. Did it take effect twice, with two different versions?",
         ("        self.count = 0\n", "        self.count = 0\n        self.tries = {}\n"),
         ("            _, message, answers = self.running[id]\n",
@@ -225,7 +226,7 @@ MISTAKES = [
          "                return\n"),
     ),
     Mistake(
-        "a read shares the result of an earlier read", "nobody_reads_the_past",
+        "a read shares the result of an earlier read", "no_stale_reads",
         "The second read began after the write had completed. Whose replies did it use?",
         ("        self.count = 0\n", "        self.count = 0\n        self.readers = {}\n"),
         ("        self.count += 1\n",

@@ -36,10 +36,10 @@ class Line:
 def compare(tree, mine, theirs, hint="", place=None):
     """Let a replica find its differences from one in another process, and return the ``Line`` that it used.
 
-    ``place``: ``tree.beside`` for a process with the same hashes. So a tree that is right but for ``hash()`` keeps the
-    points of all other checks.
+    ``place``: ``tree.in_second_process`` for a process with the same hashes. So a tree that is right but for
+    ``hash()`` keeps the points of all other checks.
     """
-    line = Line((place or tree.elsewhere)(theirs))
+    line = Line((place or tree.in_process_with_other_hashes)(theirs))
     judge(tree(mine).differences.as_set(line), mine, theirs, hint)
     return line
 
@@ -82,7 +82,7 @@ def changed(rng, mine, count):
     title="Equal replicas have no differences",
     hint="The other replica is in another process, where Python's hash() differs. Use hashlib.",
     once=True,
-    given=True,
+    starter_passes=True,
 )
 def equal_copies_are_equal(tree, rng):
     """Directed: the same pairs in another process; then in another order; then no pairs at all."""
@@ -155,7 +155,7 @@ def several_comparisons(tree, rng):
     """Directed: three replicas are built once, and compared with each other in both directions."""
     first = pairs(rng, 40)
     data = [first, changed(rng, first, 6), first]
-    replicas = [tree(data[0]), tree.beside(data[1]), tree.beside(data[2])]
+    replicas = [tree(data[0]), tree.in_second_process(data[1]), tree.in_second_process(data[2])]
     hint = ""
     for one, other in ((0, 1), (0, 2), (1, 0), (0, 1), (2, 0)):
         judge(replicas[one].differences.as_set(Line(replicas[other])), data[one], data[other], hint)
@@ -172,11 +172,11 @@ def exactly_the_keys_that_differ(tree, rng):
     """Random: up to 300 keys, of which some have another value, are missing, or are new."""
     for size in (1, 5, 40, 300):
         mine = pairs(rng, size)
-        compare(tree, mine, changed(rng, mine, rng.choice([1, size // 4 + 1, size])), place=tree.beside)
+        compare(tree, mine, changed(rng, mine, rng.choice([1, size // 4 + 1, size])), place=tree.in_second_process)
     # Enough keys in all seeds together that one lies in each of a few thousand groups.
     for _ in range(2):
         mine = pairs(rng, 300)
-        compare(tree, mine, changed(rng, mine, 300), place=tree.beside)
+        compare(tree, mine, changed(rng, mine, 300), place=tree.in_second_process)
 
 
 def spent(tree, rng, differences, enough):
@@ -186,7 +186,7 @@ def spent(tree, rng, differences, enough):
 
 def measure(tree, mine, theirs, differences, enough, hint=""):
     """Return the bytes that it takes to find the differences, and fail if they are more than ``enough``."""
-    line = compare(tree, mine, theirs, place=tree.beside)
+    line = compare(tree, mine, theirs, place=tree.in_second_process)
     if line.unfit:
         raise Wrong(f"a question or an answer is {line.unfit}")
     used = line.bytes

@@ -11,7 +11,7 @@ from gostore.check import Outcome
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError, RequestFailed
 from gostore.lab import Wrong, asked, check, last_fault, request_events, simplest
-from gostore.lab.adversary import Adversary, Allowed, Target, attack
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack
 
 NODES = 5
 START = 1000  # on every account
@@ -19,7 +19,14 @@ PATIENCE_S = 10.0  # for an answer
 SETTLED_S = 10.0  # after everybody is back, all must be settled
 LONG_S = 120.0
 PAYS = "No fault has occurred, and there is enough money. Who must vote yes, and who replies?"
-TROUBLE = Allowed(loss=[0.0, 0.1, 0.3], twice=[0.0, 0.3], slow_s=[0.0, 0.02, 0.3], late_s=[0.0, 3.0], off=2, cut_off=2)
+TROUBLE = FaultModel(
+    loss=[0.0, 0.1, 0.3],
+    duplicate=[0.0, 0.3],
+    delay_s=[0.0, 0.02, 0.3],
+    outlier_delay_s=[0.0, 3.0],
+    max_down=2,
+    max_partitioned=2,
+)
 
 
 class Transfer:
@@ -94,7 +101,7 @@ class Client:
         await self.cluster.faults.heal()
         for node in self.cluster.nodes:
             await self.cluster.faults.slow_disk(node, 0.0)
-            if not self.cluster.life_of(node).alive:
+            if not self.cluster.process_state(node).alive:
                 await self.cluster.faults.restart(node)
         await self.cluster.sleep(SETTLED_S)
         after = {node: await self.balance(node) for node in self.cluster.nodes}
@@ -286,7 +293,7 @@ NOT_SPECIFIED = "whether a decided transfer is done on all its nodes in the end 
 
 
 @check(points=2, title="Transfers commit or abort in time", hint=PAYS, once=True)
-def money_moves(bank, rng):
+def transfers_end_in_time(bank, rng):
     """Directed: transfers that succeed, one for which there is not enough money, one with a node that is off.
 
     Then come transfers of other shapes, simultaneous ones, and one whose participant crashes after its vote.
@@ -379,7 +386,7 @@ def no_balance_below_zero(bank, rng):
     hint="n2 voted yes and then heard nothing for two minutes. May it decide alone?",
     once=True,
 )
-def a_yes_is_a_promise(bank, rng):
+def yes_vote_is_binding(bank, rng):
     """Directed: n2 says yes. Then its power fails, or it hears nothing for two minutes."""
 
     async def power(cluster, client):
@@ -452,7 +459,7 @@ def a_yes_is_a_promise(bank, rng):
     hint="The coordinator crashed right after its reply. Had it saved the decision?",
     once=True,
 )
-def what_was_answered_stays(bank, rng):
+def decisions_survive_crashes(bank, rng):
     """Directed: n1 answers, and loses its power at once."""
 
     async def power(cluster, client):
@@ -499,7 +506,7 @@ def what_was_answered_stays(bank, rng):
     play(bank, rng, again, "n1 has restarted. Does it reuse the ID of an earlier transfer?")
     play(bank, rng, off, "n2 was down for two minutes. Does the coordinator still know its decision?")
     play(bank, rng, empty_account, "n2 had a balance of 0 when it restarted. Is 0 the same as nothing saved?")
-    play(bank, rng, busy_meanwhile, "n2 was off during 70 later transfers. When may n1 forget a decision?")
+    play(bank, rng, busy_meanwhile, "n2 was down during 70 later transfers. When may n1 forget a decision?")
 
 
 @check(
@@ -507,9 +514,9 @@ def what_was_answered_stays(bank, rng):
     title="No participant stays in doubt",
     hint="The coordinator crashed before it decided. How do the participants learn of the abort?",
     once=True,
-    given=True,
+    starter_passes=True,
 )
-def nobody_waits_for_ever(bank, rng):
+def no_participant_stays_in_doubt(bank, rng):
     """Directed: the decision is lost on its way to n2; then n1 loses its power before it has decided."""
 
     async def lost(cluster, client):
@@ -597,7 +604,7 @@ class Transfers(Target):
     async def request(self, node):
         if len(self.client.transfers) == 6:
             return True
-        amount = 3 ** len(self.client.transfers)
+        amount = 3 ** len(self.client.transfers) + self.rng.choice((0, 0, 0, 729))  # nobody can pay 729 twice
         payer, payee = self.rng.sample(self.entry_nodes, 2)
         return await self.client.transfer(node, {payer: -amount, payee: amount}) is not None
 
@@ -621,7 +628,7 @@ def adversary_attacks(bank, rng):
     hint="Open the diagram at this moment. Who was told what about this transfer?",
     directed=adversary_attacks,
 )
-def all_or_nothing(bank, rng):
+def transfers_are_atomic(bank, rng):
     """Random, four rounds: nodes lose their power, links are cut, messages are lost, late, and come twice."""
 
     async def ask(cluster, client, number):
@@ -633,12 +640,12 @@ def all_or_nothing(bank, rng):
 
     async def trouble(cluster):
         adversary = Adversary(cluster, rng, TROUBLE)
-        await adversary.begin()
+        await adversary.start()
         for _ in range(4):
             await cluster.sleep(0.3 * rng.random())
-            await adversary.strike()
+            await adversary.inject_fault()
         await cluster.sleep(rng.choice([0.1, 3.0]) * rng.random())
-        await adversary.end()
+        await adversary.heal()
 
     async def script(cluster, client):
         for _ in range(4):
@@ -670,9 +677,9 @@ def calm(bank, rng, figure):
     title="Few messages per transfer",
     hint="Follow one transfer in the diagram. Who learns something new from each message?",
     once=True,
-    given=True,
+    starter_passes=True,
 )
-def messages_a_transfer(bank, rng):
+def messages_per_transfer(bank, rng):
     """Metric: messages per transfer between two nodes, asked of a third; 8 are enough."""
     sent, facts = calm(bank, rng, "sent")
     if sent > 8:
@@ -685,9 +692,9 @@ def messages_a_transfer(bank, rng):
     title="Few saves per transfer",
     hint="What would a crash lose without this save? If nothing, omit the save.",
     once=True,
-    given=True,
+    starter_passes=True,
 )
-def saves_a_transfer(bank, rng):
+def saves_per_transfer(bank, rng):
     """Metric: saves per transfer, of all nodes; 6 are enough."""
     saves, facts = calm(bank, rng, "saves")
     if saves > 6:
@@ -700,7 +707,7 @@ def saves_a_transfer(bank, rng):
     title="Doubt ends soon after the coordinator restarts",
     hint="The coordinator has restarted. How soon does n2 learn the outcome?",
     once=True,
-    given=True,
+    starter_passes=True,
 )
 def seconds_in_doubt(bank, rng):
     """Metric: seconds from the return of n1, which had not decided, until n2's money can move; 2 are enough."""

@@ -47,22 +47,22 @@ ASK = """                self.me.send(id.split(".")[0], {"type": "what became of
 
 MISTAKES = [
     Mistake(
-        "says yes before it is saved", "a_yes_is_a_promise",
+        "says yes before it is saved", "yes_vote_is_binding",
         "The power fails right after a yes vote. Was the vote saved before it was sent?",
         (PROMISED, "            held[id] = change\n"), (VOTE, VOTE + "                self.me.save(self.book)\n"),
     ),
     Mistake(
-        "said yes, waits long, gives up", "a_yes_is_a_promise",
+        "said yes, waits long, gives up", "yes_vote_is_binding",
         "n2 voted yes and then heard nothing for two minutes. May it decide alone?",
         (PROMISED, WAIT_LONG), (ON_TIMER, GIVES_UP),
     ),
     Mistake(
-        "said yes, waits long, goes ahead", "a_yes_is_a_promise",
+        "said yes, waits long, goes ahead", "yes_vote_is_binding",
         "n2 voted yes and then heard nothing for two minutes. May it decide alone?",
         (PROMISED, WAIT_LONG), (ON_TIMER, ASSUMES_YES),
     ),
     Mistake(
-        "those who wait decide among themselves", "a_yes_is_a_promise",
+        "those who wait decide among themselves", "yes_vote_is_binding",
         "All participants have voted yes. Can they know what the coordinator told its client?",
         ('"change": change})', '"change": change, "all": list(request.args[0])})'),
         (VOTE, VOTE + '                self.all[id] = message["all"]\n'),
@@ -79,12 +79,12 @@ MISTAKES = [
          '        elif kind == "vote" and id in self.open:'),
     ),
     Mistake(
-        "the coordinator forgets what was undecided", "nobody_waits_for_ever",
+        "the coordinator forgets what was undecided", "no_participant_stays_in_doubt",
         "The coordinator crashed before it decided. How do the participants learn of the abort?",
         ('kind == "what became of" and id not in self.open', 'kind == "what became of" and id in self.book["agreed"]'),
     ),
     Mistake(
-        "the decision is sent once", "nobody_waits_for_ever",
+        "the decision is sent once", "no_participant_stays_in_doubt",
         "The decision was lost on its way to n2. How does n2 learn it?",
         (ASK, "                pass\n"),
     ),
@@ -106,11 +106,11 @@ MISTAKES = [
         ("self.me.save(self.book)", 'self.me.save({**self.book, "done": []})'),
     ),
     Mistake(
-        "everybody does what it can", "money_moves",
+        "everybody does what it can", "transfers_end_in_time",
         "n2 cannot pay. Has n3 applied its change before all votes were in?", source=AT_ONCE,
     ),
     Mistake(
-        "waits for a node that is off", "money_moves",
+        "waits for a node that is off", "transfers_end_in_time",
         "n5 is down and never votes. When does the coordinator abort and release n2's money?",
         ("        self.me.timer(id, PATIENCE_S)\n", ""),
     ),
@@ -124,21 +124,21 @@ MISTAKES = [
         "n3 spends 600 from a transfer that has not committed. What if that transfer aborts?", (" if other < 0)", ")"),
     ),
     Mistake(
-        "answers before the decision is saved", "what_was_answered_stays",
+        "answers before the decision is saved", "decisions_survive_crashes",
         "The coordinator crashed right after its reply. Had it saved the decision?",
         (SEND_END + "        request.reply(yes)\n", SEND_END), (DECIDE, DECIDE + "        request.reply(yes)\n"),
     ),
     Mistake(
-        "the same names again after a restart", "what_was_answered_stays",
+        "the same names again after a restart", "decisions_survive_crashes",
         "n1 has restarted. Does it reuse the ID of an earlier transfer?", (".{self.me.life}.", "."),
     ),
     Mistake(
-        "tells everybody", "messages_a_transfer",
+        "tells everybody", "messages_per_transfer",
         "Follow one transfer in the diagram. Who learns something new from each message?",
         ("        for node in changes:\n", "        for node in [self.me.name, *self.me.peers]:\n"),
     ),
     Mistake(
-        "saves at every message", "saves_a_transfer",
+        "saves at every message", "saves_per_transfer",
         "What would a crash lose without this save? If nothing, omit the save.",
         ('        kind, id = message["type"], message["id"]\n',
          '        kind, id = message["type"], message["id"]\n        self.me.save(self.book)\n'),
@@ -149,25 +149,26 @@ MISTAKES = [
         ("AGAIN_S = 0.5", "AGAIN_S = 5.0"),
     ),
     Mistake(
-        "a restart frees what was promised", "a_yes_is_a_promise",
+        "a restart frees what was promised", "yes_vote_is_binding",
         "The power fails right after a yes vote. Was the vote saved before it was sent?",
         ("        self.open = {}", '        self.book["held"] = {}\n        self.open = {}'),
         origin="Gray: Notes on Data Base Operating Systems (1978)",
     ),
     Mistake(
-        "most have said yes", "money_moves", "n5 is down and has not voted. May the transfer commit without its vote?",
+        "most have said yes", "transfers_end_in_time",
+        "n5 is down and has not voted. May the transfer commit without its vote?",
         ("len(yes) == len(changes)", "len(yes) > len(changes) / 2"),
         origin="Bernstein, Hadzilacos and Goodman: Concurrency Control and Recovery (1987)",
     ),
     Mistake(
-        "counts answers, not names", "money_moves",
+        "counts answers, not names", "transfers_end_in_time",
         "n5 is down, and the other votes were duplicated. Do you count messages, or voters?",
         ("request.args[0], set())", "request.args[0], [])"), ("yes.add(sender)", "yes.append(sender)"),
         ("len(yes) == len(changes)", "len(yes) >= len(changes)"),
         origin="Gray: Notes on Data Base Operating Systems (1978): all have to agree",
     ),
     Mistake(
-        "forgets soon how a transfer ended", "what_was_answered_stays",
+        "forgets soon how a transfer ended", "decisions_survive_crashes",
         "n2 was down for two minutes. Does the coordinator still know its decision?",
         ('            self.book["agreed"].append(id)\n',
          '            self.book["agreed"].append(id)\n            self.me.timer((id,), 30.0)\n'),
@@ -185,12 +186,12 @@ MISTAKES = [
         origin="Garcia-Molina and Salem: Sagas (SIGMOD 1987): others see what is taken back",
     ),
     Mistake(
-        "the time is the ID of a transfer", "money_moves",
+        "the time is the ID of a transfer", "transfers_end_in_time",
         "n1 got several transfers at the same moment. Does each have its own ID and state?",
         ('{self.me.life}.{self.count}"', '{int(self.me.now() * 1000)}"'),
     ),
     Mistake(
-        "replies when all have acknowledged the commit", "money_moves",
+        "replies when all have acknowledged the commit", "transfers_end_in_time",
         "n2 voted and then crashed. Must the reply wait for its acknowledgement?",
         ("        self.count = 0\n", "        self.count, self.unconfirmed = 0, {}\n"),
         ("        request.reply(yes)\n",
@@ -206,7 +207,7 @@ MISTAKES = [
          "                self.unconfirmed.pop(id)[0].reply(True)\n"),
     ),
     Mistake(
-        "the coordinator always votes yes", "money_moves",
+        "the coordinator always votes yes", "transfers_end_in_time",
         "Any number of nodes may pay, including the coordinator. Does each of them vote?",
         ("if left + min(change, 0) < 0:", "if left + min(change, 0) < 0 and not id.startswith(self.me.name):"),
     ),
@@ -217,23 +218,23 @@ MISTAKES = [
          "for name, other in held.items() if other < 0 and name[:2] != self.me.name)"),
     ),
     Mistake(
-        "saves only its latest vote", "a_yes_is_a_promise",
+        "saves only its latest vote", "yes_vote_is_binding",
         "n2 voted yes on two transfers, and then restarted. Has it saved both votes?",
         (PROMISED, PROMISED.replace("self.book", '{**self.book, "held": {id: change}}')),
     ),
     Mistake(
-        "a saved balance of 0 counts as missing", "what_was_answered_stays",
+        "a saved balance of 0 counts as missing", "decisions_survive_crashes",
         "n2 had a balance of 0 when it restarted. Is 0 the same as nothing saved?",
         ("        self.open = {}",
          '        self.book["balance"] = self.book["balance"] or 1000\n        self.open = {}'),
     ),
     Mistake(
-        "remembers its last 64 decisions", "what_was_answered_stays",
-        "n2 was off during 70 later transfers. When may n1 forget a decision?",
+        "remembers its last 64 decisions", "decisions_survive_crashes",
+        "n2 was down during 70 later transfers. When may n1 forget a decision?",
         ('self.book["agreed"].append(id)', 'self.book["agreed"] = [*self.book["agreed"], id][-64:]'),
     ),
     Mistake(
-        "a restarted coordinator keeps its own money reserved", "nobody_waits_for_ever",
+        "a restarted coordinator keeps its own money reserved", "no_participant_stays_in_doubt",
         "n1 had reserved its own money when it crashed. Who releases that money?",
         (ASK, "                if not id.startswith(self.me.name):\n    " + ASK),
     ),

@@ -9,11 +9,18 @@ from contextlib import contextmanager
 import gostore as gs
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, Allowed, Target, attack, two_stand
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates
 
 NODES = 5
 IMPATIENT_S = 0.2
-TROUBLE = Allowed(loss=[0.0, 0.1], twice=[0.0, 0.2], slow_s=[0.01, 0.1, 0.4], late_s=[0.0, 3.0], off=2, cut_off=2)
+TROUBLE = FaultModel(
+    loss=[0.0, 0.1],
+    duplicate=[0.0, 0.2],
+    delay_s=[0.01, 0.1, 0.4],
+    outlier_delay_s=[0.0, 3.0],
+    max_down=2,
+    max_partitioned=2,
+)
 
 
 DEPOSED = "A leader learns of a later term. Does it become a follower that votes and times out again?"
@@ -204,9 +211,9 @@ def apart(answers):
     names, terms = ({answer[place] for answer in answers.values()} for place in (1, 0))
     if len(names) == 1 and len(terms) > 1 and None not in names:
         told = ", ".join(f"{node}: {term}" for node, (term, _) in answers.items())
-        return f"all name {names.pop()}, but not in one term ({told})"
+        return f"all nodes report {names.pop()} as leader, but in different terms ({told})"
     if len(names) == len(terms) == 1 and None not in names:
-        return f"all still name {names.pop()}, which is not among them"
+        return f"all nodes still report {names.pop()} as leader, which is not among them"
     told = ", ".join(f"{node}: {name or 'nobody'} in term {term}" for node, (term, name) in answers.items())
     return f"they name no common leader ({told})"
 
@@ -306,7 +313,7 @@ def a_leader_within_three_seconds(leader, rng):
     hint="The cluster is partitioned in two. Who leads on each side, and in which term?",
     once=True,
 )
-def each_side_of_a_cut(leader, rng):
+def only_a_majority_elects(leader, rng):
     """Directed: the leader and one other are cut off; then a minority starts alone."""
 
     async def two_sides(cluster, observer, nodes):
@@ -350,7 +357,7 @@ def each_side_of_a_cut(leader, rng):
 
 
 @check(points=2, title="A node votes once per term", hint=SAVED_VOTE, once=True)
-def a_vote_is_kept(leader, rng):
+def one_vote_per_term(leader, rng):
     """Directed: n3 is asked by n1 and n2, who cannot reach each other; then it loses its power in between."""
 
     async def asked_twice(cluster, observer, nodes):
@@ -397,7 +404,7 @@ def a_vote_is_kept(leader, rng):
         await observer.watch(8.0)
 
     async def crowded(cluster, observer, nodes):
-        await two_stand(cluster)
+        await competing_candidates(cluster)
         await observer.watch(1.0)
 
     for _ in range(3):
@@ -422,7 +429,7 @@ def a_vote_is_kept(leader, rng):
     hint="A follower was cut off for a minute. How far has it raised its term?",
     once=True,
 )
-def no_change_without_need(leader, rng):
+def working_leader_is_not_replaced(leader, rng):
     """Directed: a minute of rest; a follower is alone, off, or cut off from the leader only.
 
     Then two followers return together, and a former leader returns.
@@ -469,7 +476,7 @@ def no_change_without_need(leader, rng):
             await observer.watch(2.0)
             now = await observer.agreed(nodes)
             if now != first:
-                raise Wrong(f"{follower} was off for {off_s:g} s and came back; {first[1]}, who led term {first[0]}, "
+                raise Wrong(f"{follower} was down for {off_s:g} s and came back; {first[1]}, who led term {first[0]}, "
                             f"leads no longer: now it is {now[1]} in term {now[0]}", about=observer.since(first, now),
                             hint="It has just started and knows no leader. Does it wait for a heartbeat first?"
                             )  # fmt: skip
@@ -526,12 +533,12 @@ def no_change_without_need(leader, rng):
     play(leader, rng, former_leader, hint="A former leader has returned. Does it follow its successor?")
 
 
-@check(points=3, title="Model checking finds no violation", hint=VOTED, once=True, given=True)
-def no_order_breaks_it(leader, rng):
+@check(points=3, title="Model checking finds no violation", hint=VOTED, once=True, starter_passes=True)
+def model_checking_finds_no_violation(leader, rng):
     """Every order of messages among three nodes, with two timeouts and a power cut: the shortest failure."""
 
     with hinted():
-        leader.explore(SPECIFICATION, ask=None, timers=2, crashes=1, worlds_max=40_000)
+        leader.explore(SPECIFICATION, ask=None, timers=2, crashes=1, max_states=40_000)
 
 
 @contextmanager
@@ -608,7 +615,7 @@ def any_order_of_a_later_election(leader, rng):
         with leader.simulate(3, rng, channels="fifo") as cluster:
             cluster.run(scene(cluster, list(cluster.nodes), last_s))
             with hinted():
-                leader.explore(later, start=cluster, worlds_max=10_000, **more)
+                leader.explore(later, start=cluster, max_states=10_000, **more)
 
 
 class Elections(Target):
@@ -641,16 +648,16 @@ def searches_and_attacks(leader, rng):
 
 
 @check(points=3, title="Each term has one leader under random faults", hint=VOTED, directed=searches_and_attacks)
-def one_name_for_each_term(leader, rng):
+def one_leader_per_term(leader, rng):
     """Random: nodes lose their power and come back, links are cut, messages are lost, late, and come twice."""
 
     async def script(cluster, observer, nodes):
         adversary = Adversary(cluster, rng, TROUBLE)
-        await adversary.begin()
+        await adversary.start()
         for _ in range(12):
             await observer.watch(rng.random())
-            await adversary.strike()
-        await adversary.end()
+            await adversary.inject_fault()
+        await adversary.heal()
         await observer.agreed(nodes, "All faults have ended. Which node is still waiting, and for which message?")
 
     once(leader, rng, script, clocks_differ=True)
@@ -662,7 +669,7 @@ def one_name_for_each_term(leader, rng):
     hint="The cluster is idle. Which messages does it need, and how often?",
     once=True,
 )
-def messages_a_second_at_rest(leader, rng):
+def idle_messages_per_second(leader, rng):
     """Metric: messages per second of five nodes with a leader; 40 are enough."""
 
     async def script(cluster, observer, nodes):

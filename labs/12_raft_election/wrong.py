@@ -36,22 +36,23 @@ MISTAKES = [
         source=BULLY,
     ),
     Mistake(
-        "the highest name leads, once all were seen", "each_side_of_a_cut",
+        "the highest name leads, once all were seen", "only_a_majority_elects",
         "The cluster is partitioned in two. Who leads on each side, and in which term?",
         source=BULLY.replace("max([self.me.name, *alive])", "max([self.me.name, *alive]) if self.round > 10 else None"),
     ),
     Mistake(
-        "the vote isn't saved", "a_vote_is_kept",
+        "the vote isn't saved", "one_vote_per_term",
         "You voted, restarted, and are asked again in the same term. Did you save the vote?",
         ("self.me.save([term, voted])", "self.me.save([term, None])"),
     ),
     Mistake(
-        "the term isn't saved", "a_vote_is_kept", "Every node was restarted. Do they know which terms have been used?",
+        "the term isn't saved", "one_vote_per_term",
+        "Every node was restarted. Do they know which terms have been used?",
         ("self.term, self.voted = term, voted\n        self.me.save([term, voted])",
          "self.term = term\n        self.voted = voted"),
     ),
     Mistake(
-        "says yes to everybody", "a_vote_is_kept",
+        "says yes to everybody", "one_vote_per_term",
         "n1 and n2 cannot reach each other, and both ask n3. For whom did n3 vote in this term?",
         ("and self.voted in (None, sender)", ""),
     ),
@@ -61,30 +62,30 @@ MISTAKES = [
         ("0.5 + 0.5 * self.me.random.random()", "0.75"),
     ),
     Mistake(
-        "a majority of those that I reach", "each_side_of_a_cut",
+        "a majority of those that I reach", "only_a_majority_elects",
         "How many votes does this leader have, and how many of five nodes does it need?",
         (MAJORITY, "if len(self.yes) > 1:"),
     ),
     Mistake(
-        "counts answers, not names", "each_side_of_a_cut",
+        "counts answers, not names", "only_a_majority_elects",
         "One reply was duplicated. Do you count messages, or distinct senders?",
         ("self.yes = set()", "self.yes = []"), ("{self.me.name}", "[self.me.name]"),
         ("self.yes.add(", "self.yes.append("),
     ),
     Mistake(
-        "the returning node deposes the leader", "no_change_without_need",
+        "the returning node deposes the leader", "working_leader_is_not_replaced",
         "A follower was cut off for a minute. How far has it raised its term?",
         ('self.ask("PreVote", self.term + 1)',
          'self.enter(self.term + 1, self.me.name)\n            self.ask("RequestVote", self.term)'),
     ),
     Mistake(
-        "whoever hears a leader says yes to another", "no_change_without_need",
+        "whoever hears a leader says yes to another", "working_leader_is_not_replaced",
         "It returned and requested votes. Should a node that has a working leader grant one?",
         ("            elif not self.calm:\n", "            else:\n"),
         origin="Ongaro: Consensus: Bridging Theory and Practice (2014), section 4.2.3: disruptive servers",
     ),
     Mistake(
-        "signs of life are too rare", "no_change_without_need",
+        "signs of life are too rare", "working_leader_is_not_replaced",
         "No fault has occurred. Can an election timeout expire between two heartbeats?",
         ('self.me.timer("heartbeat", 0.15)', 'self.me.timer("heartbeat", 0.95)'),
     ),
@@ -112,7 +113,7 @@ MISTAKES = [
          '            self.me.cancel("election")\n'),
     ),
     Mistake(
-        "chatters", "messages_a_second_at_rest",
+        "chatters", "idle_messages_per_second",
         "The cluster is idle. Which messages does it need, and how often?",
         ('self.me.timer("heartbeat", 0.15)', 'self.me.timer("heartbeat", 0.02)'),
     ),
@@ -122,7 +123,7 @@ MISTAKES = [
         ("0.5 + 0.5 * self.me.random.random()", "1.6 + 0.8 * self.me.random.random()"),
     ),
     Mistake(
-        "answers before its vote is saved", "no_order_breaks_it",
+        "answers before its vote is saved", "model_checking_finds_no_violation",
         "Open the diagram at this moment. Who voted for each of the two?",
         ("            self.enter(term, sender)\n"
          '            self.me.send(sender, {"type": "Vote", "to": kind, "term": term})\n',
@@ -131,7 +132,7 @@ MISTAKES = [
         origin="Ongaro and Ousterhout (2014), figure 2: persistent state is updated before responding",
     ),
     Mistake(
-        "a late vote counts for a later term", "a_vote_is_kept",
+        "a late vote counts for a later term", "one_vote_per_term",
         "A vote arrives late. Does it belong to the present term and round of the election?",
         ("if question != self.question:", "if self.question is None or question[0] != self.question[0]:"),
         ("            self.question = None  # a late answer to it is no vote for this term\n", ""),
@@ -145,7 +146,7 @@ MISTAKES = [
         ("self.enter(term, None)", "self.enter(term, self.voted)"), origin=GUIDE,
     ),
     Mistake(
-        "the old leader is named in the new term", "one_name_for_each_term",
+        "the old leader is named in the new term", "one_leader_per_term",
         "That node does not claim to lead this term. Which message made the other node name it?",
         ("                self.leader = None  # whoever led until now does not lead this term\n", ""),
         ("            self.leader = None\n            self.ask", "            self.ask"),
@@ -159,22 +160,22 @@ MISTAKES = [
         origin="Lamport: Time, Clocks, and the Ordering of Events (1978)",
     ),
     Mistake(
-        "who starts stands at once", "no_change_without_need",
+        "who starts stands at once", "working_leader_is_not_replaced",
         "It has just started and knows no leader. Does it wait for a heartbeat first?",
         ("    def on_start(self):\n", "    def on_start(self):\n        self.enter(self.term + 1, self.me.name)\n"
          '        self.ask("RequestVote", self.term)\n'),
     ),
     Mistake(
-        "an old answer counts although the leader has called", "one_name_for_each_term",
+        "an old answer counts although the leader has called", "one_leader_per_term",
         "Open the diagram at this moment. Who voted for each of the two?",
         ("                self.leader = None  # whoever led until now does not lead this term\n", ""),
     ),
     Mistake(
-        "three nodes are always a majority", "one_name_for_each_term",
+        "three nodes are always a majority", "one_leader_per_term",
         "Two of three nodes can reach each other. Is that a majority?", (MAJORITY, "if len(self.yes) > 2:"),
     ),
     Mistake(
-        "who asks often enough gets a yes", "no_change_without_need",
+        "who asks often enough gets a yes", "working_leader_is_not_replaced",
         "Only one node misses the heartbeats. Why did the others agree to an election?",
         ("        self.yes = set()\n", "        self.yes = set()\n        self.asked = []\n"),
         ("            elif not self.calm:",
@@ -186,7 +187,7 @@ MISTAKES = [
         ("                self.calm = False\n                self.wait()\n", "                pass\n"),
     ),
     Mistake(
-        "a yes to the question before counts as a vote", "a_vote_is_kept",
+        "a yes to the question before counts as a vote", "one_vote_per_term",
         "A vote arrives late. Does it belong to the present term and round of the election?",
         ("if question != self.question:", "if False:"), origin=GUIDE,
     ),
@@ -200,7 +201,7 @@ MISTAKES = [
          "            self.leader, self.calm, self.failures = sender, True, 0\n"),
     ),
     Mistake(
-        "nodes that are silent for a minute no longer count", "each_side_of_a_cut",
+        "nodes that are silent for a minute no longer count", "only_a_majority_elects",
         "Three nodes have been silent for long. Do they still count for a majority?",
         ("        self.yes = set()\n",
          "        self.yes = set()\n        self.heard = dict.fromkeys(me.peers, me.now())\n"),
@@ -209,12 +210,12 @@ MISTAKES = [
         (MAJORITY, "if len(self.yes) > (sum(self.me.now() - at < 65 for at in self.heard.values()) + 1) // 2:"),
     ),
     Mistake(
-        "one pre-vote is enough", "no_change_without_need",
+        "one pre-vote is enough", "working_leader_is_not_replaced",
         "Two nodes were cut off together. Is one more vote enough to raise the term?",
         (MAJORITY, f'{MAJORITY[:-1]} or question[0] == "PreVote":'),
     ),
     Mistake(
-        "a restarted leader starts an election at once", "no_change_without_need",
+        "a restarted leader starts an election at once", "working_leader_is_not_replaced",
         "A former leader has returned. Does it follow its successor?",
         ("    def on_start(self):\n", "    def on_start(self):\n        if self.voted == self.me.name:\n"
          '            self.enter(self.term + 2, self.me.name)\n            self.ask("RequestVote", self.term)\n'),

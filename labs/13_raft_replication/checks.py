@@ -9,12 +9,19 @@ import gostore as gs
 from gostore.check.deliveries import Delivered
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, Allowed, Target, attack, crash_after_vote, two_stand
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates, crash_after_vote
 
 NODES = 5
 IMPATIENT_S = 0.4
 PATIENT_S = 16.0
-TROUBLE = Allowed(loss=[0.0, 0.1], twice=[0.0, 0.2], slow_s=[0.01, 0.1], late_s=[0.0, 3.0], off=2, cut_off=2)
+TROUBLE = FaultModel(
+    loss=[0.0, 0.1],
+    duplicate=[0.0, 0.2],
+    delay_s=[0.01, 0.1],
+    outlier_delay_s=[0.0, 3.0],
+    max_down=2,
+    max_partitioned=2,
+)
 
 
 CALM = "No fault has occurred. Which node replies to the client, when, and with what?"
@@ -161,7 +168,7 @@ async def only(cluster, center, others, spared=()):
             if node < other and not (center in (node, other) and {node, other} <= {center, *others}):
                 await cluster.faults.partition([node], [other])
     for node in cluster.nodes:
-        if cluster.life_of(node).alive and node not in spared:
+        if cluster.process_state(node).alive and node not in spared:
             await cluster.faults.power_cut(node)
             await cluster.faults.restart(node)
 
@@ -181,7 +188,7 @@ async def calm_end(cluster, client, nodes):
     """Everything works again: one more command is taken, and all deliver the same."""
     await cluster.faults.heal()
     for node in nodes:
-        if not cluster.life_of(node).alive:
+        if not cluster.process_state(node).alive:
             await cluster.faults.restart(node)
     await client.append(
         "the end", nodes, hint="All faults have ended. Which node is still waiting, and for which message?"
@@ -239,7 +246,7 @@ GENERAL_CHECK = gs.check.delivered(logs_agree)
     hint="Two of five nodes are down. Do the other three count as a majority?",
     once=True,
 )
-def any_majority_goes_on(log, rng):
+def any_majority_makes_progress(log, rng):
     """Directed: commands one after the other, while two nodes are off, and after the leader is gone.
 
     Then the leader of three nodes is gone, and commands are unlike words; then a majority needs a former leader.
@@ -317,7 +324,7 @@ def any_majority_goes_on(log, rng):
     hint="The new leader lacks a committed entry. Do voters compare the candidate's log with theirs?",
     once=True,
 )
-def what_was_answered_stays(log, rng):
+def committed_commands_are_never_lost(log, rng):
     """Directed: a node that misses a command could get a majority; old messages and old answers arrive late.
 
     Then a node loses power right after its vote.
@@ -423,7 +430,7 @@ def what_was_answered_stays(log, rng):
         await calm_end(cluster, client, nodes)
 
     async def crowded(cluster, client, nodes):
-        await two_stand(cluster)
+        await competing_candidates(cluster)
         for number in range(24):
             await asyncio.gather(*(client.try_once(node, f"{node} {number}", 0.2) for node in nodes[:2]))
             await cluster.sleep(0.05)
@@ -453,7 +460,7 @@ def what_was_answered_stays(log, rng):
     hint="A follower has uncommitted entries of an old leader. Do you detect and replace them?",
     once=True,
 )
-def what_was_not_decided_is_replaced(log, rng):
+def uncommitted_entries_are_replaced(log, rng):
     """Directed: a leader takes commands of which one other node hears; the others go on without the two.
 
     Then the other node is elected, and loses its power before it has sent anybody what it found in its log.
@@ -651,20 +658,20 @@ def adversary_attacks(log, rng):
     hint="Open the diagram at this moment. Who had which entry, and who led?",
     directed=adversary_attacks,
 )
-def the_same_log_everywhere(log, rng):
+def all_logs_agree(log, rng):
     """Random: nodes lose their power and come back, links are cut, messages are lost, late, and come twice."""
 
     async def script(cluster, client, nodes):
         await client.append("the beginning", nodes, hint=CALM)
         adversary = Adversary(cluster, rng, TROUBLE)
-        await adversary.begin()
+        await adversary.start()
         for number in range(25):
             await cluster.sleep(0.5 * rng.random())
             for node in rng.sample(nodes, 3):
                 if await client.try_once(node, f"c{number}", 0.25) is not None:
                     break
-            await adversary.strike()
-        await adversary.end()
+            await adversary.inject_fault()
+        await adversary.heal()
         await calm_end(cluster, client, nodes)
 
     once(log, rng, script, clocks_differ=True)
@@ -676,7 +683,7 @@ def the_same_log_everywhere(log, rng):
     hint="Follow one command in the diagram. Which nodes must receive it, and which must reply?",
     once=True,
 )
-def messages_a_command(log, rng):
+def messages_per_command(log, rng):
     """Metric: messages per command with five nodes; 2(n - 1) = 8, and some for heartbeats."""
 
     async def script(cluster, client, nodes):

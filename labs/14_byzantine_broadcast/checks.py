@@ -269,7 +269,7 @@ def an_honest_text_arrives(say, rng):
     hint="The speaker sent different texts to different nodes. How do the honest nodes compare them?",
     once=True,
 )
-def two_texts_of_one_liar(say, rng):
+def equivocation(say, rng):
     """Directed: n4 says one thing to n1, and another to n2 and n3; then both to everybody, in any order.
 
     Then another node lies, the texts are almost equal, and the second text comes long after the first.
@@ -305,7 +305,7 @@ def two_texts_of_one_liar(say, rng):
     hint="One echo may come from the Byzantine node. How many are needed to exclude a second text?",
     once=True,
 )
-def a_few_voices_are_not_enough(say, rng):
+def quorums_are_large_enough(say, rng):
     """Directed: n4 says one thing to n1, and another to n2 and n3; but then it supports that at n2 alone.
 
     Then it sends everything twice.
@@ -342,7 +342,7 @@ def if_one_delivers_all_do(say, rng):
     title="No node can speak for another",
     hint="A name inside a message can be forged. Do you use `sender` instead?",
     once=True,
-    given=True,
+    starter_passes=True,
 )
 def nobody_speaks_for_another(say, rng):
     """Directed: n4 signs with other names."""
@@ -356,7 +356,7 @@ def nobody_speaks_for_another(say, rng):
     title="Honest nodes agree under random attacks",
     hint="Open the diagram at this moment. Who supported this text, and why?",
 )
-def the_honest_agree(say, rng):
+def agreement_under_random_attacks(say, rng):
     """Random: a liar with two or three faces; messages are late, at times by seconds, and some come twice."""
 
     def some():
@@ -377,9 +377,9 @@ def the_honest_agree(say, rng):
     title="Few messages per text",
     hint="Follow one text in the diagram. How many messages must each node send for it?",
     once=True,
-    given=True,
+    starter_passes=True,
 )
-def messages_a_text(say, rng):
+def messages_per_text(say, rng):
     """Metric: messages per text among four honest nodes; 2n² + n = 36 are enough."""
     with say.simulate(4, rng, callbacks_max=CALLBACKS_MAX) as cluster:
 

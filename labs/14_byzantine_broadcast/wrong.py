@@ -49,12 +49,12 @@ class Say:
 
 MISTAKES = [
     Mistake(
-        "delivers what it hears first", "two_texts_of_one_liar",
+        "delivers what it hears first", "equivocation",
         "The speaker sent different texts to different nodes. How do the honest nodes compare them?",
         (SAY, SAY + "            self.me.deliver([sender, text])\n"), (DELIVER, "False"),
     ),
     Mistake(
-        "f + 1 echoes are enough", "a_few_voices_are_not_enough",
+        "f + 1 echoes are enough", "quorums_are_large_enough",
         "One echo may come from the Byzantine node. How many are needed to exclude a second text?",
         (ECHOES, 'if kind == "echo" and len(votes) > self.liars:'),
     ),
@@ -79,7 +79,7 @@ MISTAKES = [
         (f'kind == "ready" and {DELIVER}', 'kind == "echo" and len(votes) > (len(self.all) + self.liars) / 2'),
     ),
     Mistake(
-        "echoes both of two texts", "two_texts_of_one_liar",
+        "echoes both of two texts", "equivocation",
         "The speaker sent two texts to every node. May an honest node echo both?",
         (ONCE, ONCE.replace("(kind, speaker)", "(kind, speaker, text)")),
     ),
@@ -93,7 +93,7 @@ MISTAKES = [
         (DELIVER, "len(votes) == len(self.all)"),
     ),
     Mistake(
-        "counts votes, not names", "a_few_voices_are_not_enough",
+        "counts votes, not names", "quorums_are_large_enough",
         "One message was duplicated. Do you count messages, or distinct senders?",
         ("setdefault((kind, speaker, text), set())", "setdefault((kind, speaker, text), [])"),
         ("votes.add(", "votes.append("),
@@ -109,7 +109,7 @@ MISTAKES = [
         (ONCE, ONCE.replace("(kind, speaker)", "kind")),
     ),
     Mistake(
-        "repeats every vote that it hears", "messages_a_text",
+        "repeats every vote that it hears", "messages_per_text",
         "Follow one text in the diagram. How many messages must each node send for it?",
         ("        votes.add(sender)\n",
          "        if sender not in votes and sender != self.me.name:\n            for node in self.me.peers:\n"
@@ -122,7 +122,7 @@ MISTAKES = [
         source=ROUNDS, origin="Lamport, Shostak and Pease: The Byzantine Generals Problem (TOPLAS 4(3), 1982)",
     ),
     Mistake(
-        "one who is sure is enough", "the_honest_agree",
+        "one who is sure is enough", "agreement_under_random_attacks",
         "Open the diagram at this moment. Who supported this text, and why?",
         ('if kind == "ready" and len(votes) > self.liars:', 'if kind == "ready":'),
         origin="Bracha (1987): of f + 1, one is honest",
@@ -136,7 +136,7 @@ MISTAKES = [
         origin="Cachin, Guerraoui and Rodrigues: Reliable and Secure Distributed Programming (2011)",
     ),
     Mistake(
-        "a majority of those that it has heard", "a_few_voices_are_not_enough",
+        "a majority of those that it has heard", "quorums_are_large_enough",
         "One echo may come from the Byzantine node. How many are needed to exclude a second text?",
         (ECHOES, 'known = {node for votes in self.votes.values() for node in votes}\n'
                  '        if kind == "echo" and len(votes) > len(known) / 2 and len(votes) > 1:'),
@@ -157,19 +157,19 @@ MISTAKES = [
         (DELIVER, f'{DELIVER} and "n1" in votes'),
     ),
     Mistake(
-        "trusts every speaker but n4", "two_texts_of_one_liar",
+        "trusts every speaker but n4", "equivocation",
         "Any of the four nodes may be the faulty one. Does your class rely on a particular node?",
         (SAY, SAY + '            if sender != "n4" and ("deliver", sender) not in self.done:\n'
                     '                self.done.add(("deliver", sender))\n'
                     "                self.me.deliver([sender, text])\n"),
     ),
     Mistake(
-        "tells texts apart by their beginning", "two_texts_of_one_liar",
+        "tells texts apart by their beginning", "equivocation",
         "The two texts differ only in their last letter. Do you count them apart?",
         ("setdefault((kind, speaker, text), set())", "setdefault((kind, speaker, text[:64]), set())"),
     ),
     Mistake(
-        "forgets a broadcast after half a minute", "two_texts_of_one_liar",
+        "forgets a broadcast after half a minute", "equivocation",
         "You have already delivered a text of this speaker. Do you remember that?",
         ("            self.me.deliver([speaker, text])\n",
          "            self.me.deliver([speaker, text])\n            self.me.timer(speaker, 30.0)\n\n"

@@ -12,13 +12,20 @@ from gostore.check import Outcome
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, Allowed, Target, attack, crash_after_vote, two_stand
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates, crash_after_vote
 
 NODES = 5
 IMPATIENT_S = 0.25
 WITHIN_S = 8.0
 PATIENT_S = 16.0
-TROUBLE = Allowed(loss=[0.0, 0.1], twice=[0.0, 0.2], slow_s=[0.01, 0.05], late_s=[0.0, 3.0], off=2, cut_off=2)
+TROUBLE = FaultModel(
+    loss=[0.0, 0.1],
+    duplicate=[0.0, 0.2],
+    delay_s=[0.01, 0.05],
+    outlier_delay_s=[0.0, 3.0],
+    max_down=2,
+    max_partitioned=2,
+)
 CLIENTS = [f"client {number}" for number in range(10)]
 KEYS = [f"key {number}" for number in range(10)]
 SIZE_MAX = 3_000
@@ -36,6 +43,8 @@ HEALED = "All faults have ended. Which node is still waiting, and for which mess
 NEW_TOTAL = "Amounts and totals may be negative or 0. Is the reply the new total of this key?"
 LONGER = "The old leader has the longer log, and the others have the newer one. Which may win an election?"
 OUTAGE = "Two of three nodes are connected after two minutes. Are they a majority, and how long do they wait?"
+TRUNCATED = "An old message of the leader arrives late. Does it remove newer entries from the log?"
+HELD = "The count includes the variables of coroutines that are suspended in an await."
 REPLACED = "The entry of this request was replaced. What do you still remember of it?"
 
 
@@ -153,7 +162,7 @@ class Clients:
         """Everything works again: the last requests are answered, and all nodes show the same."""
         await self.cluster.faults.heal()
         for node in self.cluster.nodes:
-            if not self.cluster.life_of(node).alive:
+            if not self.cluster.process_state(node).alive:
                 await self.cluster.faults.restart(node)
         await asyncio.gather(*(self.repeat(request, self.nodes, HEALED)
                                for request in self.latest.values() if request not in self.answers))  # fmt: skip
@@ -369,7 +378,7 @@ def a_repeated_request_counts_once(store, rng):
     hint="The power fails right after the reply. Had a majority saved the entry?",
     once=True,
 )
-def what_was_answered_stays(store, rng):
+def answered_requests_are_durable(store, rng):
     """Directed: all nodes lose their power, again and again; first with a short log, then with one that was cut."""
 
     async def power(cluster, clients, nodes):
@@ -404,9 +413,9 @@ def what_was_answered_stays(store, rng):
     title="A lagging node catches up",
     hint="A follower needs entries that the leader has discarded. What does the leader send?",
     once=True,
-    given=True,
+    starter_passes=True,
 )
-def who_was_off_catches_up(store, rng):
+def lagging_node_catches_up(store, rng):
     """Directed: a node is off for a hundred requests; then one comes back, and what it is sent first arrives last."""
 
     async def off(cluster, clients, nodes):
@@ -459,7 +468,7 @@ def who_was_off_catches_up(store, rng):
     hint="The state grows with each request. What must a node still keep of old requests?",
     once=True,
 )
-def what_a_node_keeps_stays_small(store, rng):
+def state_stays_small(store, rng):
     """Directed: 200 requests while all nodes work, and 120 while one is off.
 
     If the nodes' state still grows in the second hundred, another run has as many requests as a node may hold values.
@@ -496,10 +505,11 @@ def what_a_node_keeps_stays_small(store, rng):
                 does = f"sent {largest.data['to']}" if largest.kind == "send" else "saved"
                 raise Wrong(f"{after} {largest.node} {does} {size(largest)} bytes at once; the limit is {SIZE_MAX}",
                             hint=hint, about=[largest])  # fmt: skip
+            await cluster.sleep(2.0)  # calls that the requests have caused time out
             for node in nodes:
-                if cluster.life_of(node).alive and (held := store.held(node)) > HELD_MAX:
-                    raise Wrong(f"{after} {node} holds {held} values; the limit is {HELD_MAX}", hint=hint,
-                                about=cluster.events.recent(1, node=node))  # fmt: skip
+                if cluster.process_state(node).alive and (held := store.held(node)) > HELD_MAX:
+                    raise Wrong(f"{after} {node} holds {held} values; the limit is {HELD_MAX}. {HELD}",
+                                hint=hint, about=cluster.events.recent(1, node=node))  # fmt: skip
 
         play(store, rng, small, hint, **options)
 
@@ -515,7 +525,7 @@ def what_a_node_keeps_stays_small(store, rng):
     hint="The leader has crashed. Do the other nodes have all that a new leader needs?",
     once=True,
 )
-def another_leader_goes_on(store, rng):
+def new_leader_continues(store, rng):
     """Directed: the leader fails before a client has its answer; when logs are cut; while it is alone."""
 
     async def before(cluster, clients, nodes):
@@ -610,7 +620,7 @@ def another_leader_goes_on(store, rng):
         await cluster.faults.heal()
 
     async def crowded(cluster, clients, nodes):
-        await two_stand(cluster)
+        await competing_candidates(cluster)
 
         async def client(node):
             request = clients.request(node)
@@ -661,6 +671,23 @@ def another_leader_goes_on(store, rng):
         await cluster.faults.heal(cut)
         await clients.add("ann", rest)
 
+    async def overtaken(cluster, clients, nodes):
+        """Old messages of the leader reach two followers after a newer request, which no other follower has."""
+        leader = await clients.add("ann", nodes)
+        one, two, *rest = [node for node in nodes if node != leader]
+        await cluster.sleep(0.3)
+        slow = await cluster.faults.delay(1.0, source=leader, target=[one, two])
+        arrival_s = cluster.sim.now + 1.0
+        await clients.add("ann")
+        await cluster.sleep(0.2)
+        await cluster.faults.heal(slow)
+        await cluster.faults.partition([leader, one, two], rest)
+        await clients.try_once(leader, clients.request("ann"), 0.7)
+        await cluster.sleep(max(arrival_s - 0.01 - cluster.sim.now, 0.0))
+        await cluster.faults.power_cut(leader)
+        await cluster.faults.heal()
+        await clients.add("bob", [one, two, *rest])
+
     play(store, rng, alone, "The leader was in a minority for a while. Which of its entries are committed?")
     play(
         store,
@@ -670,6 +697,7 @@ def another_leader_goes_on(store, rng):
     )
     play(store, rng, before, "The old leader knew Ann's latest request. Do the followers record it, too?")
     play(store, rng, in_between, "The entry is already in the new leader's log, from an old term. What commits it?")
+    play(store, rng, overtaken, TRUNCATED)
     for count in (80, 100):  # what is left of a log that is cut depends on it
         play(
             store,
@@ -706,7 +734,7 @@ async def only(cluster, center, others, spared=()):
                 await cluster.faults.partition([node], [other])
         if node in spared:
             continue
-        alive = cluster.life_of(node).alive
+        alive = cluster.process_state(node).alive
         if alive:
             await cluster.faults.power_cut(node)
         if alive or node in (center, *others):
@@ -758,13 +786,13 @@ def adversary_attacks(store, rng):
     hint="Open the diagram at this moment. Who had counted this request, and who led?",
     directed=adversary_attacks,
 )
-def each_request_counts_once_whatever_happens(store, rng):
+def exactly_once_under_random_faults(store, rng):
     """Random: nodes lose their power and come back, links are cut, messages are lost, late, and come twice."""
 
     async def script(cluster, clients, nodes):
         await clients.many(rng.choice([0, 0, 50]))  # perhaps the logs are long before anything goes wrong
         adversary = Adversary(cluster, rng, TROUBLE)
-        await adversary.begin()
+        await adversary.start()
 
         async def client(name):
             """It goes on when it has its answer. Some look for the leader in vain."""
@@ -779,8 +807,8 @@ def each_request_counts_once_whatever_happens(store, rng):
         async def trouble():
             for _ in range(12):
                 await cluster.sleep(0.5 * rng.random())
-                await adversary.strike()
-            await adversary.end()
+                await adversary.inject_fault()
+            await adversary.heal()
 
         await asyncio.gather(trouble(), *map(client, ("ann", "bob")))
 
@@ -793,7 +821,7 @@ def each_request_counts_once_whatever_happens(store, rng):
     hint="Most followers lack only one entry. What do you send them?",
     once=True,
 )
-def bytes_a_request(store, rng):
+def bytes_per_request(store, rng):
     """Metric: bytes per request with five nodes, fifty clients and fifty keys."""
 
     async def script(cluster, clients, nodes):

@@ -1,5 +1,6 @@
 """Common bugs of lab 15, as small edits of the reference. ``gostore lab prove 15`` tests that each is caught."""
 
+from gostore.lab.attacks.search import BACKLOG, FORGOTTEN
 from gostore.lab.proof import Mistake
 
 RAFT = "Ongaro and Ousterhout, extended version (2014)"
@@ -12,18 +13,18 @@ ENTRIES = '"new": self.log[after - self.first + 1 :], "known": self.known,'
 
 MISTAKES = [
     Mistake(
-        "forgets its vote in a power cut", "another_leader_goes_on",
+        "saves neither its term nor its vote", "new_leader_continues",
         "A node voted in a new term and then crashed. Did it save the term and the vote?",
         ("        self.term, self.voted = term, voted\n        self.save()\n",
          "        self.term, self.voted = term, voted\n"),
     ),
     Mistake(
-        "a yes to the question before counts as a vote", "another_leader_goes_on",
+        "a yes to the question before counts as a vote", "new_leader_continues",
         "A vote arrives late. Does it belong to the present term and round of the election?",
         ("if question != self.question:", "if False:"),
     ),
     Mistake(
-        "takes as many entries for the same entries", "another_leader_goes_on",
+        "takes as many entries for the same entries", "new_leader_continues",
         "A follower has uncommitted entries of an old leader. Do you detect and replace them?",
         ('(not cut and self.log[at][0] != message["of"])', "False"),
     ),
@@ -50,7 +51,7 @@ MISTAKES = [
         (SAVED, SAVED.replace("self.last", "{}")),
     ),
     Mistake(
-        "acknowledges before it saved", "what_was_answered_stays",
+        "acknowledges before it saved", "answered_requests_are_durable",
         "The power fails right after the reply. Had a majority saved the entry?",
         ("            self.log[at + 1 :] = new\n            self.save()\n",
          "            self.log[at + 1 :] = new\n            self.me.timer('later', 0.2)\n"),
@@ -60,37 +61,37 @@ MISTAKES = [
          "        self.log.append([self.term, command])\n        self.me.timer('later', 0.2)\n"),
     ),
     Mistake(
-        "counts again what the saved state has", "what_was_answered_stays",
+        "counts again what the saved state has", "answered_requests_are_durable",
         "Every node was restarted. Which entries does the saved state have already?",
         ("self.known = self.upto  # up to this number all is decided", "self.known = self.upto = self.first"),
         (NEW, "if True:"), origin=f"{GUIDE}: entries that are already contained within the snapshot",
     ),
     Mistake(
-        "cuts the log and saves no state", "what_was_answered_stays",
+        "cuts the log and saves no state", "answered_requests_are_durable",
         "Every node was restarted after compacting its log. Was the snapshot saved?",
         (SAVED, "self.me.save([self.term, self.voted, self.first, self.log, self.first, {}, {}])"),
     ),
     Mistake(
-        "cannot help a node that needs what was cut", "who_was_off_catches_up",
+        "cannot help a node that needs what was cut", "lagging_node_catches_up",
         "A follower needs entries that the leader has discarded. What does the leader send?",
         ("after = self.next[peer]", "after = max(self.next[peer], self.first)"),
         ('            self.next[sender] = message["upto"]\n            self.send_news(sender)\n',
          '            self.next[sender] = message["upto"]\n'),
     ),
     Mistake(
-        "an old snapshot takes back what came after it", "who_was_off_catches_up",
+        "an old snapshot takes back what came after it", "lagging_node_catches_up",
         "An old snapshot arrives late. Does it replace a newer state?",
         ("if upto > self.upto:  # else the message is old", "if True:"),
         ("self.known = max(self.known, upto)", "self.known = upto"), ("same = at <", "same = 0 <= at <"),
         origin=f"{RAFT}, figure 13: a snapshot with a smaller index is discarded",
     ),
     Mistake(
-        "never cuts the log", "what_a_node_keeps_stays_small",
+        "never cuts the log", "state_stays_small",
         "The state grows with each request. What must a node still keep of old requests?",
         (CUT, "if False:"),
     ),
     Mistake(
-        "keeps every answer", "what_a_node_keeps_stays_small",
+        "keeps every answer", "state_stays_small",
         "The state grows with each request. What must a node still keep of old requests?",
         ("return self.last.get(client, [0])[0]", "return max(self.last.get(client, [0]))"),
         ("request.reply(self.last[client][1])", "request.reply(self.last[client][number])"),
@@ -98,17 +99,17 @@ MISTAKES = [
          "self.last.setdefault(client, {})[number] = self.totals[key]"),
     ),
     Mistake(
-        "the log waits for the slowest node", "what_a_node_keeps_stays_small",
+        "the log waits for the slowest node", "state_stays_small",
         "One node is down, perhaps for a year. Does compaction wait for it?",
         (CUT, f"{CUT[:-1]} and all(have >= self.upto - KEPT for have in self.have.values()):"),
     ),
     Mistake(
-        "counts what it has", "another_leader_goes_on",
+        "counts what it has", "new_leader_continues",
         "This node has the entry. Does it know that the entry is committed?",
         ('min(message["known"], after + len(new))', "after + len(new)"),
     ),
     Mistake(
-        "only the leader knows the clients", "another_leader_goes_on",
+        "only the leader knows the clients", "new_leader_continues",
         "The old leader knew Ann's latest request. Do the followers record it, too?",
         (f"{IN_LOG}:", ":"),
         ("            self.last[client] = [number, self.totals[key]]\n",
@@ -117,18 +118,18 @@ MISTAKES = [
         origin=f"{RAFT}, section 8: the state machine knows the clients",
     ),
     Mistake(
-        "never decides what an old leader left", "another_leader_goes_on",
+        "never decides what an old leader left", "new_leader_continues",
         "The entry is already in the new leader's log, from an old term. What commits it?",
         ("self.append(None)  # an entry of my own term: with it, those before are decided", "self.beat()"),
         origin=f"{RAFT}, section 8: a leader begins its term with an entry of its own",
     ),
     Mistake(
-        "the snapshot for others lacks the clients", "another_leader_goes_on",
+        "the snapshot for others lacks the clients", "new_leader_continues",
         "The new leader caught up from a snapshot. Did that contain the client sessions?",
         ('"totals": self.totals, "last": self.last,', '"totals": self.totals, "last": {},'),
     ),
     Mistake(
-        "a cut log counts as a short one", "another_leader_goes_on",
+        "a cut log counts as a short one", "new_leader_continues",
         "Only one of two logs was compacted. Do you compare their last indexes, or their lengths?",
         ('"newest": self.newest()}', '"newest": [self.log[-1][0], len(self.log)]}'),
         ('message["newest"] >= self.newest()', 'message["newest"] >= [self.log[-1][0], len(self.log)]'),
@@ -138,12 +139,12 @@ MISTAKES = [
         origin=f"{GUIDE}: which index the first entry of the log has",
     ),
     Mistake(
-        "sends its state with every message", "bytes_a_request",
+        "sends its state with every message", "bytes_per_request",
         "Most followers lack only one entry. What do you send them?",
         (ENTRIES, f'{ENTRIES} "state": [self.totals, self.last],'),
     ),
     Mistake(
-        "who has led never votes again", "another_leader_goes_on",
+        "who has led never votes again", "new_leader_continues",
         "A leader learns of a later term. Does it become a follower that votes and times out again?",
         ("        if self.leader == self.me.name:\n            self.calm = False\n            self.on_start()\n", ""),
     ),
@@ -158,32 +159,32 @@ MISTAKES = [
         ("self.totals.get(key, 0) + amount", "self.totals.get(key, 0) + abs(amount)"),
     ),
     Mistake(
-        "a snapshot never lowers a total", "who_was_off_catches_up",
+        "a snapshot never lowers a total", "lagging_node_catches_up",
         "The totals fell while it was cut off. Does a snapshot replace its whole state?",
         ('self.totals, self.last = message["totals"], message["last"]',
          'self.totals = {key: max(total, self.totals.get(key, total)) for key, total in message["totals"].items()}\n'
          '            self.last = message["last"]'),
     ),
     Mistake(
-        "keeps one number per request in memory", "what_a_node_keeps_stays_small",
+        "keeps one number per request in memory", "state_stays_small",
         "The state grows with each request. What must a node still keep of old requests?",
         ("        self.waiting = []  # leader: requests\n", "        self.waiting, self.applied = [], []\n"),
         ("            self.upto += 1\n", "            self.upto += 1\n            self.applied.append(self.upto)\n"),
     ),
     Mistake(
-        "remembers a request whose entry was replaced", "another_leader_goes_on",
+        "remembers a request whose entry was replaced", "new_leader_continues",
         "The entry of this request was replaced. What do you still remember of it?",
         ("        self.waiting = []  # leader: requests\n", "        self.waiting, self.appended = [], {}\n"),
         (f"{IN_LOG}:",
          " and self.appended.get(command[0]) != command:\n            self.appended[command[0]] = command"),
     ),
     Mistake(
-        "three votes are always needed", "another_leader_goes_on",
+        "three votes are always needed", "new_leader_continues",
         "Two of three nodes are connected after two minutes. Are they a majority, and how long do they wait?",
         ("if len(self.yes) > (len(self.me.peers) + 1) // 2:", "if len(self.yes) > 2:"),
     ),
     Mistake(
-        "the election timeout grows without a limit", "another_leader_goes_on",
+        "the election timeout grows without a limit", "new_leader_continues",
         "Two of three nodes are connected after two minutes. Are they a majority, and how long do they wait?",
         ("        self.calm = False\n        self.question,",
          "        self.calm, self.failures = False, 0\n        self.question,"),
@@ -192,11 +193,26 @@ MISTAKES = [
         ("self.leader, self.calm = sender, True", "self.leader, self.calm, self.failures = sender, True, 0"),
     ),
     Mistake(
-        "the longer log wins", "another_leader_goes_on",
+        "the longer log wins", "new_leader_continues",
         "The old leader has the longer log, and the others have the newer one. Which may win an election?",
         ('message["newest"] >= self.newest()', 'message["newest"][1] >= self.newest()[1]'),
         # Without this change, leader and follower would reject each other's messages in an endless loop.
         ('["upto"]\n            self.send_news(sender)\n', '["upto"]\n'),
         origin=GUIDE,
+    ),
+    Mistake(
+        "saves its term but not its vote", "exactly_once_under_random_faults", FORGOTTEN,
+        ("self.me.save([self.term, self.voted,", "self.me.save([self.term, None,"),
+        origin="Ongaro and Ousterhout (2014), figure 2: votedFor is persistent state",
+    ),
+    Mistake(
+        "a snapshot keeps a conflicting suffix", "exactly_once_under_random_faults", BACKLOG,
+        ('same = at < len(self.log) and self.log[at][0] == message["of"]', "same = at < len(self.log)"),
+        origin="Ongaro and Ousterhout (2014), extended version, figure 13, steps 6 and 7",
+    ),
+    Mistake(
+        "an old message truncates the log", "new_leader_continues",
+        "An old message of the leader arrives late. Does it remove newer entries from the log?",
+        ("if self.log[at + 1 : at + 1 + len(new)] != new:", "if self.log[at + 1 :] != new:"),
     ),
 ]  # fmt: skip

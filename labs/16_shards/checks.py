@@ -13,16 +13,24 @@ from gostore.check import Outcome
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, Allowed, Target, attack
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack
 
 GROUPS = {1: ["n1", "n2", "n3"], 2: ["n4", "n5", "n6"]}
 IMPATIENT_S = 0.25
 WITHIN_S = 8.0
 PATIENT_S = 16.0
-TROUBLE = Allowed(loss=[0.0, 0.1], twice=[0.0, 0.2], slow_s=[0.01, 0.05], late_s=[0.0, 3.0], off=2, cut_off=2)
+TROUBLE = FaultModel(
+    loss=[0.0, 0.1],
+    duplicate=[0.0, 0.2],
+    delay_s=[0.01, 0.05],
+    outlier_delay_s=[0.0, 3.0],
+    max_down=2,
+    max_partitioned=2,
+)
 
 CALM = "No fault has occurred, and no shard moves. Which node replies to the client, and when?"
 UNCOMMITTED = "A leader was cut off and has entries that were never committed. Do they count, or win an election?"
+STALE = "The new leader lacks a committed entry. Do voters compare the candidate's log with theirs?"
 AGAIN = "All faults have ended. Which node is still waiting, and for which message?"
 
 
@@ -180,7 +188,7 @@ class Clients:
         """Everything works again: the last requests are answered, and the groups show the right totals."""
         await self.cluster.faults.heal()
         for node in self.cluster.nodes:
-            if not self.cluster.life_of(node).alive:
+            if not self.cluster.process_state(node).alive:
                 await self.cluster.faults.restart(node)
         await asyncio.gather(*(self.repeat(request, hint=AGAIN)
                                for request in self.latest.values() if request not in self.answers))  # fmt: skip
@@ -422,7 +430,7 @@ def a_repeated_request_counts_once(store, rng):
     hint="The shard is in transit. Does the old group still serve it?",
     once=True,
 )
-def one_group_at_a_time(store, rng):
+def one_owner_at_a_time(store, rng):
     """Directed: the way between the groups is slow, and clients ask both while the shard moves."""
 
     async def script(cluster, clients):
@@ -460,7 +468,7 @@ def one_group_at_a_time(store, rng):
     hint="The message with the shard was lost. Is it sent again?",
     once=True,
 )
-def a_move_ends(store, rng):
+def move_completes_despite_faults(store, rng):
     """Directed: the groups cannot reach each other; then all nodes of the old one, or of the new one, are restarted."""
 
     async def cut(cluster, clients):
@@ -587,7 +595,7 @@ def old_messages_move_nothing(store, rng):
     hint="One node of the group is down. Do the other two know of the move?",
     once=True,
 )
-def any_majority_of_a_group_goes_on(store, rng):
+def any_majority_makes_progress(store, rng):
     """Directed: the node that answers for the old group fails as soon as the shard has moved, or before it could.
 
     Then a node misses many entries, a leader is cut off, acknowledgements are late, and an outage is long.
@@ -638,6 +646,20 @@ def any_majority_of_a_group_goes_on(store, rng):
         await clients.add("bob", "cherries")
         await clients.move("a", 2)
 
+    async def stale(cluster, clients):
+        """A node has missed a request, and its election timeout expires before that of the node that has it."""
+        leader = await clients.add("ann")
+        behind, other = [node for node in GROUPS[1] if node != leader]
+        await cluster.sleep(0.5)
+        await cluster.faults.power_cut(behind)
+        await clients.add("ann")
+        for node in (leader, other):
+            await cluster.faults.power_cut(node)
+        await cluster.faults.restart(behind)
+        await cluster.sleep(0.5)
+        await cluster.faults.restart(other)
+        await clients.add("bob")
+
     async def diverged(cluster, clients):
         """A leader that is cut off gets eight requests, and its successor one. Then the successor is off."""
         old = await clients.add("ann")
@@ -682,6 +704,7 @@ def any_majority_of_a_group_goes_on(store, rng):
         await clients.add("ann")
 
     play(store, rng, script, "One node of the group is down. Do the other two know of the move?")
+    play(store, rng, stale, STALE)
     play(store, rng, late, "A node was down for a move and sixty requests. Did it receive and save the whole state?")
     play(store, rng, diverged, UNCOMMITTED)
     play(
@@ -746,13 +769,13 @@ def adversary_attacks(store, rng):
     hint="Open the diagram at this moment. Which group had the shard?",
     directed=adversary_attacks,
 )
-def each_request_counts_once_whatever_happens(store, rng):
+def exactly_once_under_random_faults(store, rng):
     """Random: shards move while nodes lose their power, links are cut, and messages are lost, late, and come twice."""
 
     async def script(cluster, clients):
         await clients.add("ann")
         adversary = Adversary(cluster, rng, TROUBLE)
-        await adversary.begin()
+        await adversary.start()
         calm_again = asyncio.Event()
 
         async def client(name):
@@ -780,8 +803,8 @@ def each_request_counts_once_whatever_happens(store, rng):
         async def trouble():
             for _ in range(12):
                 await cluster.sleep(0.5 * rng.random())
-                await adversary.strike()
-            await adversary.end()
+                await adversary.inject_fault()
+            await adversary.heal()
             calm_again.set()
 
         await asyncio.gather(trouble(), administrator(), *map(client, ("bob", "cleo")))

@@ -1,10 +1,11 @@
 """Common bugs of lab 16, as small edits of the reference. ``gostore lab prove 16`` tests that each is caught."""
 
+from gostore.lab.attacks.search import BACKLOG, FORGOTTEN
 from gostore.lab.proof import Mistake
 
 MIT = "MIT 6.824, lab 4, part B"
 UNCOMMITTED = "A leader was cut off and has entries that were never committed. Do they count, or win an election?"
-MAJORITY = "any_majority_of_a_group_goes_on"
+MAJORITY = "any_majority_makes_progress"
 # Without this change, a leader and a follower whose committed entries differ would exchange messages for ever.
 NO_LOOP = ('["upto"]\n            self.send_news(sender)\n', '["upto"]\n')
 GIVEN = "self.given[shard] = [number, group, content]"
@@ -35,7 +36,7 @@ MISTAKES = [
         origin=f"{MIT}: at-most-once semantics across shard movement",
     ),
     Mistake(
-        "serves the shard until it has arrived", "one_group_at_a_time",
+        "serves the shard until it has arrived", "one_owner_at_a_time",
         "The shard is in transit. Does the old group still serve it?",
         ("content = self.shards.pop(shard, [{}, {}])", "content = self.shards.setdefault(shard, [{}, {}])"),
         (GIVEN, "self.given[shard] = [number, group, [dict(part) for part in content]]"),
@@ -43,22 +44,23 @@ MISTAKES = [
         origin=f"{MIT}: at which point of its log a group sends the shard",
     ),
     Mistake(
-        "counts what was decided after it gave the shard", "one_group_at_a_time",
+        "counts what was decided after it gave the shard", "one_owner_at_a_time",
         "This request follows the entry that gave up the shard. May it still be applied?",
         ("        if self.has(key[0]):\n", "        if True:\n"),
         origin=f"{MIT}: a concurrent re-configuration",
     ),
     Mistake(
-        "sends the shard once", "a_move_ends", "The message with the shard was lost. Is it sent again?",
+        "sends the shard once", "move_completes_despite_faults",
+        "The message with the shard was lost. Is it sent again?",
         ("        self.send_given()\n", ""), (GIVEN, f"{GIVEN}\n                self.send_given()"),
     ),
     Mistake(
-        "answers when it has given the shard", "a_move_ends",
+        "answers when it has given the shard", "move_completes_despite_faults",
         "The old group has given up the shard. Has the new group committed that it takes it?",
         ("return shard not in self.given, True", "return True, True"),
     ),
     Mistake(
-        "does not save what is on its way", "a_move_ends",
+        "does not save what is on its way", "move_completes_despite_faults",
         "The old group restarted during the move. Had it saved the shard in transit?",
         ("return [self.upto, self.shards, self.moved, self.given]", "return [self.upto, self.shards, self.moved, {}]"),
     ),
@@ -78,7 +80,7 @@ MISTAKES = [
         ("if self.has(shard) and number > self.moved.get(shard, 0):", "if self.has(shard):"),
     ),
     Mistake(
-        "only the leader knows what was given", "any_majority_of_a_group_goes_on",
+        "only the leader knows what was given", "any_majority_makes_progress",
         "One node of the group is down. Do the other two know of the move?",
         (f"                {GIVEN}\n",
          f"                if self.leader == self.me.name:\n                    {GIVEN}\n"),
@@ -99,7 +101,7 @@ MISTAKES = [
         origin=f"{MIT}: at-most-once semantics across shard movement",
     ),
     Mistake(
-        "who has led never votes again", "any_majority_of_a_group_goes_on",
+        "who has led never votes again", "any_majority_makes_progress",
         "A leader learns of a later term. Does it become a follower that votes and times out again?",
         ("        if self.leader == self.me.name:\n            self.calm = False\n            self.on_start()\n", ""),
     ),
@@ -120,7 +122,7 @@ MISTAKES = [
         ("if number > last.get(client, [0])[0]:", "if number != last.get(client, [0])[0]:"),
     ),
     Mistake(
-        "takes the shard back after a timeout", "a_move_ends",
+        "takes the shard back after a timeout", "move_completes_despite_faults",
         "No acknowledgement came for a long time. May the old group take the shard back?",
         ("        self.waiting = []  # leader: requests\n", "        self.waiting, self.tries = [], {}\n"),
         ("            for node in self.groups[group]:\n",
@@ -168,5 +170,20 @@ MISTAKES = [
         ("0.5 + 0.5 * self.me.random.random()", "(0.5 + 0.5 * self.me.random.random()) * 2 ** self.failures"),
         ('            self.ask("would you",', '            self.failures += 1\n            self.ask("would you",'),
         ("self.leader, self.calm = sender, True", "self.leader, self.calm, self.failures = sender, True, 0"),
+    ),
+    Mistake(
+        "saves its term but not its vote", "exactly_once_under_random_faults", FORGOTTEN,
+        ("self.me.save([self.term, self.voted,", "self.me.save([self.term, None,"),
+        origin="Ongaro and Ousterhout (2014), figure 2: votedFor is persistent state",
+    ),
+    Mistake(
+        "a snapshot keeps a conflicting suffix", "exactly_once_under_random_faults", BACKLOG,
+        ('same = at < len(self.log) and self.log[at][0] == message["of"]', "same = at < len(self.log)"),
+        origin="Ongaro and Ousterhout (2014), extended version, figure 13, steps 6 and 7",
+    ),
+    Mistake(
+        "votes without comparing logs", MAJORITY,
+        "The new leader lacks a committed entry. Do voters compare the candidate's log with theirs?",
+        (' and message["newest"] >= self.newest()', ""), NO_LOOP,
     ),
 ]  # fmt: skip

@@ -12,7 +12,7 @@ from itertools import product
 import gostore as gs
 from gostore.core.errors import GoStoreError, Timeout
 from gostore.lab import Wrong, check, simplest
-from gostore.lab.adversary import Adversary, Allowed, Target, attack
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack
 from gostore.lab.scripted_network import ScriptedNetwork
 
 LIMIT_S = 30.0  # for a reply, once a majority is stable
@@ -21,7 +21,14 @@ FOREVER_S = 10_000.0
 EXCHANGES_MAX = 200
 VALUES = ("apple", "pear", "mango", "cherry", "quince", "lemon", "grape", "melon")
 UNUSUAL_VALUES = (None, 0, False, "", [], -1, (1.5, b"\x00"), {"type": [None, {"value": {}}]}, "long " * 2_000)
-FAULTS = Allowed(loss=[0.0, 0.3], twice=[0.0, 0.3], slow_s=[0.02, 0.1, 0.3], late_s=[0.0, 3.0], off=3, cut_off=2)
+FAULTS = FaultModel(
+    loss=[0.0, 0.3],
+    duplicate=[0.0, 0.3],
+    delay_s=[0.02, 0.1, 0.3],
+    outlier_delay_s=[0.0, 3.0],
+    max_down=3,
+    max_partitioned=2,
+)
 
 SPECIFICATION = gs.Specification(
     nodes=3,
@@ -556,7 +563,7 @@ PROMISE = (
 )
 HIGHEST = (
     "The promises reported different values. Adopt the one that was accepted in the highest ballot, whatever the "
-    "order or the number of the reports."
+    "order or the number of the reports. Compare whole ballots: two proposers may use the same counter."
 )
 LOWERED = "A late rejection reached a node that had promised a higher ballot. A promise may only ever increase."
 OLD_PROMISE = "A promise for an earlier ballot was counted. Check each reply's ballot, and start each ballot afresh."
@@ -825,14 +832,14 @@ def random_faults(paxos, rng):
 
     async def scenario(cluster):
         adversary, nodes = Adversary(cluster, rng, FAULTS), list(cluster.nodes)
-        await adversary.begin()
+        await adversary.start()
         proposals = []
         for value in rng.sample(VALUES + UNUSUAL_VALUES[:6], 6):
             node = rng.choice([node for node in nodes if node not in adversary.dead] or nodes)
             proposals.append((node, propose(cluster, node, value)))
             await cluster.sleep(0.2 * rng.random())
-            await adversary.strike()
-        await adversary.end()
+            await adversary.inject_fault()
+        await adversary.heal()
         await finish_everywhere(cluster, proposals)
 
     simulate(paxos, rng, rng.choice((4, 5)), scenario, clocks_differ=True)
@@ -925,7 +932,7 @@ def model_checking_finds_no_violation(paxos, rng):
     require_basics(paxos, rng)
     timers = min(simulate(paxos, rng, 3, count_timeouts), 3)  # 0, unless the class waits before it sends
     apple, pear = ("propose", "apple"), ("propose", "pear")
-    search = partial(paxos.explore, SPECIFICATION, worlds_max=30_000)
+    search = partial(paxos.explore, SPECIFICATION, max_states=30_000)
     try:
         search(ask={"n1": [apple], "n3": [pear]}, partition=[["n1"], ["n3"]], timers=2 * timers, crashes=1)
         search(ask={"n1": [apple, pear]}, partition=[["n3"]], timers=2 * timers, crashes=1)
@@ -961,4 +968,4 @@ def the_class_runs_in_real_processes(paxos, rng):
                 await cluster.faults.kill(node)
 
     require_basics(paxos, rng)
-    paxos.in_both_worlds(3, scenario)
+    paxos.run_simulated_and_real(3, scenario)

@@ -14,10 +14,10 @@ from typing import NamedTuple
 import gostore as gs
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, check, last_fault, require
-from gostore.lab.adversary import Adversary, Allowed, Target, attack
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack
 
 NODES = ("n1", "n2", "n3")
-NETWORK = Allowed(twice=[0.0, 0.3], slow_s=[0.01, 0.1, 0.3], late_s=[0.0, 3.0])
+NETWORK = FaultModel(duplicate=[0.0, 0.3], delay_s=[0.01, 0.1, 0.3], outlier_delay_s=[0.0, 3.0])
 SLOW_S = 3.0
 LONG_S = 60.0
 PATIENCE_S = 30  # for deliveries, after the last delayed message has arrived
@@ -77,8 +77,9 @@ GAP = (
 
 # Hints of stage 3
 CAUSAL = (
-    "Attach to each message what its origin had delivered, for example as a vector clock, "
-    "and hold the message back until the receiver has delivered all of that."
+    "Attach to each message what its origin had delivered, for example as a vector clock, and hold the message back"
+    " until the receiver has delivered all of that. Compare vector clocks entry by entry: <= on lists is "
+    "lexicographic."
 )
 ALL_CAUSES = "A message may depend on messages of several origins, and on several of each. Wait for all of them."
 UNBLOCKED = "One delivery can release held messages of any origin. Search the whole queue again after every delivery."
@@ -88,8 +89,9 @@ ATOMIC = (
     'In stage 4 the request is "atomic", and no node crashes. Is every message delivered, even if no other follows?'
 )
 TOTAL = (
-    'All nodes must deliver "atomic" messages in one order, and that includes the origin of a message. '
-    "Let a sequencer choose the order. With timestamps, break ties and wait until no smaller timestamp can arrive."
+    'All nodes must deliver "atomic" messages in one order, and that includes the origin of a message. Let a '
+    "sequencer choose the order. With timestamps, break ties and wait until no smaller timestamp can arrive. With "
+    "agreed priorities, raise your counter to each priority that is agreed."
 )
 SEQUENCED_TWICE = "A message may arrive twice, also at a sequencer. It must get only one position in the total order."
 TOTAL_FIFO = (
@@ -449,7 +451,7 @@ async def random_faults(run, rng):
     """Broadcasts at random nodes and times. A node that is going to crash loses a part of its last messages."""
     count = len(run.correct)
     adversary = Adversary(run.cluster, rng, NETWORK)
-    await adversary.begin()
+    await adversary.start()
     run.delay_s = SLOW_S
     doomed = rng.sample(run.correct, rng.randrange(count)) if run.stage is not STAGE_4 else []
     survivor = next(node for node in run.correct if node not in doomed)
@@ -463,7 +465,7 @@ async def random_faults(run, rng):
             await run.crash(failing.pop(0))
     await run.crash(*failing, *doomed)
     await run.broadcast(survivor, "last")
-    await adversary.end()
+    await adversary.heal()
 
 
 def random_run(cls, rng, stage):
@@ -558,7 +560,7 @@ def payloads_are_opaque(cls, rng):
 )  # fmt: skip
 def reliable_in_every_interleaving(cls, rng):
     cls.run(reliable_basics, rng)
-    search = partial(cls.explore, SPECIFICATION, check="reliable-broadcast", restarts=False, worlds_max=6_000)
+    search = partial(cls.explore, SPECIFICATION, check="reliable-broadcast", restarts=False, max_states=6_000)
     search(ask=requests(STAGE_1, n2="ab"), crashes=1)
     search(ask=requests(STAGE_1, n1="a", n3="b"), crashes=2)
 
@@ -582,7 +584,7 @@ def it_runs_in_real_processes(cls, rng):
         run.judge()
 
     cls.run(reliable_basics, rng)
-    cls.in_both_worlds(3, script)
+    cls.run_simulated_and_real(3, script)
 
 
 # Stage 2
@@ -618,7 +620,7 @@ def deliveries_are_in_fifo_order(cls, rng):
 )  # fmt: skip
 def fifo_in_every_interleaving(cls, rng):
     fifo_basics(cls, rng)
-    cls.explore(SPECIFICATION, ask=requests(STAGE_2, n2="abc"), check="fifo", worlds_max=6_000)
+    cls.explore(SPECIFICATION, ask=requests(STAGE_2, n2="abc"), check="fifo", max_states=6_000)
 
 
 # Stage 3
@@ -661,8 +663,8 @@ def deliveries_are_in_causal_order(cls, rng):
 )  # fmt: skip
 def causal_in_every_interleaving(cls, rng):
     causal_basics(cls, rng)
-    cls.explore(SPECIFICATION, ask=requests(STAGE_3, n3="a", n1="b"), worlds_max=6_000)
-    cls.explore(SPECIFICATION, worlds_max=6_000)
+    cls.explore(SPECIFICATION, ask=requests(STAGE_3, n3="a", n1="b"), max_states=6_000)
+    cls.explore(SPECIFICATION, max_states=6_000)
 
 
 # Stage 4
@@ -713,7 +715,7 @@ def deliveries_are_in_total_order(cls, rng):
 )  # fmt: skip
 def total_order_in_every_interleaving(cls, rng):
     total_basics(cls, rng)
-    search = partial(cls.explore, SPECIFICATION, worlds_max=6_000)
+    search = partial(cls.explore, SPECIFICATION, max_states=6_000)
     search(ask=requests(STAGE_4, n2="a", n3="b"), check="total-order")
     for name in ("total-order", "causal", "reliable-broadcast"):
         search(nodes=2, ask=requests(STAGE_4, n1="a", n2="bc"), check=name)

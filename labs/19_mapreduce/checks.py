@@ -592,7 +592,10 @@ def tasks_of_crashed_workers_are_reexecuted(solution, rng):
         play(solution, rng, partial(crash_with_skewed_clocks, ahead=ahead))
 
 
-STRAGGLER = "A worker is alive but very slow. Start a backup of its task on another worker, and take the first result."
+STRAGGLER = (
+    "A worker is alive but very slow. Start a backup of its task on another worker, and take the first result. The "
+    "straggler is not idle: it gets no task until it has finished its call."
+)
 
 
 @check(points=2, title="Stragglers do not hold up a job", hint=STRAGGLER, once=True)
@@ -661,7 +664,10 @@ def jobs_do_not_affect_each_other(solution, rng):
     play(solution, rng, together)
 
 
-LOST_MESSAGE = "The network lost messages for a while. Who sends a task again if the task or its result is lost?"
+LOST_MESSAGE = (
+    "The network lost messages for a while. Who sends a task again if the task or its result is lost? If workers "
+    "ask for tasks, that request needs a timeout too."
+)
 
 
 def messages_are_lost(solution, rng):
@@ -755,12 +761,12 @@ def model_checking_finds_no_violation(solution, rng):
     first_job(solution, rng)
     for workers in (1, 2):
         scenario = SPECIFICATION.replace(protocol=roles(workers, InstantApplication))
-        solution.explore(scenario, channels="fifo", timers=1, answers=False, worlds_max=10_000)
+        solution.explore(scenario, channels="fifo", timers=1, answers=False, max_states=10_000)
     if solution.withheld or solution.evidence.cut_off:
         # A class that polls or sends heartbeats may need more timers or states to finish a job, and is still correct.
         # Random executions reach that depth, so they decide whether the class could be judged.
         solution.withheld = None
-        solution.explore(SPECIFICATION, timers=50, answers=False, mode="random", seed=rng.number, worlds_max=2_000)
+        solution.explore(SPECIFICATION, timers=50, answers=False, mode="random", seed=rng.number, max_states=2_000)
 
 
 @check(
@@ -790,4 +796,4 @@ def the_class_runs_in_real_processes(solution, rng):
                     f"the reply is {reply!r:.80}; expected {one.result()!r:.80}", about=[cluster.history.latest]
                 )
 
-    solution.in_both_worlds(roles(2, seconds=0.01), script)
+    solution.run_simulated_and_real(roles(2, seconds=0.01), script)

@@ -12,7 +12,7 @@ from typing import NamedTuple
 import gostore as gs
 from gostore.core.errors import GoStoreError, Timeout
 from gostore.lab import Wrong, asked, check, last_fault, require
-from gostore.lab.adversary import Adversary, Allowed, Target, attack
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack
 
 DEADLINE_S = 10.0
 SILENCE_S = 4.5  # the view service has noticed a failure by then
@@ -43,7 +43,10 @@ OLD_REQUEST = "A late copy of an earlier operation arrived. The duplicate table 
 OLD_REPLY = "The client took a late reply for the result of another operation. Compare the operation's whole ID."
 CLIENT_LIFE = "A restarted client counts from the beginning again. Make me.life a part of each operation's ID."
 TABLE = "The retry reached a new primary. The duplicate table is a part of the state: transfer it, and update it there."
-SYNCHRONOUS = "The primary may reply only after the backup has confirmed this operation, however long that takes."
+SYNCHRONOUS = (
+    "The primary may reply only after the backup has confirmed this operation, however long that takes. That "
+    "includes a retry which it finds in its duplicate table."
+)
 ORDER = "Forwarded operations can overtake each other or arrive twice. The backup must follow the primary's order."
 ABANDONED = "The backup may have executed an operation whose confirmation was lost. The primary must not skip it."
 OTHER_VIEW = "A late message between the servers belonged to an earlier view. Each must carry its view's number."
@@ -896,13 +899,13 @@ def only_two_servers_work(cls, rng):
     return play(cls, rng, costs)
 
 
-MESSAGE_FAULTS = Allowed(loss=[0.0, 0.1], twice=[0.0, 0.2], slow_s=[0.0, 0.05, 0.2], late_s=[0.0, 4.0])
+MESSAGE_FAULTS = FaultModel(loss=[0.0, 0.1], duplicate=[0.0, 0.2], delay_s=[0.0, 0.05, 0.2], outlier_delay_s=[0.0, 4.0])
 
 
 class Operations(Target):
     """The clients during the adversary's attacks. Each request is an append and a get, in either order."""
 
-    faults = replace(MESSAGE_FAULTS, off=1)
+    faults = replace(MESSAGE_FAULTS, max_down=1)
     timeout_s, has_quorums, phases = SILENCE_S, False, 3
 
     def __init__(self, cluster, rng):
@@ -961,7 +964,7 @@ def histories_are_linearizable(cls, rng):
 
     async def inject(run):
         adversary = Adversary(run.cluster, rng, MESSAGE_FAULTS)
-        await adversary.begin()
+        await adversary.start()
         cut = None
         for _ in range(4):
             await run.sleep(rng.uniform(0.5, 3.5))
@@ -983,7 +986,7 @@ def histories_are_linearizable(cls, rng):
                 case _:
                     await run.restart(rng.choice(run.clients))
         await run.sleep(rng.uniform(0.5, 3.5))
-        await adversary.end()
+        await adversary.heal()
 
     async def scenario(run):
         await run.start()
@@ -1022,7 +1025,7 @@ def model_checking_finds_no_violation(cls, rng):
         with cls.simulate(roles(servers), rng) as cluster:
             cluster.run(failover(Run(cluster)))
             cls.explore(SPECIFICATION, protocol=roles(servers), start=cluster, ask=ask, timers=1, crashes=0,
-                        answers=False, worlds_max=20_000)  # fmt: skip
+                        answers=False, max_states=20_000)  # fmt: skip
 
 
 @check(points=1, title="The class runs in real processes", once=True,
@@ -1049,4 +1052,4 @@ def it_runs_in_real_processes(cls, rng):
         await run.ask("client1", "append", "k", "b", hint=NEW_PRIMARY)
         await run.read("client1", "ab", TWICE, if_shorter=LOST)
 
-    cls.in_both_worlds(roles(2, 1), script)
+    cls.run_simulated_and_real(roles(2, 1), script)

@@ -205,4 +205,10 @@ MISTAKES = [
         (ACCEPT, ACCEPT.replace("(operation):", '(operation) or (self.leased and operation.kind == "get"):')),
         origin="Kleppmann: Designing Data-Intensive Applications (2017), on process pauses",
     ),
+    Mistake(
+        "takes unheard servers for failed after its own restart", "the_service_resumes", hints.GRACE,
+        ("            self.heard(member)\n\n    def on_request",
+         "            self.me.timer(member.name, FAILED_AFTER_S)\n\n    def on_request"),
+        ("del self.alive[server]", "self.alive.pop(server, None)"),
+    ),
 ]  # fmt: skip

@@ -211,7 +211,7 @@ def test_a_student_solves_lab_07(tools: ModuleType, chromium: Any, address: str,
     page = Notebook(tools, chromium, address, "07_mutual_exclusion/07_mutual_exclusion.ipynb")
     page.run(page.code("class Turn"))
     page.run(page.code("import gostore as gs"))
-    assert "hint: Whom has n2 asked?" in text(page.run(page.code("whoever_is_inside_is_alone")))
+    assert "hint: Whom has n2 asked?" in text(page.run(page.code("holder_excludes_others")))
     simulation = page.code("gs.simulate(5, protocol=Turn)")
     page.run(simulation)
     page.wait("the live view", lambda: chromium.find_elements("css selector", ".gs-clock-step"))
@@ -223,7 +223,7 @@ def test_a_student_solves_lab_07(tools: ModuleType, chromium: Any, address: str,
     page.run(marks)
     page.click(".gs-graded button")
     page.wait("the failure's picture", lambda: chromium.find_elements("css selector", ".gs-shown .gd-row"))
-    page.run(marks, 'gs.lab("07").play(Turn, "never_two_inside")')
+    page.run(marks, 'gs.lab("07").play(Turn, "mutual_exclusion_holds")')
     page.click(".gd[data-mode=game] [data-act=next]")
 
     lab = load_lab(ROOT / "labs", "07")

@@ -41,7 +41,7 @@ def test_a_lab_is_solved_from_its_stub_to_full_marks(tools: ModuleType, lab: Any
     ]
     stub, check, marks = (
         next(index for index, code in enumerate(codes) if word in code)
-        for word in ("class Turn", "whoever_is_inside_is_alone", ".grade(Turn)")
+        for word in ("class Turn", "holder_excludes_others", ".grade(Turn)")
     )
     shutil.copy(LAB / "README.md", lab.root)
     page = tools.Page(chromium, lab, "07_mutual_exclusion.ipynb")
@@ -63,7 +63,7 @@ def test_a_lab_is_solved_from_its_stub_to_full_marks(tools: ModuleType, lab: Any
         page.script(WRITE, stub, (LAB / "reference.py").read_text(encoding="utf-8"))
         page.run_to_end(stub)
         page.run_to_end(check, 300)
-        assert page.output(check) == "passed: A node inside excludes all others (1 point)"
+        assert page.output(check) == 'Holds: "A node inside excludes all others" (1 of 1 point).'
         page.run_to_end(marks, 300)
         assert "13 of 13" in page.output(marks)
         assert page.errors() == []
@@ -104,7 +104,7 @@ def test_an_inconclusive_check_has_a_label_and_no_run_to_show(tools: ModuleType,
         f'import gostore as gs\nsource = {source!r}\nlab = gs.lab("09")',
         "lab.grade(source, seeds=1)",
         'lab.grade(source.replace("self.me = me", "self.me, self.ids = me, memoryview(bytes(3))"), seeds=1)',
-        "lab.no_order_breaks_it(source)",
+        "lab.model_checking_finds_no_violation(source)",
     ]
     lab.write("inconclusive.ipynb", cells)
     page = tools.Page(chromium, lab, "inconclusive.ipynb")

@@ -8,7 +8,7 @@ import pytest
 import gostore as gs
 from gostore.faults import Nemesis, draw
 from gostore.faults.generators import ALTERNATING_KINDS, AlternatingFaults
-from gostore.lab.adversary import Adversary, Allowed
+from gostore.lab.adversary import Adversary, FaultModel
 
 
 class Heartbeats:
@@ -35,13 +35,15 @@ async def alternating(cluster, rng):
 
 
 async def stepwise(cluster, rng):
-    allowed = Allowed(loss=[0, 0.1], twice=[0.2], slow_s=[0, 0.01], late_s=[3.0], off=2, cut_off=2)
+    allowed = FaultModel(
+        loss=[0, 0.1], duplicate=[0.2], delay_s=[0, 0.01], outlier_delay_s=[3.0], max_down=2, max_partitioned=2
+    )
     adversary = Adversary(cluster, rng, allowed)
-    await adversary.begin()
+    await adversary.start()
     for _ in range(12):
         await cluster.sleep(rng.random())
-        await adversary.strike()
-    await adversary.end()
+        await adversary.inject_fault()
+    await adversary.heal()
 
 
 RELEASED = {scheduled: "2cbaa1cc06d43f9f", alternating: "02b6fde42c28e925", stepwise: "cc108413f07c0d44"}

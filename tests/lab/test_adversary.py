@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from gostore.lab.adversary import CLOCKS_S, Adversary, Allowed
+from gostore.lab.adversary import CLOCKS_S, Adversary, FaultModel
 from gostore.lab.checks import Draws
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.submissions import extract_class_source
@@ -27,7 +27,7 @@ class Beats:
     def on_request(self, request):
         return self.began
 """
-ALL = Allowed(loss=[0.1], twice=[0.2], slow_s=[0.01], late_s=[3.0], off=2, cut_off=2)
+ALL = FaultModel(loss=[0.1], duplicate=[0.2], delay_s=[0.01], outlier_delay_s=[3.0], max_down=2, max_partitioned=2)
 
 
 def test_a_seed_determines_the_trouble_and_nothing_is_left_of_it() -> None:
@@ -41,12 +41,12 @@ def test_a_seed_determines_the_trouble_and_nothing_is_left_of_it() -> None:
             async def play() -> dict[str, float]:
                 began: dict[str, Any] = {node: await cluster.ask(node, "began") for node in cluster.nodes}
                 adversary = Adversary(cluster, rng, ALL)
-                await adversary.begin()
+                await adversary.start()
                 for _ in range(12):
                     await cluster.sleep(rng.random())
-                    await adversary.strike()
-                    assert len(adversary.dead) <= ALL.off
-                await adversary.end()
+                    await adversary.inject_fault()
+                    assert len(adversary.dead) <= ALL.max_down
+                await adversary.heal()
                 assert not cluster.faults.active
                 assert all(cluster.process_state(node).alive for node in cluster.nodes)
                 return began

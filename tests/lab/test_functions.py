@@ -62,7 +62,7 @@ def test_a_class_that_draws_numbers_draws_the_same_in_each_check_and_others_else
     def drawn() -> tuple[list[float], list[float]]:
         subject = ClassSubject(extract_class_source(DRAWS, "Draws"))
         try:
-            return subject().some(), subject.elsewhere().some()
+            return subject().some(), subject.in_process_with_other_hashes().some()
         finally:
             subject.close()
 

@@ -61,7 +61,7 @@ def test_the_grading_table_lists_the_checks(lab):
     for (row, points), check in zip(rows, lab.checks, strict=True):
         assert row == check.title or row.startswith(f"{check.title}: ")
         assert int(points) == check.points
-    passed_by_starter = [check.title for check in lab.checks if check.given]
+    passed_by_starter = [check.title for check in lab.checks if check.starter_passes]
     assert sorted(re.findall(r"\*([^*]+)\*", re.sub(r"`[^`]*`", "", grading))) == sorted(passed_by_starter)
 
 

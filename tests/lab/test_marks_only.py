@@ -36,7 +36,7 @@ def test_notes_change_nothing_in_the_trace() -> None:
 
 
 def test_the_run_that_a_student_looks_at_has_its_notes() -> None:
-    _, cluster, _ = OpenLab(LAB)._run(SOURCE, "never_two_inside", 1)
+    _, cluster, _ = OpenLab(LAB)._run(SOURCE, "mutual_exclusion_holds", 1)
     assert any(change.values for change in cluster.events.attributes)
     assert cluster.recording_sync().steps()
 

@@ -232,7 +232,7 @@ def test_a_single_check_returns_or_raises_its_result(tmp_path: Path, capsys: pyt
     lab = OpenLab(lab_with(tmp_path, CUT_OFF))
     result = lab.searched(STORE)
     assert (result.outcome, result.points) == ("inconclusive", 3)
-    assert capsys.readouterr().out.startswith(f"inconclusive: searched (3 points): {result.reason}\n")
+    assert capsys.readouterr().out.startswith(f"Inconclusive: {result.reason}")
     with pytest.raises(CheckFailed, match="^inconclusive: .*cannot be model-checked") as raised:
         lab.searched(UNCOPYABLE)
     assert raised.value.result.outcome == "inconclusive"

@@ -101,7 +101,7 @@ def test_a_mistake_of_some_labs_is_in_its_picture(lab: Lab) -> None:
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(("lab", "mistake"), MISTAKES, ids=lambda value: getattr(value, "name", value))
 def test_both_sides_and_the_way_between_are_in_the_picture(lab: str, mistake: Mistake) -> None:
-    check = next(check for check in LABS[lab].checks if check.name == mistake.check)
+    check = LABS[lab].check(mistake.check)
     # A directed schedule is the same for every seed.
     for seed in SEEDS[:1] if check.once else SEEDS if os.environ.get("ALL_SEEDS") else [OF_THIS_COMMIT]:
         check_picture(LABS[lab], mistake, seed)

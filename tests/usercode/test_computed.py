@@ -128,7 +128,7 @@ def test_a_submission_on_real_nodes_has_the_time_of_the_machine(subject: Any) ->
     async def script(cluster: Any) -> None:
         found.append((time.time(), await cluster.ask("n1", "read"), time.time()))
 
-    subject.in_both_worlds(2, script)
+    subject.run_simulated_and_real(2, script)
     assert subject.trouble() is None
     before, (*_, age, now), after = found[-1]
     assert before - 1 <= now <= after + 1

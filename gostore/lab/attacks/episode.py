@@ -68,7 +68,7 @@ class Episode:
             await asyncio.gather(*self.requests, return_exceptions=True)
 
     async def _slow_disks(self, sync_s: float) -> None:
-        for node in self.nodes if self.target.faults.off else ():
+        for node in self.nodes if self.target.faults.max_down else ():
             await self.cluster.faults.slow_disk(node, sync_s)
 
     async def _heal(self) -> None:
@@ -286,7 +286,7 @@ class _PhaseRun:
         if late and self._new and self._rng.random() < self._phase.release:
             for _ in range(min(len(late), self._rng.randint(1, 3))):
                 messages.insert(self._rng.randint(0, len(messages)), late.pop(self._rng.randrange(len(late))))
-        if self._new and any(self._target.faults.twice):
+        if self._new and any(self._target.faults.duplicate):
             late += [one for one in messages if one.sender != one.receiver and self._rng.random() < 0.2]
         for labels in self._new.values():
             self._episode.steps[-1].add((self._phase.shape, *dict.fromkeys(labels)))

@@ -94,7 +94,7 @@ def draw_phase(rng: Random, target: type[Target], *, is_first: bool) -> Phase:
         hold=rng.choice((0.0, 0.0, 0.0, 0.25)),
         release=rng.choice((0.0, 0.0, 0.4)),
     )
-    if not target.faults.off:
+    if not target.faults.max_down:
         return phase
     restarts = _BEFORE_ACTORS if has_actors else _OTHERWISE
     return replace(

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from random import Random
 from typing import Any, ClassVar
 
-from gostore.faults.generators import Allowed
+from gostore.faults.generators import FaultModel
 
 
 class Target(ABC):
@@ -16,7 +16,7 @@ class Target(ABC):
     A lab's subclass overrides the methods, and those attributes that differ for its protocol.
     """
 
-    faults: ClassVar[Allowed] = Allowed()
+    faults: ClassVar[FaultModel] = FaultModel()
     """The fault model. It decides whether messages are lost or duplicated, and whether nodes crash and restart."""
     timeout_s: ClassVar[float] = 1.5
     """The time within which a typical solution reacts to silence, for example with an election."""

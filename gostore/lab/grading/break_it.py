@@ -87,7 +87,7 @@ class Game:
         asked = (step[2] for _, schedule in self.planted for step in schedule if step[1] == "ask")
         node = next(asked, "n1") if isinstance(self.nodes, Mapping) else "n1"
         return MultilineText(
-            f"{len(self.planted)} classes for lab {self.lab.number}, each with one mistake. What they promise:\n"
+            f"{len(self.planted)} classes for lab {self.lab.number}, each with one planted bug. Property to violate:\n"
             f"  {self.promise}\n"
             f'Read one:     gs.lab("{self.lab.number}").break_it(1)\n'
             f'Expose it:    gs.lab("{self.lab.number}").break_it(1, SCHEDULE_1)\n'
@@ -111,7 +111,7 @@ class Game:
     def source(self, number: int) -> MultilineText:
         """Return the full source of buggy class ``number``, counted from 1. Raises ``NotFound`` if there is none."""
         if not 1 <= number <= len(self.planted):
-            raise NotFound(f"there is no node {number}; lab {self.lab.name} has nodes 1 to {len(self.planted)}")
+            raise NotFound(f"class {number} does not exist; lab {self.lab.name} has classes 1 to {len(self.planted)}")
         mistake, _ = self.planted[number - 1]
         return self._text(mistake.applied_to(self.lab.reference.read_text(encoding="utf-8")))
 
@@ -131,16 +131,15 @@ class Game:
         steps = read_schedule(schedule)
         wrong, cluster = self._play(self.source(number), steps)
         if wrong is None:
-            return Finding(False, f"node {number} kept its promise in this schedule. {self.promise}", cluster)
+            text = f"This schedule does not expose the bug of class {number}. Property to violate: {self.promise}"
+            return Finding(False, text, cluster)
         for solution in solutions_of(self.lab).values():
             fault, correct = self._play(solution, steps)
             if fault is not None:
-                text = (
-                    f"a correct solution fails in this schedule, too: {fault.text}. It asks for more than the lab does."
-                )
+                text = f"The schedule is outside the lab's fault model: a correct solution fails too. {fault.text}"
                 return Finding(False, text, correct, fault.time_s, fault.about)
-        when = f"{wrong.time_s:.3f} s: " if wrong.time_s is not None else ""
-        return Finding(True, f"exposed. {when}{wrong.text}", cluster, wrong.time_s, wrong.about)
+        when = f" at {wrong.time_s:.3f} s" if wrong.time_s is not None else ""
+        return Finding(True, f"Bug exposed{when}: {wrong.text}", cluster, wrong.time_s, wrong.about)
 
     def _play(self, source: str | Submission, steps: Sequence[PlannedStep]) -> tuple[Wrong | None, Any]:
         subject = ProtocolSubject(extract_class_source(source, self.lab.class_name))

@@ -99,7 +99,8 @@ def grade(
         schedules = ScheduleSubject(cells_of(source))
         return Grade(lab.name, tuple(run_checks(lab.checks, schedules, range(SEED, SEED + 1))))
     if only is not None:
-        lab = replace(lab, checks=tuple(check for check in lab.checks if check.name in frozenset(only)))
+        wanted = tuple(only)
+        lab = replace(lab, checks=tuple(check for check in lab.checks if any(map(check.is_named, wanted))))
     numbers = seed_range(lab, seed, seeds)
     try:
         if isinstance(source, Program):
@@ -179,7 +180,7 @@ def run_checks(
             if len(failed) == len(checks):
                 break
     # Checks that the starter code passes count only if some other check passes.
-    new = [check.name for check in checks if not check.given]
+    new = [check.name for check in checks if not check.starter_passes]
     alone = bool(new) and all(name in failed for name in new)
     if own is not None and not alone:
         passed = [check for check in checks if check.name not in failed]
@@ -200,7 +201,7 @@ def run_checks(
             check.hidden,
             title=check.title,
         )
-        if check.given and alone:
+        if check.starter_passes and alone:
             result = replace(result, points=0, hint=GIVEN_HINT, message=GIVEN, reason=GIVEN)
         else:
             result = replace(result, reason=covered.shortfall)

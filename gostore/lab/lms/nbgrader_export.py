@@ -81,7 +81,7 @@ def _check_cell(check: Check, lab: Lab, hidden: str) -> dict[str, Any]:
 
     ``hidden`` is the source of ``hidden.py`` for a teacher's own lab. It is embedded only in the cell's hidden tests.
     """
-    call = f"gs.lab({json.dumps(lab.number, ensure_ascii=False)}).{check.name}({lab.class_name})"
+    call = f"gs.lab({json.dumps(lab.number, ensure_ascii=False)}).{check.shown_name}({lab.class_name})"
     if check.hidden:
         if hidden:
             call = f"open('hidden.py', 'w', encoding='utf-8').write({hidden!r})\n{call}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from gostore.compat.lab_folders import current_lab_name
+from gostore.compat.lab_names import current_lab_name
 from gostore.core.errors import BadRequest, NotFound
 from gostore.lab.lms.submitter_identity import (
     SUBMITTED,

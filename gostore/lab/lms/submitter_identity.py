@@ -11,7 +11,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from gostore.compat.lab_folders import released_lab_name
+from gostore.compat.lab_names import released_lab_name
 from gostore.core.errors import BadRequest
 
 SECRET_BYTES_MIN: Final = 16

@@ -44,7 +44,9 @@ class NotebookGrade(Grade):
             result = result.replace("\n", "\n   ")
             lines.append(f"  {check.points}/{check.points_max}  {check.title:{wide}}  {result}".rstrip())
             lines += [f"       {part}" for part in more]
-            lines += [f"       see it: {call}"] if result != SAME and (call := self.way_to(check)) else []
+            lines += (
+                [f"       To open the failing run: {call}"] if result != SAME and (call := self.way_to(check)) else []
+            )
         return "\n".join([*lines, *self.remarks, *([self.more] if self.is_full else [])])
 
     def way_to(self, check: CheckResult) -> str:
@@ -60,9 +62,9 @@ class NotebookGrade(Grade):
         seen: set[str] = set()
         for check in self.checks:
             what = check.message.partition(FAILED)[2] or check.message  # ignore which node failed
-            metric = f", with {check.value:g}" if check.value is not None else ""
+            metric = f" (metric: {check.value:g})" if check.value is not None else ""
             again = check.message not in ("", GIVEN) and what in seen
-            figure = [f"figure: {check.value:g}"] if check.value is not None and not check.message else []
+            figure = [f"metric: {check.value:g}"] if check.value is not None and not check.message else []
             rows.append([f"passed{metric}"] if check else [SAME] if again else [*check.told, *figure])
             seen.add(what)
         return rows

@@ -4,22 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import closing
-from dataclasses import fields
+from dataclasses import fields, replace
 from functools import partial
 from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from gostore.core.errors import BadRequest, ErrorWithGlossary, NotFound
-from gostore.core.plural import plural
+from gostore.core.errors import BadRequest, ErrorWithGlossary
 from gostore.core.policy_slots import PolicySource
-from gostore.lab.checks import Check, Wrong
+from gostore.lab.checks import Wrong
 from gostore.lab.class_under_test import subject_of
 from gostore.lab.grading.attribution import reference_subject
 from gostore.lab.grading.grader import grade, run_check, run_checks, seed_range
 from gostore.lab.labs import Lab
 from gostore.lab.lms.nbgrader_kernel import stop_autograde_on_grader_error
-from gostore.lab.results import POINTS_KEPT, CheckResult
+from gostore.lab.results import CheckResult
 from gostore.lab.sandbox.client import ALONE
 from gostore.lab.submissions import extract_class_source, file_named
 from gostore.system.progress_line import StatusLine, is_notebook
@@ -38,7 +37,7 @@ Solution = type | str | Path
 def _tell(line: StatusLine, failed: CheckResult) -> None:
     """Show the first failure in the status line, until the table of results replaces it."""
     if is_notebook():
-        line.show(f"{escape(failed.title)}: {escape(failed.told[0])}<br>The other checks go on.")
+        line.show(f"{escape(failed.title)}: {escape(failed.told[0])}<br>Running the remaining checks.")
 
 
 def _keep_states(journal: Journal) -> None:
@@ -65,7 +64,11 @@ class CheckFailed(ErrorWithGlossary, AssertionError):
     @classmethod
     def of(cls, result: CheckResult, call: str) -> CheckFailed:
         """Return the error for a failed check. ``call`` is the source of the call that shows its run, or ""."""
-        error = cls("\n".join([*result.told, *([f"see it: {call}"] if call and result.has_run_to_show else [])]))
+        error = cls(
+            "\n".join(
+                [*result.told, *([f"To open the failing run: {call}"] if call and result.has_run_to_show else [])]
+            )
+        )
         error.result = result
         return error
 
@@ -76,8 +79,7 @@ class _PrintedResult(CheckResult):
     __slots__ = ()
 
     def __repr__(self) -> str:
-        title = f"{self.title} ({plural(self.points, 'point')})"
-        return f"passed: {title}" if self else f"{self.outcome}: {title}: {self.reason}\n{POINTS_KEPT}"
+        return str(self)
 
     def _ipython_display_(self) -> None:
         """Display nothing."""
@@ -94,17 +96,17 @@ class OpenLab:
         self.lab = lab
 
     def __repr__(self) -> str:
-        width = max(len(check.name) for check in self.lab.checks)
-        rows = "\n".join(f"  {check.points} {check.name:<{width}}  {check.title}" for check in self.lab.checks)
+        width = max(len(check.shown_name) for check in self.lab.checks)
+        rows = "\n".join(f"  {check.points} {check.shown_name:<{width}}  {check.title}" for check in self.lab.checks)
         return f"Lab {self.lab.name}: {self.lab.title}\n{rows}"
 
     def __dir__(self) -> list[str]:
-        return ["break_it", "grade", "play", "show", "watch", *(check.name for check in self.lab.checks)]
+        return ["break_it", "grade", "play", "show", "watch", *(check.shown_name for check in self.lab.checks)]
 
     def __getattr__(self, name: str) -> Callable[..., CheckResult]:
         if name.startswith("_"):
             raise AttributeError(name)
-        check = self._check(name)
+        check = self.lab.check(name)
 
         def run(cls: Solution, seed: int = 1, seeds: int | None = None) -> CheckResult:
             """Run this check on a class. Print and return the result if it earns the points, else raise
@@ -118,6 +120,7 @@ class OpenLab:
             subject.reference = partial(reference_subject, self.lab)
             with stop_autograde_on_grader_error(), closing(subject), quiet():
                 [result] = run_checks([check], subject, numbers[:1] if check.once else numbers)
+            result = self._drawable(result, cls)
             if result.message:
                 raise CheckFailed.of(result, self._call(_as_written(cls, source), name, result.seed))
             printed = _PrintedResult(*(getattr(result, field.name) for field in fields(result)))
@@ -149,12 +152,12 @@ class OpenLab:
             remarks.append(f"this class is named {source.name}; the one that you hand in must be named {wanted}")
         return NotebookGrade(
             lab=result.lab,
-            checks=result.checks,
+            checks=tuple(self._drawable(check, cls) for check in result.checks),
             remarks=tuple(remarks),
             show=lambda check: self.show(cls, check.name, check.seed),
             play=lambda check: self.play(cls, check.name, check.seed),
             call=lambda check: self._call(_as_written(cls, source), check.name, check.seed),
-            more=f'Now find the mistakes of others: gs.lab("{self.lab.number}").break_it()' if has_game else "",
+            more=f'Now expose planted bugs: gs.lab("{self.lab.number}").break_it()' if has_game else "",
         )
 
     def watch(self, cls: type) -> GradeWatcher:
@@ -163,6 +166,9 @@ class OpenLab:
 
         return GradeWatcher(self, cls)
 
+    def _drawable(self, result: CheckResult, cls: Solution) -> CheckResult:
+        return replace(result, draw=partial(self.show, cls, result.name, result.seed))
+
     def _call(self, cls: str, check: str, seed: int) -> str:
         """Return the ``show(...)`` call, as text, that a student can run to see the diagram of a failed check.
 
@@ -170,7 +176,7 @@ class OpenLab:
         """
         if self.lab.kind != "protocol":
             return ""
-        return f'gs.lab("{self.lab.number}").show({cls}, "{check}", seed={seed})'
+        return f'gs.lab("{self.lab.number}").show({cls}, "{self.lab.check(check).shown_name}", seed={seed})'
 
     def show(self, cls: Solution, check: str, seed: int = 1, **options: Any) -> Any:
         """Return the space-time diagram of a check's run. If the check failed, it shows the events that led to that.
@@ -197,7 +203,7 @@ class OpenLab:
         subject.shown = True
         try:
             with quiet():
-                wrong, _ = run_check(self._check(check), subject, seed)
+                wrong, _ = run_check(self.lab.check(check), subject, seed)
             if not subject.clusters:
                 raise BadRequest(f"{check} runs no simulated cluster, so there is no diagram")
             run = next((cluster for cluster in subject.clusters if cluster.failures), subject.clusters[-1])
@@ -235,14 +241,6 @@ class OpenLab:
         if node is None:
             return game.rules()
         return game.excerpt(node) if schedule is None else game.run(node, schedule)
-
-    def _check(self, name: str) -> Check:
-        for check in self.lab.checks:
-            if check.name == name:
-                return check
-        raise NotFound(
-            f"lab {self.lab.name} has no check {name!r}; existing checks: {', '.join(c.name for c in self.lab.checks)}"
-        )
 
     def _source(self, cls: Solution) -> PolicySource:
         from gostore.usercode.capture.from_object import policy_source

@@ -81,7 +81,7 @@ def test_a_check_cannot_swallow_a_failure_of_the_grader(five: Lab, request: pyte
     def tolerant(cls: Any, rng: Any) -> None:
         request.getfixturevalue("no_python")
         try:
-            cls.elsewhere()
+            cls.in_process_with_other_hashes()
         except gs.GoStoreError:
             raise AssertionError("the class fails on another machine") from None
 

@@ -44,7 +44,7 @@ def test_what_breaks_a_correct_solution_exposes_nobody() -> None:
     assert "a correct solution fails in this schedule, too" in finding.sentence
     finding = game.run(1, [(0.0, "ask", "n1", "send", "n2", "hello")])
     assert not finding
-    assert "kept its promise" in repr(finding)
+    assert "does not expose the bug" in repr(finding)
     assert "n2" in finding.space_time().text()
 
 

@@ -311,7 +311,7 @@ def test_the_command_says_the_first_failure_at_once(small: Lab, tmp_path: Path) 
     found = CliRunner().invoke(
         main, ["lab", "grade", "09", "--labs", str(small.folder.parent), "--seed", "7", str(file)]
     )
-    assert found.stderr.startswith("says five: seed 7: a message\nThe other checks go on.\n")
+    assert found.stderr.startswith("says five: seed 7: a message\nRunning the remaining checks.\n")
     assert "FAIL 0/3  says five" in found.stdout
 
 
@@ -323,7 +323,7 @@ def test_a_student_s_own_seeds_cost_one_point_at_most(shared: tuple[bool, ...]) 
         def run(subject: Any, rng: Draws) -> None:
             assert not (shared[number] if rng.number < 100 else rng.number & 1 << number)
 
-        return Check(f"check {number}", 3, "", run, given=number == 2)
+        return Check(f"check {number}", 3, "", run, starter_passes=number == 2)
 
     checks = [lucky(number) for number in range(3)]
     subject = Subject(PolicySource("Unused", ""))

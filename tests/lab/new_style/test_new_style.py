@@ -47,4 +47,4 @@ def test_a_mistake_is_caught_in_a_class_that_holds_a_generator() -> None:
     lab = find_lab(None, "06")
     wrong = solution("06").replace("if sender in channels:", "if False:")
     with pytest.raises(AssertionError, match=r"after \d+ steps"):
-        gs.lab(lab.name).no_order_breaks_it(wrong)
+        gs.lab(lab.name).model_checking_finds_no_violation(wrong)

@@ -69,7 +69,7 @@ def test_what_works_in_the_simulation_alone_is_said() -> None:
 
     try:
         with pytest.raises(Wrong, match="in real processes failed: it is real"):
-            subject.in_both_worlds(2, script)
+            subject.run_simulated_and_real(2, script)
         _, real = subject.clusters
         assert (real.diverged_at, real.delivered("n2")) == (None, [("n1", 5)])
         assert [operation.result for operation in real.history] == [(5, 1)]
@@ -103,7 +103,7 @@ def test_a_submission_has_its_role_and_parameters_in_real_processes() -> None:
 
     try:
         with pytest.raises(Wrong, match="in real processes failed: it is real"):
-            subject.in_both_worlds({"scaler": gs.role(None, 1, factor=3), "source": Source}, script)
+            subject.run_simulated_and_real({"scaler": gs.role(None, 1, factor=3), "source": Source}, script)
         _, replayed = subject.clusters
         assert [operation.result for operation in replayed.history] == [(("scaler1",), 21)]
     finally:

@@ -43,7 +43,7 @@ class Turn:
 
 @pytest.fixture(scope="module")
 def diagram() -> SpaceTime:
-    found: SpaceTime = gs.lab("07").show(POLITE_TO_ALL, "never_two_inside")
+    found: SpaceTime = gs.lab("07").show(POLITE_TO_ALL, "mutual_exclusion_holds")
     return found
 
 
@@ -76,8 +76,8 @@ def test_it_contains_the_permissions_that_led_to_it(diagram: SpaceTime) -> None:
 
 
 def test_a_check_that_passes_says_so(capsys: pytest.CaptureFixture[str]) -> None:
-    gs.lab("07").messages_an_entry(POLITE_TO_ALL)
-    assert capsys.readouterr().out == "passed: An entry needs few messages (1 point)\n"
+    gs.lab("07").messages_per_entry(POLITE_TO_ALL)
+    assert capsys.readouterr().out == 'Holds: "An entry needs few messages" (1 of 1 point).\n'
 
 
 @pytest.mark.slow
@@ -88,7 +88,8 @@ def test_marks_are_a_table_with_a_way_to_each_failure() -> None:
     failed = [check for check in marks.checks if check.message]
     assert failed
     for check, (result, *_) in zip(marks.checks, marks.rows(), strict=True):
-        way = f'       see it: gs.lab("07").show(Turn, "{check.name}", seed={check.seed})'
+        name = gs.lab("07").lab.check(check.name).shown_name
+        way = f'       To open the failing run: gs.lab("07").show(Turn, "{name}", seed={check.seed})'
         assert (way in told) == (check in failed and result != SAME)
     table = Table(marks)
     table._handle_custom_msg({"type": "see", "check": failed[0].name}, [])
@@ -105,17 +106,17 @@ def test_a_class_of_another_name_is_shown_by_it_and_must_be_renamed(tmp_path: Pa
     file.write_text(POLITE_TO_ALL.replace("class Turn", "class Polite"))
     other = load(file).Polite
     marks = gs.lab("07").grade(other, seeds=1)
-    assert 'see it: gs.lab("07").show(Polite, ' in repr(marks)
+    assert 'To open the failing run: gs.lab("07").show(Polite, ' in repr(marks)
     assert "this class is named Polite; the one that you hand in must be named Turn" in marks.remarks
-    with pytest.raises(AssertionError, match=r"see it: gs\.lab\(\"07\"\)\.show\(Polite, "):
-        gs.lab("07").never_two_inside(other, seeds=1)
+    with pytest.raises(AssertionError, match=r"To open the failing run: gs\.lab\(\"07\"\)\.show\(Polite, "):
+        gs.lab("07").mutual_exclusion_holds(other, seeds=1)
 
 
 @pytest.mark.slow
 def test_full_marks_lead_to_the_mistakes_of_others() -> None:
     lab = gs.lab("07")
     marks = lab.grade((lab.lab.folder / "reference.py").read_text(encoding="utf-8"), seeds=1)
-    assert repr(marks).endswith('Now find the mistakes of others: gs.lab("07").break_it()')
+    assert repr(marks).endswith('Now expose planted bugs: gs.lab("07").break_it()')
 
 
 class Turn:

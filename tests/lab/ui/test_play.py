@@ -27,10 +27,10 @@ def test_a_game_has_the_promise_of_the_lab_as_its_light() -> None:
 
 @pytest.mark.slow
 def test_the_failure_of_a_search_is_played_and_that_of_a_long_run_is_shown() -> None:
-    found = gs.lab("12").play(planted("answers before its vote is saved"), "no_order_breaks_it")
+    found = gs.lab("12").play(planted("answers before its vote is saved"), "model_checking_finds_no_violation")
     assert isinstance(found, Player)
     assert any(wrong for _, _, wrong in found.view["tree"])
-    run = gs.lab("12").play(planted("the returning node deposes the leader"), "no_change_without_need")
+    run = gs.lab("12").play(planted("the returning node deposes the leader"), "working_leader_is_not_replaced")
     assert isinstance(run, Steps)
     assert "leads no longer" in run.title
 
