@@ -499,6 +499,11 @@ def attack_stage(cls, rng, stage):
     attack(cls, rng, Broadcasts, nodes=(3, 3, 4), budget=1_000)
 
 
+def adversary_attacks(cls, rng, stages=(STAGE_3, STAGE_4)):
+    for stage in stages:
+        attack_stage(cls, rng, stage)
+
+
 def random_causal_run(cls, rng):
     random_run(cls, rng, STAGE_3)
 
@@ -646,7 +651,7 @@ def causal_schedules(cls, rng):
     schedule(lost_cause, nodes=4, missing=GAP, causal=IMPATIENT)
     schedule(reversed_at, "n3", ["n1", "n1", "n2"], missing=UNBLOCKED)
     schedule(many_large_payloads, nodes=2)
-    attack_stage(cls, rng, STAGE_3)
+    adversary_attacks(cls, rng, [STAGE_3])
 
 
 @check(
@@ -698,7 +703,7 @@ def total_schedules(cls, rng):
     schedule(late_from, "n2", "n3", LONG_S, **impatient)
     schedule(late_at, "n2", "n3", ["n1"], LONG_S, **impatient)
     schedule(late_at, "n1", "n2", ["n2"] * 40, missing=MANY)
-    attack_stage(cls, rng, STAGE_4)
+    adversary_attacks(cls, rng, [STAGE_4])
 
 
 @check(

@@ -1,0 +1,170 @@
+"""Safety bugs that are derived from the papers: each omits or weakens one rule or one saved field of a reference.
+
+``python -m tests.lab.attacks.rule_bugs [LAB ...]`` prints which of them the adversary alone catches.
+"""
+
+import sys
+from pathlib import Path
+
+from gostore.lab import Check, load_lab
+from gostore.lab.class_under_test import ProtocolSubject
+from gostore.lab.grading.grader import run_check
+from gostore.lab.known_bugs import Mistake
+from gostore.lab.labs import load_module
+from gostore.lab.submissions import extract_class_source
+from gostore.usercode.runtime.error_reports import quiet
+
+LABS = Path(__file__).parents[3] / "labs"
+
+TWO_PHASE_COMMIT = {
+    "a yes vote is not saved": [("held[id] = change\n            self.me.save(self.book)", "held[id] = change")],
+    "the decision is not saved": [('["agreed"].append(id)\n            self.me.save(self.book)', '["agreed"].append(id)')],
+    "commits after the first yes": [("len(yes) == len(changes)", "yes")],
+    "ignores a no vote": [('not message["yes"] or len', "len"), ('self.decide(id, message["yes"])', "self.decide(id, True)")],
+    "commits after a timeout": [("self.decide(name, False)", "self.decide(name, True)")],
+    "presumes commit": [('"yes": id in self.book["agreed"]', '"yes": True')],
+    "answers abort while undecided": [(' and id not in self.open', "")],
+    "a participant aborts on its own": [
+        ('self.me.send(id.split(".")[0], {"type": "what became of", "id": id})',
+         'self.me.send(self.me.name, {"type": "end", "id": id, "yes": False})'),
+    ],
+    "votes again after the commit": [('if id not in self.book["done"]:', "if True:")],
+    "reuses identifiers after a restart": [(".{self.me.life}.", ".")],
+    "reserves no money": [(" + sum(other for other in held.values() if other < 0)", "")],
+}  # fmt: skip
+
+ELECTION = {
+    "the vote is not saved": [("self.me.save([term, voted])", "self.me.save([term, None])")],
+    "the term is not saved": [("self.me.save([term, voted])", "self.me.save([0, voted])")],
+    "votes twice in a term": [(" and self.voted in (None, sender)", "")],
+    "a candidate keeps its vote free": [("self.enter(term, self.me.name)", "self.enter(term, None)")],
+    "a minority elects": [("len(self.yes) > (", "len(self.yes) >= (")],
+    "counts votes of other elections": [("if question != self.question:", "if self.question is None:")],
+    "accepts messages of old terms": [("        if term < self.term:", "        if False:")],
+    "votes before it saves": [
+        ('self.enter(term, sender)\n            self.me.send(sender, {"type": "Vote", "to": kind, "term": term})',
+         'self.me.send(sender, {"type": "Vote", "to": kind, "term": term})\n            self.enter(term, sender)'),
+    ],
+}  # fmt: skip
+
+
+def raft(last, peers):
+    """Figure 2 of the paper. ``last`` is the reference's name for the last entry, and ``peers`` that of its group."""
+    newer = f' and message["{last}"] >= self.{last}()'
+    return {
+        "the vote is not saved": [("self.me.save([self.term, self.voted,", "self.me.save([self.term, None,")],
+        "the term is not saved": [("self.me.save([self.term, self.voted,", "self.me.save([0, self.voted,")],
+        "a follower does not save entries": [("new\n            self.save()\n", "new\n")],
+        "a leader does not save entries": [("command])\n        self.save()\n", "command])\n")],
+        "votes twice in a term": [(" and self.voted in (None, sender)", "")],
+        "votes without comparing logs": [(newer, "")],
+        "compares only the last indexes": [(newer, f' and message["{last}"][1] >= self.{last}()[1]')],
+        "compares only the last terms": [(newer, f' and message["{last}"][0] >= self.{last}()[0]')],
+        "a minority elects": [(f"len(self.yes) > (len({peers})", f"len(self.yes) >= (len({peers})")],
+        "accepts entries of old terms": [("        if term < self.term:", '        if term < self.term and kind != "entries":')],
+        "a leader ignores a higher term": [("        if term > self.term:\n            self.enter(term, None)",
+            "        if term > self.term and self.leader != self.me.name:\n            self.enter(term, None)")],
+        "a follower commits all that it has": [('min(message["known"], after + len(new))', "after + len(new)")],
+    }  # fmt: skip
+
+
+REPLICATION = raft("last", "self.me.peers") | {
+    "a minority commits": [("len(self.have) // 2 + len(self.have) % 2", "len(self.have) // 2 - 1")],
+    "keeps conflicting entries": [("self.log = self.log[:after] + new", "self.log += new[len(mine) :]")],
+    "truncates without a conflict": [("if mine != new:", "if self.log[after:] != new:")],
+    "an acknowledgement covers the whole log": [('max(self.have[sender], message["upto"])', "len(self.log)")],
+    "appends a retried command again": [("if not any(entry[1] == command for entry in self.log):", "if True:")],
+}
+
+SNAPSHOTS = {
+    "omits the consistency check": [(' or (not cut and self.log[at][0] != message["of"])', "")],
+    "truncates without a conflict": [("self.log[at + 1 : at + 1 + len(new)] != new", "self.log[at + 1 :] != new")],
+    "a snapshot keeps a conflicting suffix": [(' and self.log[at][0] == message["of"]', "")],
+}
+
+COMPACTION = raft("newest", "self.me.peers") | SNAPSHOTS | {
+    "a minority commits": [("[len(self.me.peers) // 2]", "[len(self.me.peers) // 2 + 1]")],
+    "sessions are not saved": [("self.totals, self.last])", "self.totals, {}])")],
+    "totals are not saved": [("self.totals, self.last])", "{}, self.last])")],
+}  # fmt: skip
+
+SHARDS = raft("newest", "self.peers") | SNAPSHOTS | {
+    "sessions do not move": [("[number, group, content]\n", "[number, group, [content[0], {}]]\n")],
+    "the old owner keeps the shard": [("self.shards.pop(shard, [{}, {}])", "self.shards.setdefault(shard, [{}, {}])")],
+}  # fmt: skip
+
+PAXOS = {
+    "the promise is not saved": [("(self.round, self.promised, self.accepted))", "(self.round, NO_BALLOT, self.accepted))")],
+    "the accepted value is not saved": [("self.promised, self.accepted))", "self.promised, (NO_BALLOT, None)))")],
+    "accepts a lower ballot": [("case Prepare(ballot) | Accept(ballot) if", "case Prepare(ballot) if")],
+    "promises a lower ballot": [("case Prepare(ballot) | Accept(ballot) if", "case Accept(ballot) if")],
+    "proposes its own value": [("highest.accepted_ballot == NO_BALLOT", "True")],
+    "adopts the lowest ballot": [("highest = max(", "highest = min(")],
+    "counts promises of other ballots": [("case Promise(ballot) if ballot == self.ballot and", "case Promise(ballot) if self.ballot and")],
+    "a minority of promises suffices": [("len(self.promises) == self.majority", "len(self.promises) == self.majority - 1")],
+    "a minority of acceptances suffices": [("len(self.votes) == self.majority", "len(self.votes) == self.majority - 1")],
+    "ballots are not unique": [("(self.round, self.me.name)", '(self.round, "")')],
+    "accepts before it saves": [
+        ("self.save()\n                self.me.send(sender, Accepted(ballot))",
+         "self.me.send(sender, Accepted(ballot))\n                self.save()"),
+    ],
+}  # fmt: skip
+
+BROADCAST = {
+    "ignores the origin's order": [("is_next and all(", "all(")],
+    "ignores the vector clock": [("others = [node for node in message.clock if node != message.origin]", "others = []")],
+    "sends an empty clock": [("dict(self.delivered), payload", "{}, payload")],
+    "the sequencer ignores the origin's order": [
+        ("self.submissions[sender, message.number] = message.payload",
+         "if message.payload not in self.submissions.values():\n"
+         "            self.submissions[sender, self.sequenced[sender] + 1] = message.payload"),
+    ],
+    "every node is a sequencer": [("self.me.send(self.me.nodes()[0],", "self.me.send(self.me.name,")],
+}  # fmt: skip
+
+PRIMARY_BACKUP = {
+    "a get is not forwarded": [("if self.store.has_executed(operation):\n            self.finish", 'if self.store.has_executed(operation) or operation.kind == "get":\n            self.finish')],
+    "replies before the backup confirms": [("self.queue.append(operation)\n", "self.queue.append(operation)\n            self.finish(operation)\n")],
+    "confirms in any view": [("if number == self.view.number == self.ready:", "if True:")],
+    "has no duplicate table": [("return operation.client in self.latest and", "return False and")],
+    "the duplicate table is not transferred": [("Transfer(self.view, self.store)", "Transfer(self.view, Store(self.store.data))")],
+    "promotes before the acknowledgement": [("if self.acknowledged and backup in alive:", "if backup in alive:")],
+    "ignores incarnations": [("Member(sender, message.life)", "Member(sender, 1)"), ("Member(me.name, me.life)", "Member(me.name, 1)")],
+    "a client reuses identifiers": [("return self.me.life, self.sequence", "return 1, self.sequence")],
+    "the view is not saved": [("        self.me.save((self.view, False))\n", ""), ("self.me.save((self.view, True))", "pass")],
+    "installs a state transfer again": [("if self.ready < view.number:\n", "if True:\n")],
+    "sends a view before it saves it": [
+        ("        self.me.save((self.view, False))\n", '        self.me.timer("save", 0)\n'),
+        ("        del self.alive[server]\n",
+         '        if server == "save":\n            return self.me.save((self.view, self.acknowledged))\n'
+         "        del self.alive[server]\n"),
+    ],
+}  # fmt: skip
+
+BUGS = {
+    "11": TWO_PHASE_COMMIT, "12": ELECTION, "13": REPLICATION, "15": COMPACTION, "16": SHARDS, "17": PAXOS,
+    "18": BROADCAST, "20": PRIMARY_BACKUP,
+}  # fmt: skip
+
+MISSED = {number: () for number in BUGS}
+"""The bugs that the adversary alone does not catch with the lab's budget and seed."""
+
+
+def planted(number, name):
+    """Return the source of a lab's reference with one bug."""
+    reference = load_lab(LABS, number).reference.read_text(encoding="utf-8")
+    return Mistake(name, "", "", *BUGS[number][name]).applied_to(reference)
+
+
+def attack_alone(number, source):
+    """Return the failure that the adversary finds with the lab's budget and seed, or None."""
+    lab = load_lab(LABS, number)
+    subject = ProtocolSubject(extract_class_source(source, lab.class_name), trusted=True)
+    with quiet():
+        return run_check(Check("attack", 1, "", load_module(lab.folder, "checks").adversary_attacks), subject, 1)[0]
+
+
+if __name__ == "__main__":
+    for number in sys.argv[1:] or BUGS:
+        missed = [name for name in BUGS[number] if attack_alone(number, planted(number, name)) is None]
+        print(f"lab {number}: {len(BUGS[number]) - len(missed)} of {len(BUGS[number])} caught; missed: {missed}", flush=True)
