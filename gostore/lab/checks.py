@@ -159,6 +159,7 @@ class Check:
 
     @property
     def shown_name(self) -> str:
+        """The name that users type and see."""
         return self.alias or self.name
 
     def is_named(self, name: str) -> bool:

@@ -704,7 +704,6 @@ def any_majority_makes_progress(store, rng):
         await clients.add("ann")
 
     play(store, rng, script, "One node of the group is down. Do the other two know of the move?")
-    play(store, rng, stale, STALE)
     play(store, rng, late, "A node was down for a move and sixty requests. Did it receive and save the whole state?")
     play(store, rng, diverged, UNCOMMITTED)
     play(
@@ -714,6 +713,7 @@ def any_majority_makes_progress(store, rng):
         "A leader learns of a later term. Does it become a follower that votes and times out again?",
     )
     play(store, rng, old_answers, "An acknowledgement arrives late. Which entries had you sent when it was given?")
+    play(store, rng, stale, STALE)
     play(store, rng, long_outage, "No majority existed for a long time. How long are your timeouts by now?")
 
 

@@ -242,7 +242,7 @@ class _PhaseRun:
                 self._crashes += 1
                 self._addressed.remove(node)
                 self._episode.steps[-1].add(("unsaved", kind) if is_unsaved else "crash")
-                if not is_unsaved and any(self._target.faults.loss) and self._rng.random() < 0.1:
+                if not is_unsaved and any(self._target.faults.loss) and self._rng.random() < self._phase.hold:
                     self._network.drop([node])  # the crash precedes the send
                 await self._episode.crash([node])
                 await self._episode.restart([node])

@@ -63,7 +63,7 @@ class Phase:
     crashes_unsaved: bool = False
     """Whether a node crashes if it sends or replies while it is still saving."""
     hold: float = 0.0
-    """The probability that a message on a working link is held back."""
+    """The probability that a message on a working link is held back, or that a crash precedes its sending."""
     release: float = 0.0
     """The probability that a round also delivers messages that were held back earlier."""
 
@@ -80,7 +80,9 @@ def draw_phase(rng: Random, target: type[Target], *, is_first: bool) -> Phase:
     """Return a random phase that stays within the target's fault model."""
     shape = rng.choice(_WITH_QUORUMS if target.has_quorums else _WITHOUT_QUORUMS)
     if is_first and target.has_quorums and rng.random() < 0.4:
-        shape = Shape.DUEL  # the nodes are still equal, so both actors can win
+        # The nodes are still equal, so both actors can win if the node between them forgets something.
+        crashes = bool(target.faults.max_down) and rng.random() < 0.8
+        return Phase(rng.getrandbits(32), Shape.DUEL, concurrency=rng.choice((1, 2)), crashes_members=crashes)
     has_actors = shape in (Shape.QUORUM, Shape.DUEL)
     phase = Phase(
         rng.getrandbits(32),

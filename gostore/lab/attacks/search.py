@@ -6,14 +6,16 @@ from collections.abc import Hashable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from random import Random
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.core.errors import PolicyError
 from gostore.lab.attacks.episode import Episode
 from gostore.lab.attacks.plan import Phase, Plan, Restart, Shape, draw_backlog_plan, draw_plan, simpler_phases
 from gostore.lab.attacks.target import Target
 from gostore.lab.checks import Draws, Inconclusive, Wrong
-from gostore.lab.class_under_test import ProtocolSubject
+
+if TYPE_CHECKING:
+    from gostore.lab.class_under_test import ProtocolSubject
 
 Nodes = int | Mapping[str, Any]
 
@@ -34,7 +36,7 @@ UNSAVED: Final = (
     "on? Call me.save first."
 )
 FORGOTTEN: Final = (
-    "This failure needs a crash. Compare what the node had told others with what it knows after its restart. Is all of "
+    "A node crashed after it had responded. Compare what it had told others with what it knows now. Is all of "
     "that saved, and restored from me.saved?"
 )
 BACKLOG: Final = (
@@ -42,14 +44,14 @@ BACKLOG: Final = (
     "its entries that conflict with theirs?"
 )
 CONCURRENT: Final = (
-    "This failure needs several requests at one node at the same time. Which state do they share, and can it change "
+    "One node had several requests at the same time. Which state do they share, and can it change "
     "between two steps of a request, or across an await?"
 )
 RESTARTED: Final = (
     "Nodes restarted, and then others acted first. Did a node forget something, or did it go along with a node that "
     "knew less than itself?"
 )
-LATE: Final = "This failure needs a lost, late or duplicated message. Does its receiver check what it belongs to?"
+LATE: Final = "A message was lost, late or duplicated. Does its receiver check what it belongs to?"
 PARTITION: Final = (
     "Some nodes could not reach each other. What did each know when it went ahead, and "
     "which check should have stopped it?"
@@ -73,7 +75,7 @@ def attack(protocol: ProtocolSubject, rng: Draws, target: type[Target], nodes: S
 
     Each episode runs on one of ``nodes``, which are numbers of nodes or mappings of roles. Episodes begin until the
     nodes have run ``budget`` callbacks, so a grade does not depend on the machine. The failure is shrunk, and unless
-    ``target`` has given it a hint, it gets one that names the kind of fault which it needs.
+    ``target`` has given it a hint, it gets one that names the kind of fault which remains.
     """
     seen: set[Hashable] = set()
     promising: list[_Case] = []
@@ -147,14 +149,20 @@ def _report(protocol: ProtocolSubject, target: type[Target], case: _Case) -> Non
 
 
 def _hint(plan: Plan) -> str:
-    """Return the hint for the rarest kind of fault in a shrunk plan, or "" if it has none."""
-    needs = (
+    """Return the hint for the rarest kind of fault in a shrunk plan, or "" if it has none.
+
+    Restarts and concurrent requests often only set the scene for each other, so a plan with both gets both hints.
+    """
+    restarts = any(phase.restart is not Restart.NONE for phase in plan)
+    is_concurrent = any(phase.concurrency > 1 or phase.stale_requests > 1 for phase in plan)
+    hints = (
         (BACKLOG, any(phase.backlog for phase in plan)),
         (UNSAVED, any(phase.crashes_unsaved for phase in plan)),
         (FORGOTTEN, any(phase.crashes_members for phase in plan)),
-        (CONCURRENT, any(phase.concurrency > 1 for phase in plan)),
-        (RESTARTED, any(phase.restart is not Restart.NONE for phase in plan)),
+        (f"{RESTARTED} {CONCURRENT}", restarts and is_concurrent),
+        (RESTARTED, restarts),
+        (CONCURRENT, is_concurrent),
         (LATE, any(phase.hold or phase.release for phase in plan)),
         (PARTITION, any(phase.shape is not Shape.ALL for phase in plan)),
     )
-    return next((hint for hint, is_needed in needs if is_needed), "")
+    return next((hint for hint, applies in hints if applies), "")

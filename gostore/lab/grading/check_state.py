@@ -3,6 +3,8 @@
 A run in a worker process can stand in for a run in the grader only if both start from the same state of the checks, and
 the run leaves that state unchanged. The state is everything that the checks' functions can reach: global variables,
 closures, default arguments, and the attributes of functions and classes. Files are not part of it.
+
+The grader loads ``checks.py`` again for each submission, but resets neither files nor imported modules.
 """
 
 from __future__ import annotations

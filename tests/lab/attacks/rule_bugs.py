@@ -18,20 +18,27 @@ LABS = Path(__file__).parents[3] / "labs"
 
 TWO_PHASE_COMMIT = {
     "a yes vote is not saved": [("held[id] = change\n            self.me.save(self.book)", "held[id] = change")],
-    "the decision is not saved": [('["agreed"].append(id)\n            self.me.save(self.book)', '["agreed"].append(id)')],
+    "the decision is not saved": [
+        ('["agreed"].append(id)\n            self.me.save(self.book)', '["agreed"].append(id)')
+    ],
     "commits after the first yes": [("len(yes) == len(changes)", "yes")],
-    "ignores a no vote": [('not message["yes"] or len', "len"), ('self.decide(id, message["yes"])', "self.decide(id, True)")],
+    "ignores a no vote": [
+        ('not message["yes"] or len', "len"),
+        ('self.decide(id, message["yes"])', "self.decide(id, True)"),
+    ],
     "commits after a timeout": [("self.decide(name, False)", "self.decide(name, True)")],
     "presumes commit": [('"yes": id in self.book["agreed"]', '"yes": True')],
-    "answers abort while undecided": [(' and id not in self.open', "")],
+    "answers abort while undecided": [(" and id not in self.open", "")],
     "a participant aborts on its own": [
-        ('self.me.send(id.split(".")[0], {"type": "what became of", "id": id})',
-         'self.me.send(self.me.name, {"type": "end", "id": id, "yes": False})'),
+        (
+            'self.me.send(id.split(".")[0], {"type": "what became of", "id": id})',
+            'self.me.send(self.me.name, {"type": "end", "id": id, "yes": False})',
+        ),
     ],
     "votes again after the commit": [('if id not in self.book["done"]:', "if True:")],
     "reuses identifiers after a restart": [(".{self.me.life}.", ".")],
     "reserves no money": [(" + sum(other for other in held.values() if other < 0)", "")],
-}  # fmt: skip
+}
 
 ELECTION = {
     "the vote is not saved": [("self.me.save([term, voted])", "self.me.save([term, None])")],
@@ -42,10 +49,12 @@ ELECTION = {
     "counts votes of other elections": [("if question != self.question:", "if self.question is None:")],
     "accepts messages of old terms": [("        if term < self.term:", "        if False:")],
     "votes before it saves": [
-        ('self.enter(term, sender)\n            self.me.send(sender, {"type": "Vote", "to": kind, "term": term})',
-         'self.me.send(sender, {"type": "Vote", "to": kind, "term": term})\n            self.enter(term, sender)'),
+        (
+            'self.enter(term, sender)\n            self.me.send(sender, {"type": "Vote", "to": kind, "term": term})',
+            'self.me.send(sender, {"type": "Vote", "to": kind, "term": term})\n            self.enter(term, sender)',
+        ),
     ],
-}  # fmt: skip
+}
 
 
 def raft(last, peers):
@@ -61,11 +70,17 @@ def raft(last, peers):
         "compares only the last indexes": [(newer, f' and message["{last}"][1] >= self.{last}()[1]')],
         "compares only the last terms": [(newer, f' and message["{last}"][0] >= self.{last}()[0]')],
         "a minority elects": [(f"len(self.yes) > (len({peers})", f"len(self.yes) >= (len({peers})")],
-        "accepts entries of old terms": [("        if term < self.term:", '        if term < self.term and kind != "entries":')],
-        "a leader ignores a higher term": [("        if term > self.term:\n            self.enter(term, None)",
-            "        if term > self.term and self.leader != self.me.name:\n            self.enter(term, None)")],
+        "accepts entries of old terms": [
+            ("        if term < self.term:", '        if term < self.term and kind != "entries":')
+        ],
+        "a leader ignores a higher term": [
+            (
+                "        if term > self.term:\n            self.enter(term, None)",
+                "        if term > self.term and self.leader != self.me.name:\n            self.enter(term, None)",
+            )
+        ],
         "a follower commits all that it has": [('min(message["known"], after + len(new))', "after + len(new)")],
-    }  # fmt: skip
+    }
 
 
 REPLICATION = raft("last", "self.me.peers") | {
@@ -82,69 +97,116 @@ SNAPSHOTS = {
     "a snapshot keeps a conflicting suffix": [(' and self.log[at][0] == message["of"]', "")],
 }
 
-COMPACTION = raft("newest", "self.me.peers") | SNAPSHOTS | {
-    "a minority commits": [("[len(self.me.peers) // 2]", "[len(self.me.peers) // 2 + 1]")],
-    "sessions are not saved": [("self.totals, self.last])", "self.totals, {}])")],
-    "totals are not saved": [("self.totals, self.last])", "{}, self.last])")],
-}  # fmt: skip
+COMPACTION = (
+    raft("newest", "self.me.peers")
+    | SNAPSHOTS
+    | {
+        "a minority commits": [("[len(self.me.peers) // 2]", "[len(self.me.peers) // 2 + 1]")],
+        "sessions are not saved": [("self.totals, self.last])", "self.totals, {}])")],
+        "totals are not saved": [("self.totals, self.last])", "{}, self.last])")],
+    }
+)
 
-SHARDS = raft("newest", "self.peers") | SNAPSHOTS | {
-    "sessions do not move": [("[number, group, content]\n", "[number, group, [content[0], {}]]\n")],
-    "the old owner keeps the shard": [("self.shards.pop(shard, [{}, {}])", "self.shards.setdefault(shard, [{}, {}])")],
-}  # fmt: skip
+SHARDS = (
+    raft("newest", "self.peers")
+    | SNAPSHOTS
+    | {
+        "sessions do not move": [("[number, group, content]\n", "[number, group, [content[0], {}]]\n")],
+        "the old owner keeps the shard": [
+            ("self.shards.pop(shard, [{}, {}])", "self.shards.setdefault(shard, [{}, {}])")
+        ],
+    }
+)
 
 PAXOS = {
-    "the promise is not saved": [("(self.round, self.promised, self.accepted))", "(self.round, NO_BALLOT, self.accepted))")],
+    "the promise is not saved": [
+        ("(self.round, self.promised, self.accepted))", "(self.round, NO_BALLOT, self.accepted))")
+    ],
     "the accepted value is not saved": [("self.promised, self.accepted))", "self.promised, (NO_BALLOT, None)))")],
     "accepts a lower ballot": [("case Prepare(ballot) | Accept(ballot) if", "case Prepare(ballot) if")],
     "promises a lower ballot": [("case Prepare(ballot) | Accept(ballot) if", "case Accept(ballot) if")],
     "proposes its own value": [("highest.accepted_ballot == NO_BALLOT", "True")],
     "adopts the lowest ballot": [("highest = max(", "highest = min(")],
-    "counts promises of other ballots": [("case Promise(ballot) if ballot == self.ballot and", "case Promise(ballot) if self.ballot and")],
-    "a minority of promises suffices": [("len(self.promises) == self.majority", "len(self.promises) == self.majority - 1")],
-    "a minority of acceptances suffices": [("len(self.votes) == self.majority", "len(self.votes) == self.majority - 1")],
+    "counts promises of other ballots": [
+        ("case Promise(ballot) if ballot == self.ballot and", "case Promise(ballot) if self.ballot and")
+    ],
+    "a minority of promises suffices": [
+        ("len(self.promises) == self.majority", "len(self.promises) == self.majority - 1")
+    ],
+    "a minority of acceptances suffices": [
+        ("len(self.votes) == self.majority", "len(self.votes) == self.majority - 1")
+    ],
     "ballots are not unique": [("(self.round, self.me.name)", '(self.round, "")')],
     "accepts before it saves": [
-        ("self.save()\n                self.me.send(sender, Accepted(ballot))",
-         "self.me.send(sender, Accepted(ballot))\n                self.save()"),
+        (
+            "self.save()\n                self.me.send(sender, Accepted(ballot))",
+            "self.me.send(sender, Accepted(ballot))\n                self.save()",
+        ),
     ],
-}  # fmt: skip
+}
 
 BROADCAST = {
     "ignores the origin's order": [("is_next and all(", "all(")],
-    "ignores the vector clock": [("others = [node for node in message.clock if node != message.origin]", "others = []")],
+    "ignores the vector clock": [
+        ("others = [node for node in message.clock if node != message.origin]", "others = []")
+    ],
     "sends an empty clock": [("dict(self.delivered), payload", "{}, payload")],
     "the sequencer ignores the origin's order": [
-        ("self.submissions[sender, message.number] = message.payload",
-         "if message.payload not in self.submissions.values():\n"
-         "            self.submissions[sender, self.sequenced[sender] + 1] = message.payload"),
+        (
+            "self.submissions[sender, message.number] = message.payload",
+            "if message.payload not in self.submissions.values():\n"
+            "            self.submissions[sender, self.sequenced[sender] + 1] = message.payload",
+        ),
     ],
     "every node is a sequencer": [("self.me.send(self.me.nodes()[0],", "self.me.send(self.me.name,")],
-}  # fmt: skip
+}
 
 PRIMARY_BACKUP = {
-    "a get is not forwarded": [("if self.store.has_executed(operation):\n            self.finish", 'if self.store.has_executed(operation) or operation.kind == "get":\n            self.finish')],
-    "replies before the backup confirms": [("self.queue.append(operation)\n", "self.queue.append(operation)\n            self.finish(operation)\n")],
+    "a get is not forwarded": [
+        (
+            "if self.store.has_executed(operation):\n            self.finish",
+            'if self.store.has_executed(operation) or operation.kind == "get":\n            self.finish',
+        )
+    ],
+    "replies before the backup confirms": [
+        ("self.queue.append(operation)\n", "self.queue.append(operation)\n            self.finish(operation)\n")
+    ],
     "confirms in any view": [("if number == self.view.number == self.ready:", "if True:")],
     "has no duplicate table": [("return operation.client in self.latest and", "return False and")],
-    "the duplicate table is not transferred": [("Transfer(self.view, self.store)", "Transfer(self.view, Store(self.store.data))")],
+    "the duplicate table is not transferred": [
+        ("Transfer(self.view, self.store)", "Transfer(self.view, Store(self.store.data))")
+    ],
     "promotes before the acknowledgement": [("if self.acknowledged and backup in alive:", "if backup in alive:")],
-    "ignores incarnations": [("Member(sender, message.life)", "Member(sender, 1)"), ("Member(me.name, me.life)", "Member(me.name, 1)")],
+    "ignores incarnations": [
+        ("Member(sender, message.life)", "Member(sender, 1)"),
+        ("Member(me.name, me.life)", "Member(me.name, 1)"),
+    ],
     "a client reuses identifiers": [("return self.me.life, self.sequence", "return 1, self.sequence")],
-    "the view is not saved": [("        self.me.save((self.view, False))\n", ""), ("self.me.save((self.view, True))", "pass")],
+    "the view is not saved": [
+        ("        self.me.save((self.view, False))\n", ""),
+        ("self.me.save((self.view, True))", "pass"),
+    ],
     "installs a state transfer again": [("if self.ready < view.number:\n", "if True:\n")],
     "sends a view before it saves it": [
         ("        self.me.save((self.view, False))\n", '        self.me.timer("save", 0)\n'),
-        ("        del self.alive[server]\n",
-         '        if server == "save":\n            return self.me.save((self.view, self.acknowledged))\n'
-         "        del self.alive[server]\n"),
+        (
+            "        del self.alive[server]\n",
+            '        if server == "save":\n            return self.me.save((self.view, self.acknowledged))\n'
+            "        del self.alive[server]\n",
+        ),
     ],
-}  # fmt: skip
+}
 
 BUGS = {
-    "11": TWO_PHASE_COMMIT, "12": ELECTION, "13": REPLICATION, "15": COMPACTION, "16": SHARDS, "17": PAXOS,
-    "18": BROADCAST, "20": PRIMARY_BACKUP,
-}  # fmt: skip
+    "11": TWO_PHASE_COMMIT,
+    "12": ELECTION,
+    "13": REPLICATION,
+    "15": COMPACTION,
+    "16": SHARDS,
+    "17": PAXOS,
+    "18": BROADCAST,
+    "20": PRIMARY_BACKUP,
+}
 
 MISSED = {number: () for number in BUGS}
 """The bugs that the adversary alone does not catch with the lab's budget and seed."""
@@ -167,4 +229,7 @@ def attack_alone(number, source):
 if __name__ == "__main__":
     for number in sys.argv[1:] or BUGS:
         missed = [name for name in BUGS[number] if attack_alone(number, planted(number, name)) is None]
-        print(f"lab {number}: {len(BUGS[number]) - len(missed)} of {len(BUGS[number])} caught; missed: {missed}", flush=True)
+        print(
+            f"lab {number}: {len(BUGS[number]) - len(missed)} of {len(BUGS[number])} caught; missed: {missed}",
+            flush=True,
+        )

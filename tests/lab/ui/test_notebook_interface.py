@@ -55,7 +55,7 @@ def test_a_failed_check_opens_on_the_violation(diagram: SpaceTime) -> None:
     assert diagram.focus == diagram.marked[-1] == len(diagram.rows) - 1
 
 
-def test_it_shows_who_is_inside(diagram: SpaceTime) -> None:
+def test_it_shows_who_holds_the_lock(diagram: SpaceTime) -> None:
     last = len(diagram.rows) - 1
     both = {band.node: (band.first, band.last) for band in diagram.bands if band.look == "both"}
     assert both == {diagram.rows[index].event.node: (last, last) for index in diagram.marked}
