@@ -625,7 +625,7 @@ class Elections(Target):
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
-        self.observer = Observer(cluster)
+        self.observer = Observer(cluster, VOTED)
 
     async def request(self, node):
         answer = await self.observer.ask(node)
