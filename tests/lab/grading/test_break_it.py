@@ -41,7 +41,7 @@ def test_what_breaks_a_correct_solution_exposes_nobody() -> None:
     unfair = [(0.0, "loss", 1.0), (0.1, "ask", "n1", "send", "n2", "hello"), (1.0, "power_cut", "n1")]
     finding = game.run(1, unfair)
     assert not finding
-    assert "a correct solution fails in this schedule, too" in finding.sentence
+    assert "a correct solution fails too" in finding.sentence
     finding = game.run(1, [(0.0, "ask", "n1", "send", "n2", "hello")])
     assert not finding
     assert "does not expose the bug" in repr(finding)
