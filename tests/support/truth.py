@@ -62,19 +62,19 @@ def contradictions(seen: dict[str, Any]) -> list[str]:
             counted[word] = int(count)
     expect(counted == Counter(states.values()), f"the chips say {counted}, the nodes {dict(Counter(states.values()))}")
 
-    told = dict(_told(f"{head} {more}" if head.startswith("The network is whole") else head))
+    told = dict(_told(f"{head} {more}" if head.startswith("The partition has healed") else head))
     cut = [name for name, state in states.items() if state == "cut off"]
     troubled = {name: state for name, state in states.items() if state not in ("online", "stopped", "cut off")}
     expect(told == troubled, f"the story is {head!r} {more!r}, but the nodes are {troubled}")
     expect(("Network partition" in head) == bool(cut), f"the story is {head!r}, but {cut} are cut off")
-    if cut and (match := re.search(r"(\w+) nodes? decides?, (\w+) cannot", head)):
+    if cut and (match := re.search(r"(\w+) nodes? ha(?:s|ve) the membership quorum, (\w+) do", head)):
         expect(_number(match[2]) == len(cut), f"the story is {head!r}, but {cut} are cut off")
     if "all healthy" in head:
         expect(set(states.values()) <= {"online", "stopped"}, f"all is well, but the nodes are {states}")
 
     missing = int(seen["missing"].replace(",", "") or 0)
     for words in (more, " ".join(seen["chips"]), seen["facts"].get("repair", "")):
-        if match := re.search(r"([\d,]+|one|\b1) cop(?:y|ies)(?: is| are)? missing", words):
+        if match := re.search(r"([\d,]+|one|\b1) (?:copy|copies|replicas?)(?: is| are)? missing", words):
             count = 1 if match[1] == "one" else int(match[1].replace(",", ""))
             expect(count == missing, f"{words!r}, but the gauge shows {missing}")
     if "fully replicated" in more:
@@ -108,7 +108,7 @@ def contradictions(seen: dict[str, Any]) -> list[str]:
         found += _wrong_answer(seen["why"], states, masters, cut=bool(cut))
 
     past = seen["clock"] != "now"
-    expect(past == (seen["status"] == "the past"), f"the clock shows {seen['clock']}, the status {seen['status']}")
+    expect(past == (seen["status"] == "replay"), f"the clock shows {seen['clock']}, the status {seen['status']}")
     expect(not (past and seen["can"]), f"the past can be changed: {seen['can']}")
     expect(past or not seen["news"], f"the present is shown, and {seen['news']!r}")
     if past:
@@ -133,11 +133,11 @@ def _number(word: str) -> int:
 def _wrong_answer(answer: list[str], states: dict[str, str], masters: list[str], *, cut: bool) -> list[str]:
     """An open answer about a node, against what the picture shows of that node."""
     title, text = answer
-    if not (match := re.match(r"(?:Why is|Why can|How is) (n\d+)(?: (.*))?\?", title)):
+    if not (match := re.match(r"(?:Why is|Why does|How is) (n\d+)(?: (.*))?\?", title)):
         return []
     name, said = match[1], match[2] or "online"
     state = states[name]
-    fits = {"the master": name in masters, "decide": cut and state == "online"}.get(said, said == state)
+    fits = {"the master": name in masters, "have the quorum": cut and state == "online"}.get(said, said == state)
     if said == "online" and "It runs" in text:
         fits = state == "online"
     return [] if fits else [f"{name} is {state}, and the answer is {title!r} {text!r}"]

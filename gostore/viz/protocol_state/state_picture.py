@@ -55,6 +55,8 @@ class StatePicture:
         self.lock_holders: set[str] = set()
         self._chooser = chooser
         self._outlines: dict[str, Outline] = {}
+        self._choices: dict[tuple[str, bool], NodeChoice] = {}
+        """The choice for each node, with and without the lock, until the state of any node changes."""
         self._colors: dict[str, str] = {}
         self._timer_spans: dict[str, float] = {}
 
@@ -70,6 +72,7 @@ class StatePicture:
             return []
         old_role = self._choose(node, before.fields).role
         changes = self._chooser.learn(before.fields, outline.fields)
+        self._choices.clear()
         choice, names = self._choose(node, outline.fields), names_for(outline.fields)
         mark = f"{node} {choice.role}" if choice.role != old_role and choice.role.lower() in PROMINENT else ""
         texts = [describe_change(old, new, names) for old, new in changes if new.path in choice.watched]
@@ -84,7 +87,10 @@ class StatePicture:
         return [*self.lock_holders, *((one.fields, one.requests) for one in self._outlines.values())]
 
     def _choose(self, node: str, fields: Sequence[Field]) -> NodeChoice:
-        return self._chooser.choose(node, fields, holds_lock=node in self.lock_holders)
+        key = node, node in self.lock_holders
+        if key not in self._choices:
+            self._choices[key] = self._chooser.choose(node, fields, holds_lock=key[1])
+        return self._choices[key]
 
     def timers(self, running: Sequence[str]) -> dict[str, list[list[Any]]]:
         """Return ``[name, seconds left, seconds of a full circle]`` for each node's timers, the longest kind first.

@@ -1,4 +1,4 @@
-"""Scenes: the steps that the room sees, and all of them on real processes, beside other clusters."""
+"""Scenes: the steps that the audience sees, and all of them on real processes, beside other clusters."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def stage(monkeypatch: pytest.MonkeyPatch) -> Callable[[Callable[[Any], Any]], R
     return build
 
 
-def test_the_room_predicts_before_it_sees(stage: Any) -> None:
+def test_the_audience_predicts_before_the_fault(stage: Any) -> None:
     room = stage(lambda stage: (1, "That happened."))
     room.director.start("nothing of this name")
     assert room.director.shown is None
