@@ -24,6 +24,7 @@ from gostore.check.predicates import (
     open_predicate,
     satisfies,
 )
+from gostore.check.property_names import describe_property
 from gostore.check.result import CheckResult, inconclusive
 from gostore.check.specification import Specification, specification_of
 from gostore.check.user_properties import Replied, as_calls, delivered, replied
@@ -83,6 +84,8 @@ def check(
     run = what if is_cluster else getattr(what, "run", None)
     if not is_cluster and callable(model) and not (is_custom_model(model) or isinstance(model, Delivered | Replied)):
         model = replied(model) if isinstance(what, History) else delivered(model)
+    if not is_cluster and isinstance(model, list | tuple):
+        raise BadRequest("a list of invariants needs the cluster itself; use gs.check(cluster, functions)")
     spec = _specification(model, run, kinds, initial, consistency)
     is_spec = isinstance(model, Specification)
     if (spec.always is not None or spec.predicates) and run is None:
@@ -92,7 +95,8 @@ def check(
     if spec.check is not None or not (is_spec or spec.always is not None):
         answers.append(_check_observations(source, run, spec, strict, steps_max))
     answers += [
-        replace(_check_invariant(run, one), properties=(f"invariant {name_of(one)}",)) for one in spec.invariants
+        replace(_check_invariant(run, one), properties=(describe_property("always", name_of(one)),))
+        for one in spec.invariants
     ]
     answers += [_check_predicate(run, *one, spec.names) for one in spec.single_predicates]
     answer = _combined(answers or [inconclusive("the specification has no property")])
@@ -178,9 +182,10 @@ def _check_predicate(run: Any, argument: str, predicate: Predicate, names: Seque
     """Evaluate ``sometimes`` or ``eventually`` on a cluster's present state, which cannot violate it."""
     apps = getattr(run, "running_instances", run.instances)()
     checked = CheckCoverage((name_of(predicate),), seen={"nodes": len(apps)})
+    properties = (describe_property(argument, name_of(predicate)),)
     if apps and satisfies(argument, predicate, apps, names):
-        return CheckResult("fine", _PRESENT_STATE, checked=checked, properties=checked.properties)
-    return replace(inconclusive(open_predicate(argument, predicate)), checked=checked, properties=checked.properties)
+        return CheckResult("fine", _PRESENT_STATE, checked=checked, properties=properties)
+    return replace(inconclusive(open_predicate(argument, predicate)), checked=checked, properties=properties)
 
 
 def _check_invariant(run: Any, function: Invariant) -> CheckResult:
@@ -194,4 +199,4 @@ def _check_invariant(run: Any, function: Invariant) -> CheckResult:
     if skipped:
         return inconclusive(str(skipped[0]), seen)
     checked = CheckCoverage((name,), seen=seen)
-    return CheckResult("not" if violation else "fine", violation or _PRESENT_STATE, checked=checked)
+    return CheckResult("not" if violation else "fine", str(violation) or _PRESENT_STATE, checked=checked)

@@ -474,4 +474,6 @@ def normalize_checks(check: Any, always: Any) -> tuple[Any, Any]:
         if always is not None:
             raise ConfigError("check and always are both functions: pass only one of them")
         return None, check
+    if isinstance(check, list | tuple):
+        raise ConfigError(f"check = {check!r:.100}: expected one model or check, or a list of invariant functions")
     return check, always

@@ -59,7 +59,7 @@ def confirm(config: Setup, findings: Findings) -> Findings:
     # The check of a complete history gives the best description.
     is_of_history = kind in (FailureKind.CHECK, FailureKind.MISSING_DELIVERY)
     name = _violated_property(config, kind, failure)
-    return replace(findings, violation=Violation(kind, name, text if is_of_history else failure.what, trace))
+    return replace(findings, violation=Violation(kind, name, str(text if is_of_history else failure.what), trace))
 
 
 def confirm_witness(config: Setup, findings: Findings, rules: Rules, failure: Failure) -> Findings:

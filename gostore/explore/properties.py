@@ -87,7 +87,7 @@ class WatchedPredicate:
 def _without_check(config: Setup, **fields: Any) -> Setup:
     """Return ``config`` without the monitor of its check, whose states would multiply those of another search."""
     spec = config.spec.replace(check=None, consistency=None, initial=FROM_HISTORY, kinds=None, **fields)
-    return replace(config, check=None, spec=spec, observed=Observations())
+    return replace(config, spec=spec, observed=Observations())
 
 
 def _check_safety(config: Setup, searched: Setup, search: SafetySearch, limits: NewLimits) -> Findings:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from gostore.check.consistency.hierarchy import LINEARIZABLE
 from gostore.check.deliveries import BROADCAST_CHECKS
@@ -52,14 +52,11 @@ class Setup:
 
     names: tuple[str, ...]
     programs: tuple[Runnable, ...]
-    channels: str
     asks: tuple[tuple[PlannedRequest, ...], ...]
-    check: Check | None
-    peek: str | None = None
+    spec: Specification
+    """The specification from which this configuration was compiled."""
     start: SimProtocolCluster | None = None
     parts: TrackedStateParts = field(default_factory=TrackedStateParts)
-    spec: Specification = field(default_factory=Specification)
-    """The specification from which this configuration was compiled."""
     observed: Observations = field(default_factory=Observations)
     classes: ClassTable = field(init=False, compare=False)
     """The user's classes of typed values, in which the properties see requests, replies and deliveries."""
@@ -77,6 +74,18 @@ class Setup:
         object.__setattr__(self, "invariants", Invariants(self.spec.invariants, self.names, record))
         object.__setattr__(self, "classes", classes)
         object.__setattr__(self, "asks", tuple(map(tuple, asks)))
+
+    @property
+    def channels(self) -> str:
+        return self.spec.channels
+
+    @property
+    def check(self) -> Check | None:
+        return cast(Check | None, self.spec.check)
+
+    @property
+    def peek(self) -> str | None:
+        return self.spec.peek
 
     def rules(self, network: str, budget: Budget, answers: str = BRANCHING) -> Rules:
         """Build the transition rules that the model checker searches, for a network model and a fault budget.
@@ -140,25 +149,6 @@ class Setup:
         raise BadRequest(f"more than {PARTS_MAX} global variables change: keep them in the class")
 
 
-def setup(
-    protocol: Any,
-    nodes: int,
-    *,
-    ask: Mapping[str, Sequence[Any]] | None,
-    check: Check | None,
-    others: Mapping[str, Any] | None,
-    channels: str,
-    peek: str | None = None,
-    start: SimProtocolCluster | None = None,
-) -> Setup:
-    """Validate the arguments of a search and return its :class:`Setup`.
-
-    Raises :class:`ConfigError`, :class:`BadRequest` or :class:`PolicyError` if the protocol cannot be explored.
-    """
-    spec = Specification(protocol, nodes, ask=ask, check=check, others=others, channels=channels)
-    return replace(setup_for(spec, start), peek=peek)
-
-
 def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> Setup:
     """Compile a specification into a :class:`Setup`. The search begins at the present state of ``start``, if given.
 
@@ -191,7 +181,7 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
             "an external program cannot be model-checked, because its state cannot be copied; simulate it with many "
             "seeds instead: gs.simulate(protocol=gs.program(...)), or `gostore test`"
         )
-    config = Setup(names, classes, spec.channels, requests, spec.check, spec.peek, start, spec=spec)
+    config = Setup(names, classes, requests, spec, start)
     config.settled(lambda: config.rules("growing", Budget()))
     return config
 

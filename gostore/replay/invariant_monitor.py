@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.check.specification import Specification
 from gostore.explore.model.global_state import PEEK, Budget
 from gostore.explore.model.transitions import Event, NodeTransitions
 from gostore.explore.replay.property_checks import PropertyChecks
@@ -30,7 +31,9 @@ class RecordedInvariant:
 
     def __init__(self, checks: PropertyChecks, programs: Mapping[str, Runnable]) -> None:
         self._checks = checks
-        self._config = Setup(tuple(programs), tuple(programs.values()), "lossy", (), None, checks.spec.peek)
+        spec = checks.spec
+        probed = Specification(always=spec.always, peek=spec.peek, sometimes=spec.sometimes, eventually=spec.eventually)
+        self._config = Setup(tuple(programs), tuple(programs.values()), (), probed)
         self._copies: NodeTransitions | None = None
         self._replies: dict[str, tuple[int, Any]] = {}
         """Maps a node to its reply to ``peek``, and the number of the step after which it gave that reply."""

@@ -86,7 +86,7 @@ class RecordingReplay(ReplayResult):
     @property
     def violation(self) -> str:
         """The description of the violation in the replayed run, or "" if none was found."""
-        return self._violation
+        return str(self._violation)
 
     @property
     def checked(self) -> CheckCoverage:
@@ -108,7 +108,7 @@ class RecordingReplay(ReplayResult):
     def _subjects(self) -> list[str]:
         if self.cluster.failures and not self.cluster.wrong:
             return self._checks.subjects("") if self._only_died else [NO_EXCEPTIONS]
-        return self._checks.subjects(self.violation)
+        return self._checks.subjects(self._violation)
 
     def _length(self) -> str:
         return plural(self.violated_at or self.step, "step")

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 import gostore as gs
-from gostore.core.errors import ConfigError
+from gostore.core.errors import BadRequest, ConfigError
 from gostore.lab.checks import Inconclusive, Wrong
 from gostore.lab.random_orders import random_orders
 
@@ -177,3 +177,29 @@ def test_lambdas_and_namesakes_are_named_by_their_position():
 def test_a_list_with_something_else_than_functions_is_refused():
     with pytest.raises(ConfigError, match="or a list of such functions"):
         gs.Specification(Counter, always=[as_text, "lock"])
+    with simulated(1, False) as cluster:
+        with pytest.raises(ConfigError, match="or a list of invariant functions"):
+            gs.check(cluster, ["lock", "register"])
+        with pytest.raises(BadRequest, match="needs the cluster itself"):
+            gs.check(cluster.history, [as_text, never_negative])
+
+
+def counted(nodes):
+    return nodes["n1"].count == 1
+
+
+def never(nodes):
+    return False
+
+
+def test_the_token_of_a_list_of_predicates_refers_to_the_right_one():
+    spec = specification(None, 1, False).replace(sometimes=[lambda nodes: True, counted], eventually=[counted, never])
+    found = gs.explore(spec)
+    again = gs.replay(found.token, spec)
+    assert again.reproduced
+    assert again.summary.startswith("Violated: liveness property never.")
+    assert [gs.replay(witness.token, spec).reproduced for witness in found.witnesses] == [True, True]
+    assert not gs.replay(found.witnesses[1].token, spec, sometimes=never).reproduced
+    player = gs.play(spec, token=found.token)
+    player.handle({"type": "go", "to": len(found.steps)})
+    assert player.view["lights"][2:4] == [["eventually counted", True], ["eventually never", False]]

@@ -15,7 +15,7 @@ from gostore.core.errors import GoStoreError
 from gostore.explore.model.global_state import Budget
 from gostore.explore.search.duplicating_search import DuplicatingSearch
 from gostore.explore.search.reference import ReferenceSearch
-from gostore.explore.search_config import setup
+from gostore.explore.search_config import setup_for
 from gostore.protocol.driver import Driver, attributes_of
 from tests.explore.drawn import BUDGETS, TABLES, drawn
 from tests.explore.worlds import reached
@@ -109,9 +109,7 @@ def test_a_simulation_shows_no_state_that_is_impossible(table, budget, asked, no
             cluster = stack.enter_context(gs.simulate(nodes, seed=number, **options))
             if begun:
                 cluster.run(cluster.sleep(rng.random() * rng.choice([0.001, 3])))
-            found = setup(
-                protocol, nodes, ask=ask, check=None, others=None, channels=channels, start=cluster if begun else None
-            )
+            found = setup_for(gs.Specification(protocol, nodes, ask=ask, channels=channels), cluster if begun else None)
             kind, network = (ReferenceSearch, "fifo") if channels == "fifo" else (DuplicatingSearch, "growing")
             search = kind(found.rules(network, budget))
             search.advance(WORLDS_MAX)
@@ -130,7 +128,7 @@ def test_a_simulation_shows_no_state_that_is_impossible(table, budget, asked, no
 def test_a_simulated_lock_shows_no_state_that_is_impossible():
     turn = reference("07_mutual_exclusion", "Turn")
     visits = {f"n{n}": ["enter", "leave"] for n in (1, 2, 3)}
-    rules = setup(turn, 3, ask=visits, check=None, others=None, channels="lossy").rules("growing", Budget())
+    rules = setup_for(gs.Specification(turn, 3, ask=visits)).rules("growing", Budget())
     search = DuplicatingSearch(rules)
     search.advance(1_000_000)
     assert search.complete
@@ -165,7 +163,7 @@ def test_a_simulated_election_shows_no_state_that_is_impossible():
         ("        self.yes = set()\n", "        self.yes = set()\n        self.fired = 0\n"),
         ("    def on_timer(self, name):\n", "    def on_timer(self, name):\n        self.fired += 1\n"),
     )
-    rules = setup(leader, 3, ask=None, check=None, others=None, channels="lossy").rules("growing", Budget(3))
+    rules = setup_for(gs.Specification(leader, 3)).rules("growing", Budget(3))
     search = DuplicatingSearch(rules)
     search.advance(1_000_000)
     assert search.complete

@@ -6,13 +6,14 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+import gostore as gs
 from gostore.explore.model.global_state import Budget
 from gostore.explore.search.duplicating_search import DuplicatingSearch
 from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
 from gostore.explore.search.message_idempotence import is_duplicate_independent
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import COVERS_MAX, Search
-from gostore.explore.search_config import setup
+from gostore.explore.search_config import setup_for
 from tests.explore.drawn import BUDGETS, TABLES, drawn
 from tests.explore.worlds import covers, reached
 from tests.support import seeds
@@ -30,7 +31,7 @@ from tests.support.references import reference
 )
 def test_fast_and_plain_searches_agree(kind, table, budget, asked, nodes, compared):
     ask = {"n1": ["go", "go"]} if asked else None
-    found = setup(drawn(table), nodes, ask=ask, check=None, others=None, channels="lossy")
+    found = setup_for(gs.Specification(drawn(table), nodes, ask=ask))
     rules = found.rules("growing" if kind is DuplicatingSearch else "once", budget)
     plain, fast = ReferenceSearch(rules), kind(rules)
     plain.advance(1_500)
@@ -54,7 +55,7 @@ def test_fast_and_plain_searches_agree(kind, table, budget, asked, nodes, compar
     nodes=st.sampled_from([2, 3]),
 )
 def test_where_repeats_change_nothing_a_search_without_them_finds_the_same(table, budget, nodes):
-    found = setup(drawn(table), nodes, ask={"n1": ["go", "go"]}, check=None, others=None, channels="lossy")
+    found = setup_for(gs.Specification(drawn(table), nodes, ask={"n1": ["go", "go"]}))
     once = ExactlyOnceSearch(found.rules("once", budget))
     once.advance(300)
     if not once.complete or not is_duplicate_independent(once.rules):
@@ -73,7 +74,7 @@ def test_a_right_lock_ignores_repeats():
         (reference("07_mutual_exclusion", "Turn", ("not in self.waiting", "is not None")), False),
     ]:
         once = ExactlyOnceSearch(
-            setup(protocol, 3, ask=ask, check="lock", others=None, channels="lossy").rules("once", Budget())
+            setup_for(gs.Specification(protocol, 3, ask=ask, check="lock")).rules("once", Budget())
         )
         once.advance(100_000)
         assert once.complete

@@ -50,7 +50,7 @@ class CounterexampleReplay(ReplayResult):
     @property
     def violation(self) -> str:
         """The description of the violation in the simulated cluster, or "" if none was found."""
-        return self._director.violation
+        return str(self._director.violation)
 
     @property
     def reproduced(self) -> bool:
@@ -80,7 +80,7 @@ class CounterexampleReplay(ReplayResult):
 
     def _subjects(self) -> list[str]:
         director = self._director
-        return [director.violated] if director.violated else director.checks.subjects(self.violation)
+        return [director.violated] if director.violated else director.checks.subjects(director.violation)
 
     def _length(self) -> str:
         return plural(self.step, "step")
@@ -208,4 +208,4 @@ def replay(token: str, protocol: Any, **fields: Any) -> CounterexampleReplay:
                 f"the token was made for another {node_program.name} on {name}, so its steps do not apply. {advice}"
             )
     spec = parsed.specification(given)
-    return perform(parsed, Setup(parsed.names, used, parsed.channels, parsed.asks, spec.check, spec.peek, spec=spec))
+    return perform(parsed, Setup(parsed.names, used, parsed.asks, spec))
