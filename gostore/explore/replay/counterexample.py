@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
 
+from gostore.check.predicates import violated_invariant
 from gostore.check.specification import specification_of
 from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest
@@ -63,7 +64,9 @@ class CounterexampleReplay(ReplayResult):
             return False
         if not self.violation:
             return not self.token.what and not self._director.strayed and self.step == len(self.token.steps)
-        return self.violation == self.token.what or self.token.kind in ("check", "failed", "eventually")
+        if self.token.kind in ("waits", "eventually"):  # a token of an earlier release describes these in other words
+            return self.step == len(self.token.steps) and not violated_invariant(self._director.violation)
+        return self.violation == self.token.what or self.token.kind in ("check", "failed")
 
     @property
     def checked(self) -> CheckCoverage:
