@@ -185,7 +185,7 @@ class _SearchSession:
         if not rules.clients.judge.judges_end:
             return None
         if rules.skipped_ending:
-            self._record_skipped_ending(rules)
+            self._record_skipped_ending(ended)
             return None
         return self._deadlock(ended) or self._lost_broadcast(rules)
 
@@ -349,11 +349,14 @@ class _SearchSession:
             return None if failure is None else (calm.again(calm.network, self.budget), failure)
         return None
 
-    def _record_skipped_ending(self, rules: Rules) -> None:
+    def _record_skipped_ending(self, ended: AnySearch) -> None:
         """Record that the ends of executions are not judged, unless no request can be waiting in one."""
+        rules = ended.rules
         record, cause = self.config.observed.approximations, rules.skipped_ending
         if not rules.clients.judge.judges_requests:
             record.add(Cause.ENDING, f"it was not checked whether every node delivers every value, because {cause}")
+            return
+        if isinstance(ended, Search) and always_retries(ended):
             return
         most = self._ending_states_max(0)
         for visited, waiting in enumerate(waiting_requests(self._without_faults(rules)), 1):

@@ -47,7 +47,7 @@ def always_retries(search: Search) -> bool:
     return all(
         rules.rescue.retries(nodes, front)
         for nodes, front in search.crash_free_keys()
-        if not clients.can_ask(front) and all(states[number].is_up for number in nodes) and clients.at_end(front)
+        if not clients.can_ask(front) and all(states[number].is_up for number in nodes) and clients.unmet(front)
     )
 
 
