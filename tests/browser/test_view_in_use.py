@@ -171,7 +171,7 @@ def test_a_rewind_shows_one_moment_also_after_a_pause(
     for _ in range(2):
         assert events(page) == ["heal"]
         assert query(page, "[data-node=n4]")[0].get_attribute("data-look") == "ok"
-        assert query(page, ".gs-status")[0].text == "the past"
+        assert query(page, ".gs-status")[0].text == "replay"
         click(page, ".gs-pause")
         click(page, ".gs-pause")
     click(page, ".gs-now")
