@@ -102,13 +102,16 @@ class Invariants:
         return ""
 
     def guilty_nodes(self, nodes: Mapping[str, Any], messages: Sequence[MessageInFlight] | None = None) -> list[str]:
-        """Return a minimal list of the ``nodes`` that violate the same invariant as all of them together."""
+        """Return a minimal list of the ``nodes`` that violate the same invariant as all of them together.
+
+        The list is empty for an invariant that reads the messages in flight, since the fault may lie in those.
+        """
         quiet = partial(Invariants, names=self._names, on_skip=lambda skipped: None)
         single = (quiet([function]) for function, _ in self._functions)
         violated = next((one for one in single if one.violation(nodes, messages)), quiet(()))
-        return minimal_failing_subset(
-            list(nodes), lambda names: violated.violation({name: nodes[name] for name in names}, messages)
-        )
+        if violated.reads_messages:
+            return []
+        return minimal_failing_subset(list(nodes), lambda names: violated.violation({one: nodes[one] for one in names}))
 
 
 def violated_invariant(violation: str) -> str:

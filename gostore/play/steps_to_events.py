@@ -57,7 +57,7 @@ class GameJournal(StepEvents):
             self._add_beginning(position)
             return
         if (step := position.step).kind == "timer":
-            self.words[len(self.events)] = f"timer {step.what!r} expires"
+            self.words[len(self.events)] = f"handles the timer {step.what!r}"
             self._add(self._game.names[step.node], "note", text=f"timer {step.what}")
         self.take(position.before, step, position.told)
 
@@ -126,7 +126,7 @@ class GameJournal(StepEvents):
                 return now.wrong, [delivery.event for delivery in minimal_failing_subset(self._delivered, check)]
             case "always":
                 last = {event.node: event for event in self.events}
-                return now.wrong, [last[name] for name in game.guilty() if name in last]
+                return now.wrong, [last[name] for name in game.guilty() if name in last] or self.latest[-1:]
             case "waits":
                 return now.wrong, [event for one in self._open.values() if (event := self._event_of(one))]
         return now.wrong, self.latest[-1:]

@@ -151,15 +151,27 @@ def test_money_is_conserved_on_reliable_channels_in_every_engine(channels):
         assert gs.explore(BANK, channels=channels, start=cluster)
 
 
-def test_a_lost_payment_is_a_step_of_the_counterexample():
-    found = gs.explore(BANK, always=[never_negative, conserved])
-    assert (len(found.steps), found.checked.properties[0]) == (2, "conserved")
+def surplus(nodes, messages):
+    return sum(node.balance for node in nodes.values()) + sum(one.value.amount for one in messages) - 20
+
+
+@pytest.mark.parametrize(
+    ("invariant", "event"),
+    [(lambda nodes, messages: surplus(nodes, messages) >= 0, "drop"),
+     (lambda nodes, messages: surplus(nodes, messages) <= 0, "recv")],
+)  # fmt: skip
+def test_a_lost_or_duplicated_payment_is_a_step_of_the_counterexample(invariant, event):
+    spec = BANK.replace(always=[never_negative, invariant])
+    found = gs.explore(spec)
+    assert (len(found.steps), found.checked.properties[0]) == (2, "always[1]")
+    assert found.steps[1].endswith("and a copy stays in flight") == (event == "recv")
     assert found.replay().violation == found.found
+    assert len(found.replay().cluster.events.of_kind(event)) == 1
     assert found.turning_point().step == 2
     player = found.play()
     player.game.go(2)
     assert player.game.now.wrong == found.found
-    assert gs.replay(player.token, BANK).violation == found.found
+    assert gs.replay(player.token, spec).violation == found.found
 
 
 def test_a_lost_message_is_no_deadlock():

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
@@ -21,11 +21,15 @@ SAID_CHARACTERS: Final = 40
 """The maximum number of characters of a message that the description of a step quotes."""
 
 
-def describe_steps(rules: Rules, steps: Iterable[Step]) -> Iterator[str]:
-    """Yield a one-line description of each step, executing the steps from the initial state."""
+def describe_steps(rules: Rules, steps: Sequence[Step]) -> Iterator[str]:
+    """Yield a one-line description of each step, executing the steps from the initial state.
+
+    A duplicate is mentioned only if its second arrival does not show it.
+    """
     walk = Walk(rules)
-    for step in walk.along(steps):
-        yield text_of(rules, walk.world, step)
+    for number, step in enumerate(walk.along(steps), 1):
+        arrives_again = any(later.kind in ("message", "double") and later.what == step.what for later in steps[number:])
+        yield text_of(rules, walk.world, step, shows_copy=not arrives_again)
 
 
 def text_of(rules: Rules, world: GlobalState, step: Step, *, shows_copy: bool = False) -> str:

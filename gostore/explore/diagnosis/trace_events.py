@@ -63,7 +63,7 @@ class JournalContinuation(StepEvents):
             self.take(walk.world, step, walk.encode(step))
         if failure.kind == "always":
             self._judge(walk.world, invariants, peek)
-        elif failure.kind in ("check", "failed"):
+        if not self.about and failure.kind in ("always", "check", "failed"):
             self.about = self.events[-1:]
 
     def event_of(self, step: int) -> Event | None:

@@ -340,6 +340,9 @@ class Director:
                 self._carrier.deliver(self.names[sender], index, keeps_copy=step.kind == "double")
             case "lose":
                 self._carrier.consumed.add((self.names[sent[0]], sent[1]))
+                if self.found.invariants.reads_messages:  # the loss may be the violation, which needs an event
+                    source, target, data = self._carrier.sent[self.names[sent[0]]][sent[1]]
+                    cluster.sim.net.dropped("loss", source.index, target.index, data)
             case "timer":
                 await asyncio.sleep(max(self.due[name, step.what] - cluster.sim.now, 0.0))
                 cluster.fire(name, step.what)
