@@ -153,7 +153,7 @@ def test_a_scene_is_played_with_the_keyboard(
     assert page.execute_script(SENT)[-1] == {"type": "scene", "do": "next"}
     show(104.0, step="end", text="All could be read.", chosen=1, right=1)
     tools.wait_for("the film to end", lambda: query(page, ".gs-clock")[0].text == "now")
-    assert "as you said" in query(page, "[data-mark=right]")[0].text
+    assert "as predicted" in query(page, "[data-mark=right]")[0].text
 
 
 def test_the_headline_does_not_answer_the_question_of_a_scene(opened: Callable[..., Any], feed: ModuleType) -> None:
@@ -196,7 +196,7 @@ def test_a_class_sees_its_code_and_one_group_in_large_letters(
     assert query(page, ".gs-election-head b")[0].text == "term 1 · leader n1"
     assert len(query(page, ".gs-election [data-entry=committed]")) == 30
     assert "idle" in query(page, ".gs-election-note")[0].text
-    dead = feed.snapshot(5)
+    dead = feed.snapshot(5, groups=feed.groups())
     dead["nodes"][0]["alive"] = False
     put(page, scene(feed, dead))
     assert "no leader" in query(page, ".gs-election-note")[0].text
