@@ -37,12 +37,12 @@ class EventBarrier:
         self._flushed_at = (-1, -1)
         self._overdue: dict[str, asyncio.Task[None]] = {}
 
-    def catch_up(self, position: int) -> None:
-        """Block until all earlier events have arrived. ``position`` is the number of events in the journal.
+    def catch_up(self, position: Callable[[], int]) -> None:
+        """Block until all earlier events have arrived. ``position`` returns the number of events in the journal.
 
         It does nothing on the client thread, which receives the events and so cannot wait for them.
         """
-        if not self._thread.may_block or self._flushed_at == (self._thread.finished_calls, position):
+        if not self._thread.may_block or self._flushed_at == (self._thread.finished_calls, position()):
             return
         calls = self._thread.finished_calls
         flushing = asyncio.run_coroutine_threadsafe(self.flush(), self._thread.loop)
@@ -50,7 +50,7 @@ class EventBarrier:
             flushing.result(2 * WAIT_S)
         except TimeoutError:  # A subscriber may be waiting for a lock that the caller holds.
             _log.warning("a subscriber blocks the delivery of events; the latest events may be missing")
-        self._flushed_at = calls, position
+        self._flushed_at = calls, position()
 
     async def flush(self, names: Container[str] | None = None) -> None:
         """Wait for the buffered events of these nodes, by default of all that are running."""

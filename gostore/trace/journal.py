@@ -105,8 +105,8 @@ class Journal(SyncTwins):
         """For a user's protocol, returns the :class:`~gostore.testbed.state_history.StateHistory` of the run so far."""
         self.cluster: Callable[[], Any] = type(None)
         """Returns the cluster whose run the debugger can take over, or None."""
-        self.barrier: Callable[[int], None] | None = None
-        """In a real cluster, receives the number of events so far, and waits for those that the nodes still hold."""
+        self.barrier: Callable[[Callable[[], int]], None] | None = None
+        """In a real cluster, waits for the events that the nodes still hold. Its argument counts the arrived ones."""
 
     @property
     def attributes(self) -> list[Any]:
@@ -213,7 +213,7 @@ class Journal(SyncTwins):
     def catch_up(self) -> None:
         """Wait for the events that real nodes have published but not sent yet. Queries do this themselves."""
         if self.barrier is not None:
-            self.barrier(self._kept.arrived)
+            self.barrier(lambda: self._kept.arrived)
 
     @property
     def position(self) -> int:
@@ -243,9 +243,16 @@ class Journal(SyncTwins):
         self.catch_up()
         return iter(self._kept.read())
 
-    def recent(self, count: int = 20, *, kinds: Iterable[str] | None = None, node: str | None = None) -> list[Event]:
-        """Return the last ``count`` events that have arrived, oldest first. Unlike other queries, it never waits."""
+    def recent(
+        self, count: int = 20, *, kinds: Iterable[str] | None = None, node: str | None = None, wait: bool = True
+    ) -> list[Event]:
+        """Return the last ``count`` events in order of arrival, oldest first.
+
+        With ``wait=False``, it does not :meth:`catch_up` first. Pass that if you hold a lock that a subscriber needs.
+        """
         wanted = _check_kinds(kinds)
+        if wait:
+            self.catch_up()
         return self._kept.latest(count, lambda e: (wanted is None or e.kind in wanted) and node in (None, e.node))
 
     def of_kind(self, *kinds: str, node: str | None = None, where: Where | None = None) -> list[Event]:

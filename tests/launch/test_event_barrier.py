@@ -37,6 +37,7 @@ def cluster():
 QUERIES = {
     "deliveries": lambda cluster: [delivery.value for delivery in cluster.deliveries if delivery.node == "n2"],
     "of_kind": lambda cluster: [event.data["value"] for event in cluster.events.of_kind("deliver", node="n2")],
+    "recent": lambda cluster: [e.data["value"] for e in cluster.events.recent(ROUNDS, kinds=["deliver"], node="n2")],
     "select": lambda cluster: [event.data["value"] for event in cluster.events.select("deliver", nodes=["n2"])],
 }
 

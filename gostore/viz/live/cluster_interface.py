@@ -14,8 +14,8 @@ from gostore.core.events import Event
 class EventSource(Protocol):
     """The part of a cluster's event journal that the live view uses: recent events, and a subscription to new ones."""
 
-    def recent(self, count: int, *, kinds: Iterable[str]) -> Iterable[Event]:
-        """Return the last ``count`` events of these kinds, oldest first."""
+    def recent(self, count: int, *, kinds: Iterable[str], wait: bool = True) -> Iterable[Event]:
+        """Return the last ``count`` events of these kinds, oldest first; with ``wait=False``, without blocking."""
         ...
 
     def subscribe(self, callback: Callable[[Event], None]) -> Callable[[], None]:

@@ -150,9 +150,9 @@ class LiveViewController(Following, Steering):
         # new events wait for this lock; the ticker merges an event that is both replayed and delivered
         with self._counting:
             self._unsubscribe: Callable[[], None] = self._source.journal.subscribe(self._on_event)
-            for event in self._source.journal.recent(LINES_MAX, kinds=SHOWN):
+            for event in self._source.journal.recent(LINES_MAX, kinds=SHOWN, wait=False):
                 self._sampler.ticker.add(event)
-            self._recent_events.extend(self._source.journal.recent(EVENTS_MAX, kinds=KINDS))
+            self._recent_events.extend(self._source.journal.recent(EVENTS_MAX, kinds=KINDS, wait=False))
             self._event_count += 1
         self._draw()
         self._kept = frame_signature(self.picture)

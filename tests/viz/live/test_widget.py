@@ -33,7 +33,7 @@ class Cluster:
         self.subscribers[key] = callback
         return lambda: self.subscribers.pop(key, None) and None
 
-    def recent(self, count: int, *, kinds: Iterable[str]) -> list[Event]:
+    def recent(self, count: int, *, kinds: Iterable[str], wait: bool = True) -> list[Event]:
         return [event for event in self.past if event.kind in kinds][-count:]
 
     def publish(self, event: Event) -> None:
