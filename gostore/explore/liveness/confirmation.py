@@ -12,17 +12,16 @@ protocol that reads its clock has no confirmed cycle: only timers advance the mo
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from random import Random
 from typing import Final
 
-from gostore.explore.liveness.fair_model import FairModel, FairState, Timer
+from gostore.explore.liveness.fair_model import FairModel, Timer
+from gostore.explore.model.continuation import REDRAWING_STEPS, FairState
 from gostore.explore.model.global_state import Step, ViolationFound
 
-RUN_STEPS: Final = 2_000
-"""The length of the run that tries to leave a cycle."""
-
 URGENT_STEPS_MAX: Final = 100
-"""The number of successive urgent steps after which that run lets a timer expire: messages may be circulating."""
+"""The number of successive urgent steps after which a run lets a timer expire: messages may be circulating."""
 
 ROUNDS: Final = 3
 """The number of rounds of a cycle that must fit the durations of its timers."""
@@ -90,23 +89,20 @@ def _fits_durations(model: FairModel, states: Sequence[FairState], cycle: Sequen
 
 def _escapes(model: FairModel, state: FairState, rng: Random) -> bool:
     """Return whether one run in which the timers expire when they are due reaches the goal."""
-    deadlines_s, now_s = model.time_left(state), 0.0
-    urgent_in_a_row = 0
-    for _ in range(RUN_STEPS):
+    deadlines_s, now_s, urgent_in_a_row = model.time_left(state), 0.0, 0
+
+    def choose(state: FairState) -> Step | None:
         urgent, expiries = model.urgent_steps(state), model.expiries(state)
         if expiries and (not urgent or urgent_in_a_row >= URGENT_STEPS_MAX):
-            step = min(expiries, key=lambda one: deadlines_s[one.node, one.what])
-            now_s, urgent_in_a_row = max(now_s, deadlines_s[step.node, step.what]), 0
-        elif urgent:
-            step, urgent_in_a_row = rng.choice(urgent), urgent_in_a_row + 1
-        else:
-            return False
-        outcome = model.outcome(state, step)
-        deadlines_s |= {(step.node, name): now_s + seconds for name, seconds in outcome.timers_set}
-        try:
-            state = model.after(state, step, outcome)
-        except ViolationFound:
-            return False
-        if model.is_goal(state.nodes):
-            return True
+            return min(expiries, key=lambda one: deadlines_s[one.node, one.what])
+        return rng.choice(urgent) if urgent else None
+
+    with suppress(ViolationFound):
+        for step, outcome, after in model.random_run(state, choose, REDRAWING_STEPS):
+            if model.is_goal(after.nodes):
+                return True
+            urgent_in_a_row += 1
+            if step.kind == "timer":
+                now_s, urgent_in_a_row = max(now_s, deadlines_s[step.node, step.what]), 0
+            deadlines_s |= {(step.node, name): now_s + seconds for name, seconds in outcome.timers_set}
     return False

@@ -8,8 +8,9 @@ from collections.abc import Sequence
 from gostore.explore.counterexample_token import budget_of
 from gostore.explore.diagnosis.shortening import shorten
 from gostore.explore.liveness.cycle_search import CycleSearch
-from gostore.explore.liveness.fair_model import FairModel, FairState
+from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.liveness.trace_verdict import stall_at_end
+from gostore.explore.model.continuation import FairState
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.network import Network
 from gostore.explore.model.transitions import Event

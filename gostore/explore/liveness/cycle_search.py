@@ -15,7 +15,8 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Final
 
 from gostore.explore.liveness.confirmation import doubt_about
-from gostore.explore.liveness.fair_model import FairModel, FairState
+from gostore.explore.liveness.fair_model import FairModel
+from gostore.explore.model.continuation import FairState
 from gostore.explore.model.global_state import Step, ViolationFound
 
 DEPTH_MAX: Final = 10_000

@@ -9,44 +9,25 @@ The assumption is eventual synchrony (Dwork, Lynch and Stockmeyer: "Consensus in
 * If deliveries can lead back to the same state while the goal is false, they would keep the timers waiting for ever.
   Timers may expire in such a state too.
 * An execution is *fair* if no message, request or timer stays pending for ever (weak fairness).
-
-A state has no budget, so a cycle of states is an infinite execution.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Hashable, Iterable, Sequence
-from typing import Final, NamedTuple
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from contextlib import suppress
 
 from gostore.check.predicates import Predicate, satisfies
-from gostore.explore.model.clients import REQUESTS_MAX
-from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
-from gostore.explore.model.monitors import Rejection
-from gostore.explore.model.network import Network
+from gostore.explore.model.continuation import Continuations, FairState, reachable
+from gostore.explore.model.global_state import Rules, Step, ViolationFound
 from gostore.explore.model.timer_order import TimerBounds, after_expiry, may_expire, with_timer, without_timer
-from gostore.explore.model.transitions import Event, Outcome
-
-CIRCULATION_STATES_MAX: Final = 3_000
-"""The number of states that are searched for deliveries which lead back to a state."""
+from gostore.explore.model.transitions import Outcome
 
 Timer = tuple[int, Hashable]
 """The index of a node and the name of one of its timers."""
 
 
-class FairState(NamedTuple):
-    """A global state without a budget.
-
-    ``in_flight`` lists message numbers in a canonical order. ``timers`` is the number of an order of all nodes' timers.
-    """
-
-    nodes: tuple[int, ...]
-    clients: int
-    in_flight: tuple[int, ...]
-    timers: int
-
-
-class FairModel:
+class FairModel(Continuations):
     """The steps of ``rules`` that remain once faults stop, and the states in which the user's ``goal`` is true.
 
     ``has_seen_false`` says that the goal was false in a state in which all nodes are up. ``is_exact`` turns false if a
@@ -54,11 +35,10 @@ class FairModel:
     """
 
     def __init__(self, rules: Rules, goal: Predicate) -> None:
-        self.rules = rules
+        super().__init__(rules)
         self.has_seen_false = False
         self.is_exact = True
         self._goal = goal
-        self._transitions, self._is_fifo = rules.nodes, rules.network is Network.FIFO
         self._judged: dict[tuple[int, ...], bool] = {}
         self._orders: list[tuple[tuple[Timer, ...], TimerBounds]] = []
         self._order_numbers: dict[tuple[tuple[Timer, ...], TimerBounds], int] = {}
@@ -73,11 +53,7 @@ class FairModel:
         for state in states:
             unrelated = (math.inf,) * (len(timers) - len(bounds) - len(state.bounds))
             bounds += [row + unrelated for row in state.bounds]
-        return FairState(tuple(nodes), clients, self._ordered(in_flight), self._number(timers, tuple(bounds)))
-
-    def state_of(self, world: GlobalState) -> FairState:
-        """Return the state in which faults stop in the global state ``world``, with all its messages."""
-        return self.state(world.nodes, world.clients, self.rules.in_flight(world))
+        return super().state(nodes, clients, in_flight)._replace(timers=self._number(timers, tuple(bounds)))
 
     def are_up(self, nodes: Iterable[int]) -> bool:
         """Return whether no node is down."""
@@ -100,33 +76,12 @@ class FairModel:
         steps = self.urgent_steps(state)
         if not steps or (circulating and self._is_circulating(state)):
             steps += self.expiries(state)
-        return self._branches(state, steps)
-
-    def _branches(self, state: FairState, steps: list[Step]) -> list[Step]:
-        return [
-            step._replace(draws=draws) if draws else step
-            for step in steps
-            for draws, _ in self.outcome(state, step).branches()
-        ]
+        return self.branches(state, steps)
 
     def expiries(self, state: FairState) -> list[Step]:
         """Return the expiry of each timer whose deadline may be the earliest."""
         timers, bounds = self._orders[state.timers]
         return [Step("timer", *timers[index]) for index in may_expire(bounds)]
-
-    def urgent_steps(self, state: FairState) -> list[Step]:
-        """Return the enabled deliveries, requests and restarts."""
-        messages, states, clients = self._transitions.messages, self._transitions.states, self.rules.clients
-        heads: dict[object, int] = {}
-        for number in state.in_flight:
-            heads.setdefault(messages[number][:2] if self._is_fifo else number, number)
-        steps = [Step("message", messages[number].to, number) for number in heads.values()]
-        for client in clients.can_ask(state.clients):
-            ask = clients.asks[client][clients.request(state.clients, client) % REQUESTS_MAX]
-            steps.append(Step("request", ask.node, client))
-        if down := [node for node, number in enumerate(state.nodes) if not states[number].is_up]:
-            return [step for step in steps if step.node not in down] + [Step("restart", node) for node in down]
-        return steps
 
     def _is_circulating(self, first: FairState) -> bool:
         """Return whether deliveries lead back to the nodes and messages of ``first`` while the goal is false."""
@@ -135,22 +90,19 @@ class FairModel:
         return self._circulates[first[:3]]
 
     def _leads_back(self, first: FairState) -> bool:
-        queue, seen = [first], set()
-        for state in queue:
-            for step in self._branches(state, self.urgent_steps(state)):
-                try:
-                    after = self.after(state, step)
-                except ViolationFound:
-                    continue
-                if after[:3] == first[:3]:
-                    return True
-                if after[:3] not in seen and not self.is_goal(after.nodes):
-                    seen.add(after[:3])
-                    queue.append(after)
-            if len(queue) > CIRCULATION_STATES_MAX:
-                self.is_exact = False
-                break
-        return False
+        model, first, leads_back = Continuations(self.rules), first._replace(timers=0), False
+
+        def successors(state: FairState) -> Iterator[FairState]:
+            nonlocal leads_back
+            for step in () if leads_back else model.branches(state, model.urgent_steps(state)):
+                with suppress(ViolationFound):
+                    after = model.after(state, step)
+                    leads_back |= after == first
+                    if not leads_back and not self.is_goal(after.nodes):
+                        yield after
+
+        self.is_exact &= reachable(first, successors) is not None or leads_back
+        return leads_back
 
     # fairness
 
@@ -168,45 +120,7 @@ class FairModel:
         timers, bounds = self._orders[state.timers]
         return {timer: row[0] for timer, row in zip(timers, bounds, strict=True)}
 
-    # successors
-
-    def outcome(self, state: FairState, step: Step) -> Outcome:
-        """Return the outcome of ``step`` at its node."""
-        kind, node, what = step[:3]
-        if kind == "request":
-            what = self.rules.clients.request(state.clients, what)
-        return self._transitions.after(
-            state.nodes[node], Event("start" if kind == "restart" else kind, what, step.draws)
-        )
-
-    def after(self, state: FairState, step: Step, outcome: Outcome | None = None) -> FairState:
-        """Return the state that follows ``step``, whose ``outcome`` may be known. Raises :class:`ViolationFound`."""
-        (nodes, clients, in_flight, timers), (kind, node, what), rules = state, step[:3], self.rules
-        outcome = outcome or self.outcome(state, step)
-        if outcome.failed is not None:
-            raise ViolationFound(rules.explain(node, outcome.failed), "failed")
-        if kind == "request":
-            clients = rules.clients.asked(clients, what)
-        if outcome.told.replies or outcome.told.delivered:
-            successor = rules.clients.told(clients, node, outcome.told)
-            if isinstance(successor, Rejection):
-                raise ViolationFound(successor, "check")
-            clients = successor
-        if kind == "message":
-            index = in_flight.index(what)
-            in_flight = in_flight[:index] + in_flight[index + 1 :]
-        if outcome.sent:
-            in_flight = self._ordered(in_flight + rules.travelling(outcome.sent))
-        if outcome.state != nodes[node] or outcome.timers_set:
-            timers = self._next_order(timers, step, outcome)
-            nodes = (*nodes[:node], outcome.state, *nodes[node + 1 :])
-        return FairState(nodes, clients, in_flight, timers)
-
-    def _ordered(self, in_flight: Iterable[int]) -> tuple[int, ...]:
-        """Sort messages so that equal networks compare equal. Each FIFO channel keeps its order."""
-        if self._is_fifo:
-            return tuple(sorted(in_flight, key=lambda number: self._transitions.messages[number][:2]))
-        return tuple(sorted(in_flight))
+    # the order of the timers
 
     def _next_order(self, order: int, step: Step, outcome: Outcome) -> int:
         """Return the number of the timers' order after a callback. An outcome belongs to one event in one state."""

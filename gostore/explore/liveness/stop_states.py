@@ -18,7 +18,8 @@ from typing import Final
 from gostore.explore.limits import SearchLimits
 from gostore.explore.liveness.counterexample import build_counterexample
 from gostore.explore.liveness.cycle_search import CycleSearch
-from gostore.explore.liveness.fair_model import FairModel, FairState
+from gostore.explore.liveness.fair_model import FairModel
+from gostore.explore.model.continuation import FairState
 from gostore.explore.model.global_state import GlobalState, Rules
 from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.model.transitions import CallbackLimitReached

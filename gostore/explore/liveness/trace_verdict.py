@@ -12,7 +12,8 @@ from gostore.check.predicates import Predicate
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.failure_trace import FailureTrace
 from gostore.explore.liveness.confirmation import doubt_about
-from gostore.explore.liveness.fair_model import FairModel, FairState
+from gostore.explore.liveness.fair_model import FairModel
+from gostore.explore.model.continuation import FairState
 from gostore.explore.model.global_state import GlobalState, Rules, Step
 
 REPEATS_MAX: Final = 1_000

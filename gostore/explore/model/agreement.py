@@ -14,19 +14,17 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
+from itertools import count
 from typing import Final
 
 from gostore.core.errors import ConfigError
-from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.continuation import CONFLICT_STEPS, Continuations, FairState
+from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.monitors import AgreementMonitor
 from gostore.explore.model.observations import AssumptionRevised
-from gostore.explore.model.steering import Steering
 
 CONTINUATIONS: Final = 4
 """The number of random continuations in which a conflict must last."""
-
-CONTINUATION_STEPS: Final = 1_000
-"""The length of a continuation that does not end by itself, such as one with a periodic timer."""
 
 TIMER_EVERY: Final = 20
 """A timer may overtake messages only in every so many steps, so that timeouts neither starve nor prevent progress."""
@@ -67,14 +65,12 @@ class AgreementRules(Rules):
             return reach(self)
         except ViolationFound as error:
             if error.kind == "check" and self._monitor.observed.conflicts_last is None:
-                self._lasting_conflict(reach(self._tolerant(self.network, self.budget)))
+                self._lasting_conflict(reach(self._tolerant()))
             raise
 
-    def _tolerant(self, network: str, budget: Budget) -> Rules:
+    def _tolerant(self) -> Rules:
         clients = self.clients.with_monitor(self._monitor.tolerant())
-        return Rules(
-            self.nodes, clients, network, budget, self._peek, self._start, Steering(groups=self.steering.groups)
-        )
+        return Rules(self.nodes, clients, self.network, self.budget, self._peek, self._start, self.steering)
 
     def _lasting_conflict(self, world: GlobalState) -> str:
         """Describe two nodes that each delivered a value the other lacks in this global state, or return "".
@@ -95,19 +91,17 @@ class AgreementRules(Rules):
 
         The continuation starts in the global state ``world``, and has no loss, duplicates or crashes.
         """
-        budget = Budget(timers=CONTINUATION_STEPS)
-        rules = self._tolerant(self.network.counted, budget)
-        fronts, choices = self.clients.fronts, random.Random(seed)
-        before, world = fronts[world.clients].known, world._replace(left=budget, node_timers=())
-        for number in range(1, CONTINUATION_STEPS + 1):
-            steps = [step for step in rules.steps(world) if step.kind != "lose"]
-            if not steps:
-                break
-            urgent = [step for step in steps if step.kind != "timer"] if number % TIMER_EVERY else []
-            try:
-                world = rules.after(world, choices.choice(urgent or steps))
-            except ViolationFound:  # a node has failed, so this continuation proves nothing about the conflict
-                return False
-            if self._monitor.has_caught_up(before, fronts[world.clients].known):
-                return False
-        return True
+        model, choices, numbers = Continuations(self._tolerant()), random.Random(seed), count(1)
+        fronts = self.clients.fronts
+
+        def choose(state: FairState) -> Step | None:
+            steps = model.urgent_steps(state)
+            if not next(numbers) % TIMER_EVERY or not steps:
+                steps += model.expiries(state)
+            return choices.choice(steps) if steps else None
+
+        run, before = model.random_run(model.state_of(world), choose, CONFLICT_STEPS), fronts[world.clients].known
+        try:
+            return not any(self._monitor.has_caught_up(before, fronts[state.clients].known) for _, _, state in run)
+        except ViolationFound:  # a node has failed, so this continuation proves nothing about the conflict
+            return False

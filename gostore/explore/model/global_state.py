@@ -23,11 +23,11 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.clients import Clients
-from gostore.explore.model.fixed_random import Draws
 from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.network import Network
 from gostore.explore.model.rescue import RescueSearch
 from gostore.explore.model.steering import Steering
+from gostore.explore.model.step import Step, ViolationFound
 from gostore.explore.model.transitions import Event, Message, NodeTransitions, Outcome
 from gostore.protocol.node import Deliver, Failed
 from gostore.protocol.values import unpack
@@ -36,31 +36,12 @@ from gostore.usercode.runtime.error_reports import failure_facts, line_below
 if TYPE_CHECKING:
     from gostore.sim.protocol_cluster import SimProtocolCluster
 
+__all__ = ["PEEK", "Budget", "GlobalState", "Rules", "Step", "Timing", "ViolationFound", "bits"]
+
 PEEK: Final = -1
 """The number of the hypothetical request with which ``peek`` finds out what a node would reply. No client sends it."""
 
 _START: Final = Event("start")
-
-
-class Step(NamedTuple):
-    """One transition of the global state, which happens at the node with index ``node``.
-
-    ``kind`` is ``message``, ``double`` (a message arrives and a copy stays in flight), ``lose``, ``timer``,
-    ``request``, ``crash``, ``restart`` (which first crashes the node if it is running), or ``start`` (the node's first
-    start, if it differs from that of the initial state). ``what`` is the message number, timer name or client index;
-    for ``start``, it holds (node, cut, *draws) for each earlier step. ``draws`` selects a branch of the callback.
-
-    With a :class:`Timing`, ``kind`` may also be ``wait``: time passes on all nodes, as ``what`` says.
-
-    If ``cut`` is not 0, the node crashes at one of the step's saves: ``abs(cut)`` selects one of the outcome's
-    ``cuts``, counted from 1. The node restarts if ``cut`` is positive, and stays down if it is negative.
-    """
-
-    kind: str
-    node: int
-    what: Any = None
-    cut: int = 0
-    draws: Draws = ()
 
 
 class Budget(NamedTuple):
@@ -114,17 +95,6 @@ class Timing(Protocol):
         ...
 
 
-class ViolationFound(Exception):
-    """Raised when a step of the model checker causes a violation.
-
-    ``kind`` is ``check``, or ``failed`` for an exception in the protocol class.
-    """
-
-    def __init__(self, what: str, kind: str) -> None:
-        super().__init__(what)
-        self.kind = kind
-
-
 class Rules:
     """The transition system of a protocol: its initial global state, the enabled steps, and their successor states.
 
@@ -153,7 +123,7 @@ class Rules:
         self.timing = timing
         self._pruned: dict[tuple[int, ...], bool] = {}
         self.count = len(nodes.names)
-        self.rescue = RescueSearch(nodes, clients, is_fifo=self.network is Network.FIFO)
+        self.rescue = RescueSearch(self)
 
     def again(self, network: str, budget: Budget) -> Rules:
         """Return a copy of these transition rules with another network model and fault budget.

@@ -24,44 +24,28 @@ import time
 from collections import defaultdict
 from collections.abc import Collection, Hashable, Iterable
 from contextlib import suppress
-from typing import Final, NamedTuple
+from functools import partial
+from typing import TYPE_CHECKING, Final
 
-from gostore.explore.model.clients import Clients
-from gostore.explore.model.monitors import Rejection
-from gostore.explore.model.transitions import Event, NodeTransitions
+from gostore.explore.model.continuation import (
+    REDRAWING_STEPS,
+    RESCUE_STEPS,
+    RETRY_STEPS,
+    Continuations,
+    FairState,
+    reachable,
+)
+from gostore.explore.model.step import Step, ViolationFound
+from gostore.explore.model.transitions import Outcome
 
-RUN_STEPS_MAX: Final = 10_000
-"""The length of the random run. It covers a timeout of a minute beside heartbeats of three nodes every 0.1 s."""
-
-RETRY_STEPS_MAX: Final = 300
-"""The length of the random run that looks for a retransmission. It only saves work, so it may miss one."""
-
-CHANCE_STEPS_MAX: Final = 2_000
-"""The length of the run with new random numbers. Callbacks that draw any are not memoized, so it is shorter."""
+if TYPE_CHECKING:
+    from gostore.explore.model.global_state import Rules
 
 REVISITS_MAX: Final = 32
 """A random run ends when this many successive steps have reached no new state and drawn no new random number."""
 
 TIMER_CHANCE: Final = 1 / 16
 """The probability that the random run lets a timer expire although messages are in flight."""
-
-STATES_MAX: Final = 3_000
-"""The maximum number of states that each of the exhaustive searches visits."""
-
-
-class _Situation(NamedTuple):
-    """A global state (nodes, clients, messages) without limits on timers or faults.
-
-    ``in_flight`` lists message numbers in a canonical order.
-    """
-
-    nodes: tuple[int, ...]
-    clients: int
-    in_flight: tuple[int, ...]
-
-
-_Move = tuple[int, Event]
-"""The index of a node, and the event that it handles."""
 
 
 class _Rescued(Exception):
@@ -72,27 +56,22 @@ class _OutOfTime(Exception):
     """Raised by a step that begins after the time limit."""
 
 
-class RescueSearch:
+class RescueSearch(Continuations):
     """Decides whether a waiting client request can still get a reply from a global state, and caches the results.
 
     ``undecided`` describes the first waiting request for which no decision was reached, or is "". No further search is
     made after that. ``end_s`` is a limit on ``time.monotonic()``. The nodes ``stopped`` take no steps.
     """
 
-    def __init__(
-        self, nodes: NodeTransitions, clients: Clients, *, is_fifo: bool, stopped: Collection[int] = ()
-    ) -> None:
+    def __init__(self, rules: Rules, stopped: Collection[int] = ()) -> None:
+        super().__init__(rules, stopped)
         self.undecided = ""
         self.end_s = math.inf
-        self._nodes = nodes
-        self._clients = clients
-        self._is_fifo = is_fifo
-        self._stopped = stopped
         self._rng = random.Random(1)
-        self._rescued: set[_Situation] = set()
-        self._doomed: dict[_Situation, frozenset[int]] = {}
+        self._rescued: set[FairState] = set()
+        self._doomed: dict[FairState, frozenset[int]] = {}
         """Maps each state without a rescue to a set that includes the node states of its continuations."""
-        self._representatives: dict[Hashable, _Situation] = {}
+        self._representatives: dict[Hashable, FairState] = {}
         """The first state of the present run or search among those that differ only in the numbers of calls."""
         self._has_merged = False
 
@@ -101,20 +80,20 @@ class RescueSearch:
 
         All nodes must be up.
         """
-        first = _Situation(nodes, clients, self._ordered(in_flight))
+        first = self.state(nodes, clients, in_flight)
         if first in self._doomed:
             return True
         if first in self._rescued:
             return False
-        if not first.in_flight and not self._timers(first):
+        if not first.in_flight and not self.expiries(first):
             return True
         if self.undecided:
             return False
         try:
-            self._run(first, RUN_STEPS_MAX)
-            if self._nodes.is_random():
-                with self._nodes.drawing_from(self._rng):
-                    self._run(first, CHANCE_STEPS_MAX)
+            self._run(first, RESCUE_STEPS)
+            if self._transitions.is_random():
+                with self._transitions.drawing_from(self._rng):
+                    self._run(first, REDRAWING_STEPS)
             if self._search(first):
                 return True
         except _Rescued:
@@ -122,7 +101,7 @@ class RescueSearch:
             return False
         except _OutOfTime:
             pass
-        self.undecided = self._clients.at_end(clients)
+        self.undecided = self.rules.clients.at_end(clients)
         return False
 
     def states_ahead(self, nodes: tuple[int, ...], clients: int) -> frozenset[int]:
@@ -130,39 +109,42 @@ class RescueSearch:
 
         That state must have no messages in flight, and :meth:`is_hopeless` must have returned true for it.
         """
-        return self._doomed.get(_Situation(nodes, clients, ()), frozenset(nodes))
+        return self._doomed.get(FairState(nodes, clients, ()), frozenset(nodes))
 
     def retries(self, nodes: tuple[int, ...], clients: int) -> bool:
         """Return whether a short run shows that timers produce a reply, even if no message in flight arrives first."""
-        first = _Situation(nodes, clients, ())
+        first = FairState(nodes, clients, ())
         if first not in self._rescued:
             with suppress(_Rescued, _OutOfTime):
-                self._run(first, RETRY_STEPS_MAX)
+                self._run(first, RETRY_STEPS)
         return first in self._rescued
 
-    def _run(self, situation: _Situation, steps: int) -> None:
-        """Look for a reply to a waiting request in one random continuation; raise :class:`_Rescued` if there is one.
-
-        Short timers expire before long ones, as in a simulation.
-        """
-        rng, visited, revisits = self._rng, {situation}, 0
+    def _run(self, first: FairState, steps_max: int) -> None:
+        """Look for a reply to a waiting request in one random continuation; raise :class:`_Rescued` if there is one."""
+        visited, revisits, draws = {first}, 0, self._transitions.redraws
         self._representatives.clear()
-        for _ in range(steps):
-            moves = self._deliveries(situation)
-            if not moves or rng.random() < TIMER_CHANCE:
-                moves = self._timers(situation, only_soonest=True) or moves
-            if not moves or revisits == REVISITS_MAX:
-                return
-            draws = self._nodes.redraws
-            try:
-                situation = self._after(situation, rng.choice(moves))
-            except _Rescued:
-                self._rescued |= visited
-                raise
-            revisits = revisits + 1 if situation in visited and draws == self._nodes.redraws else 0
-            visited.add(situation)
+        try:
+            for _, _, state in self.random_run(first, self._choose, steps_max):
+                revisits = revisits + 1 if state in visited and draws == self._transitions.redraws else 0
+                if revisits == REVISITS_MAX:
+                    return
+                visited.add(state)
+                draws = self._transitions.redraws
+        except _Rescued:
+            self._rescued |= visited
+            raise
 
-    def _search(self, first: _Situation) -> bool:
+    def _choose(self, state: FairState) -> Step | None:
+        """Choose a delivery or, sometimes, an expiry. Short timers expire before long ones, as in a simulation."""
+        steps = self.deliveries(state)
+        if not steps or self._rng.random() < TIMER_CHANCE:
+            soonest: dict[int, Step] = {}
+            for step in self.expiries(state):
+                soonest.setdefault(step.node, step)
+            steps = list(soonest.values()) or steps
+        return self._rng.choice(steps) if steps else None
+
+    def _search(self, first: FairState) -> bool:
         """Return whether exhaustive search shows that a request waits for ever from the global state ``first``.
 
         The first search lets timers expire only while no message is in flight. If that is not conclusive, a second one
@@ -170,105 +152,53 @@ class RescueSearch:
         """
         self._representatives.clear()
         self._has_merged = False
-        calm = self._graph(first, timers_overtake=False)
-        unrestricted = set() if calm is None else {one for one in calm if not (one.in_flight and self._timers(one))}
+        calm = reachable(first, partial(self._successors, timers_overtake=False))
+        unrestricted = set() if calm is None else {one for one in calm if not (one.in_flight and self.expiries(one))}
         if calm is not None and len(unrestricted) == len(calm):
             self._doom(first, calm)
             return True
-        every = self._graph(first, timers_overtake=True)
+        every = reachable(first, partial(self._successors, timers_overtake=True))
         # Messages that circulate for ever would keep the timers from expiring in the restricted search.
         if every is None and (calm is None or len(_ancestors(calm, unrestricted)) < len(calm)):
             return False
         self._doom(first, {*(every or ()), *(calm or ())})
         return True
 
-    def _doom(self, first: _Situation, situations: Collection[_Situation]) -> None:
-        states = frozenset(state for situation in situations for state in situation.nodes)
+    def _doom(self, first: FairState, situations: Collection[FairState]) -> None:
+        states = frozenset(number for state in situations for number in state.nodes)
         # After a merge, `states` holds calls that precede the other situations, and would accept their stale replies.
         self._doomed.update(dict.fromkeys([first] if self._has_merged else situations, states))
 
-    def _graph(self, first: _Situation, *, timers_overtake: bool) -> dict[_Situation, list[_Situation]] | None:
-        """Return the successors of every state that is reachable from ``first``, or None if there are too many."""
-        graph: dict[_Situation, list[_Situation]] = {first: []}
-        queue = [first]
-        for situation in queue:
-            if len(graph) > STATES_MAX:
-                return None
-            moves = self._deliveries(situation)
-            if timers_overtake or not moves:
-                moves += self._timers(situation)
-            for move in self._branches(situation, moves):
-                following = self._after(situation, move)
-                graph[situation].append(following)
-                if following not in graph:
-                    graph[following] = []
-                    queue.append(following)
-        return graph
+    def _successors(self, state: FairState, *, timers_overtake: bool) -> list[FairState]:
+        steps = self.deliveries(state)
+        if timers_overtake or not steps:
+            steps += self.expiries(state)
+        return [self.after(state, step) for step in self.branches(state, steps)]
 
-    def _branches(self, situation: _Situation, moves: list[_Move]) -> list[_Move]:
-        return [
-            (node, event._replace(draws=draws))
-            for node, event in moves
-            for draws, _ in self._nodes.branches(situation.nodes[node], event)
-        ]
-
-    def _deliveries(self, situation: _Situation) -> list[_Move]:
-        messages = self._nodes.messages
-        heads: dict[object, int] = {}
-        for number in situation.in_flight:
-            heads.setdefault(messages[number][:2] if self._is_fifo else number, number)
-        return [(messages[number].to, Event("message", number)) for number in heads.values()]
-
-    def _timers(self, situation: _Situation, *, only_soonest: bool = False) -> list[_Move]:
-        moves: list[_Move] = []
-        for node, number in enumerate(situation.nodes):
-            if node in self._stopped:
-                continue
-            state = self._nodes.states[number]
-            due = sorted((state.timers[index] for index in state.due()), key=lambda timer: timer[1])
-            moves += [(node, Event("timer", name)) for name, _ in (due[:1] if only_soonest else due)]
-        return moves
-
-    def _after(self, situation: _Situation, move: _Move) -> _Situation:
-        """Return the global state that follows ``move``, a message delivery or timer expiry at one node.
-
-        Raises :class:`_Rescued` if the move ends a client's wait.
+    def after(self, state: FairState, step: Step, outcome: Outcome | None = None) -> FairState:
+        """Return the state that follows ``step``. Raises :class:`_Rescued` if the step ends a client's wait.
 
         An exception or a rejected delivery ends it too: it is a violation of another kind, if it is within the bounds.
         """
         if time.monotonic() > self.end_s:
             raise _OutOfTime
-        (nodes, clients, in_flight), (node, event) = situation, move
-        outcome = self._nodes.after(nodes[node], event)
-        if outcome.told.replies or outcome.failed is not None:
+        outcome = outcome or self.outcome(state, step)
+        if outcome.told.replies:
             raise _Rescued
-        if outcome.told.delivered:
-            successor = self._clients.told(clients, node, outcome.told)
-            if isinstance(successor, Rejection) or not self._clients.at_end(successor):
-                raise _Rescued
-            clients = successor
-        messages = [*in_flight, *outcome.sent]
-        if event.kind == "message":
-            messages.remove(event.what)
-        following = _Situation((*nodes[:node], outcome.state, *nodes[node + 1 :]), clients, self._ordered(messages))
-        if following in self._rescued:
+        try:
+            following = super().after(state, step, outcome)
+        except ViolationFound:
+            raise _Rescued from None
+        if following in self._rescued or (outcome.told.delivered and not self.rules.clients.at_end(following.clients)):
             raise _Rescued
-        if not messages and (key := self._nodes.without_call_numbers(following.nodes)) is not None:
-            representative = self._representatives.setdefault((key, clients), following)
+        if not following.in_flight and (key := self._transitions.without_call_numbers(following.nodes)) is not None:
+            representative = self._representatives.setdefault((key, following.clients), following)
             self._has_merged |= representative != following
             return representative
         return following
 
-    def _ordered(self, in_flight: Iterable[int]) -> tuple[int, ...]:
-        """Sort messages so that equal networks compare equal. Each FIFO channel keeps its order."""
-        if self._stopped:
-            in_flight = [number for number in in_flight if self._nodes.messages[number].to not in self._stopped]
-        if self._is_fifo:
-            return tuple(sorted(in_flight, key=lambda number: self._nodes.messages[number][:2]))
-        return tuple(sorted(in_flight))
 
-
-def _ancestors(graph: dict[_Situation, list[_Situation]], targets: set[_Situation]) -> set[_Situation]:
+def _ancestors(graph: dict[FairState, list[FairState]], targets: set[FairState]) -> set[FairState]:
     """Return the states of ``graph`` from which one of ``targets`` is reachable."""
     predecessors = defaultdict(list)
     for situation, successors in graph.items():

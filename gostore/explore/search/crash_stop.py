@@ -12,7 +12,6 @@ from itertools import combinations
 from typing import Final
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step
-from gostore.explore.model.network import Network
 from gostore.explore.model.rescue import RescueSearch
 from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
 from gostore.explore.search.reference import ReferenceSearch
@@ -33,7 +32,7 @@ def find_lost_broadcast(
     messages = rules.nodes.messages
     for crashed in (nodes for size in range(1, crashes + 1) for nodes in combinations(range(rules.count), size)):
         clients = rules.clients.with_monitor(rules.clients.judge.after_crash_stop(crashed))
-        rescue = RescueSearch(rules.nodes, clients, is_fifo=rules.network is Network.FIFO, stopped=crashed)
+        rescue = RescueSearch(rules.over(rules.nodes, clients), stopped=crashed)
         rescue.end_s = end_s
         for world in search.visited():
             if not clients.at_end(world.clients) or rules.is_pruned(world.nodes):

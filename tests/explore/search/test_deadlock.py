@@ -6,7 +6,7 @@ import pytest
 
 import gostore as gs
 from gostore.explore import run
-from gostore.explore.model import rescue
+from gostore.explore.model import continuation, rescue
 
 CHANNELS = ["lossy", "fifo"]
 READ = {"ask": {"n1": ["read"]}, "check": "register"}
@@ -220,8 +220,8 @@ def test_a_timer_that_must_overtake_a_message_is_no_deadlock():
 
 
 def test_a_possible_deadlock_with_ever_new_states_is_inconclusive(monkeypatch):
-    monkeypatch.setattr(rescue, "RUN_STEPS_MAX", 200)
-    monkeypatch.setattr(rescue, "STATES_MAX", 200)
+    monkeypatch.setattr(rescue, "RESCUE_STEPS", 200)
+    monkeypatch.setattr(continuation, "STATES_MAX", 200)
     found = gs.explore(CountsTicks, 2, channels="fifo", **VISITS)
     assert found.outcome == "inconclusive"
     assert "keep changing (the request `enter` of n1" in found.reason

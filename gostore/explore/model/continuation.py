@@ -1,0 +1,172 @@
+"""The executions that follow once faults stop, for every check that asks whether something good can still happen.
+
+In a *continuation*, each message arrives exactly once, nodes that are down restart, and any number of timers may
+expire. Its states have no budget, so a cycle of states is an infinite execution. Each caller has its own goal, and its
+own policy for when timers expire and whether clients go on:
+
+* :mod:`~gostore.explore.model.rescue`: a waiting request gets a reply;
+* :mod:`~gostore.explore.model.agreement`: nodes with conflicting deliveries catch up;
+* :mod:`~gostore.explore.liveness`: the predicate of ``eventually`` becomes true.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from gostore.explore.model.monitors import Rejection
+from gostore.explore.model.network import Network
+from gostore.explore.model.step import Step, ViolationFound
+from gostore.explore.model.transitions import Event, Outcome
+
+if TYPE_CHECKING:
+    from gostore.explore.model.global_state import GlobalState, Rules
+
+RESCUE_STEPS: Final = 10_000
+"""The length of a run that looks for a reply. It covers a minute's timeout beside three nodes' heartbeats of 0.1 s."""
+
+REDRAWING_STEPS: Final = 2_000
+"""The length of a run with new random numbers. Callbacks that draw any are not memoized, so it is shorter."""
+
+CONFLICT_STEPS: Final = 1_000
+"""The length of each of the runs in which a conflict of deliveries must last. They draw new random numbers too."""
+
+RETRY_STEPS: Final = 300
+"""The length of a run that looks for a retransmission. It only saves work, so it may miss one."""
+
+STATES_MAX: Final = 3_000
+"""The number of states that :func:`reachable` visits. A search may ask it about many states."""
+
+
+class FairState(NamedTuple):
+    """A global state without a budget. ``in_flight`` lists message numbers in a canonical order.
+
+    ``timers`` numbers the order of all nodes' timers, for a subclass of :class:`Continuations` that keeps one.
+    """
+
+    nodes: tuple[int, ...]
+    clients: int
+    in_flight: tuple[int, ...]
+    timers: int = 0
+
+
+class Continuations:
+    """The steps of ``rules`` that remain once faults stop. The nodes ``stopped`` get no messages and take no steps."""
+
+    def __init__(self, rules: Rules, stopped: Collection[int] = ()) -> None:
+        self.rules = rules
+        self._transitions, self._is_fifo, self._stopped = rules.nodes, rules.network is Network.FIFO, stopped
+
+    def state(self, nodes: Sequence[int], clients: int, in_flight: Iterable[int]) -> FairState:
+        """Return the state in which faults stop with these nodes, clients and messages."""
+        return FairState(tuple(nodes), clients, self._ordered(in_flight))
+
+    def state_of(self, world: GlobalState) -> FairState:
+        """Return the state in which faults stop in the global state ``world``, with all its messages."""
+        return self.state(world.nodes, world.clients, self.rules.in_flight(world))
+
+    def deliveries(self, state: FairState) -> list[Step]:
+        """Return the delivery of each message that the channels allow next."""
+        messages, heads = self._transitions.messages, dict[object, int]()
+        for number in state.in_flight:
+            heads.setdefault(messages[number][:2] if self._is_fifo else number, number)
+        return [Step("message", messages[number].to, number) for number in heads.values()]
+
+    def urgent_steps(self, state: FairState) -> list[Step]:
+        """Return the enabled deliveries, requests and restarts."""
+        states, clients, steps = self._transitions.states, self.rules.clients, self.deliveries(state)
+        for client in clients.can_ask(state.clients):
+            steps.append(Step("request", clients.next_request(state.clients, client).node, client))
+        if down := [node for node, number in enumerate(state.nodes) if not states[number].is_up]:
+            return [step for step in steps if step.node not in down] + [Step("restart", node) for node in down]
+        return steps
+
+    def expiries(self, state: FairState) -> list[Step]:
+        """Return the expiry of each timer that may be the next of its node, those with less time left first."""
+        steps = []
+        for node, number in enumerate(state.nodes):
+            own = self._transitions.states[number]
+            due = sorted((own.timers[index] for index in own.due()), key=lambda timer: timer[1])
+            steps += [Step("timer", node, name) for name, _ in due if node not in self._stopped]
+        return steps
+
+    def branches(self, state: FairState, steps: Iterable[Step]) -> list[Step]:
+        """Return each of ``steps`` once for each result of its random draws."""
+        return [
+            step._replace(draws=draws) if draws else step
+            for step in steps
+            for draws, _ in self.outcome(state, step).branches()
+        ]
+
+    def outcome(self, state: FairState, step: Step) -> Outcome:
+        """Return the outcome of ``step`` at its node."""
+        kind, node, what = step[:3]
+        if kind == "request":
+            what = self.rules.clients.request(state.clients, what)
+        event = Event("start" if kind == "restart" else kind, what, step.draws)
+        return self._transitions.after(state.nodes[node], event)
+
+    def after(self, state: FairState, step: Step, outcome: Outcome | None = None) -> FairState:
+        """Return the state that follows ``step``, whose ``outcome`` may be known. Raises :class:`ViolationFound`."""
+        (nodes, clients, in_flight, timers), (kind, node, what), rules = state, step[:3], self.rules
+        outcome = outcome or self.outcome(state, step)
+        if outcome.failed is not None:
+            raise ViolationFound(rules.explain(node, outcome.failed), "failed")
+        if kind == "request":
+            clients = rules.clients.asked(clients, what)
+        if outcome.told.replies or outcome.told.delivered:
+            successor = rules.clients.told(clients, node, outcome.told)
+            if isinstance(successor, Rejection):
+                raise ViolationFound(successor, "check")
+            clients = successor
+        if kind == "message":
+            index = in_flight.index(what)
+            in_flight = in_flight[:index] + in_flight[index + 1 :]
+        if outcome.sent:
+            in_flight = self._ordered(in_flight + rules.travelling(outcome.sent))
+        if outcome.state != nodes[node] or outcome.timers_set:
+            timers = self._next_order(timers, step, outcome)
+            nodes = (*nodes[:node], outcome.state, *nodes[node + 1 :])
+        return FairState(nodes, clients, in_flight, timers)
+
+    def random_run(
+        self, state: FairState, choose: Callable[[FairState], Step | None], steps_max: int
+    ) -> Iterator[tuple[Step, Outcome, FairState]]:
+        """Yield each step that ``choose`` selects, with its outcome and the next state, until it returns None.
+
+        Raises :class:`ViolationFound`.
+        """
+        for _ in range(steps_max):
+            if (step := choose(state)) is None:
+                return
+            outcome = self.outcome(state, step)
+            state = self.after(state, step, outcome)
+            yield step, outcome, state
+
+    def _next_order(self, order: int, step: Step, outcome: Outcome) -> int:
+        """Return the number of the timers' order after a callback. Here, each node's state has its own."""
+        return order
+
+    def _ordered(self, in_flight: Iterable[int]) -> tuple[int, ...]:
+        """Sort messages so that equal networks compare equal. Each FIFO channel keeps its order."""
+        messages = self._transitions.messages
+        if self._stopped:
+            in_flight = [number for number in in_flight if messages[number].to not in self._stopped]
+        return tuple(sorted(in_flight, key=(lambda number: messages[number][:2]) if self._is_fifo else None))
+
+
+def reachable(
+    first: FairState, successors: Callable[[FairState], Iterable[FairState]]
+) -> dict[FairState, list[FairState]] | None:
+    """Return the successors of every state that ``first`` leads to, or None if there are more than ``STATES_MAX``."""
+    graph: dict[FairState, list[FairState]] = {first: []}
+    queue = [first]
+    for state in queue:
+        if len(graph) > STATES_MAX:
+            return None
+        graph[state] = list(successors(state))
+        for following in graph[state]:
+            if following not in graph:
+                graph[following] = []
+                queue.append(following)
+    return graph

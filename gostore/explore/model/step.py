@@ -1,0 +1,39 @@
+"""A step of the model checker, and the exception by which it reports a violation."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+from gostore.explore.model.fixed_random import Draws
+
+
+class Step(NamedTuple):
+    """One transition of the global state, which happens at the node with index ``node``.
+
+    ``kind`` is ``message``, ``double`` (a message arrives and a copy stays in flight), ``lose``, ``timer``,
+    ``request``, ``crash``, ``restart`` (which first crashes the node if it is running), or ``start`` (the node's first
+    start, if it differs from that of the initial state). ``what`` is the message number, timer name or client index;
+    for ``start``, it holds (node, cut, *draws) for each earlier step. ``draws`` selects a branch of the callback.
+
+    With a :class:`Timing`, ``kind`` may also be ``wait``: time passes on all nodes, as ``what`` says.
+
+    If ``cut`` is not 0, the node crashes at one of the step's saves: ``abs(cut)`` selects one of the outcome's
+    ``cuts``, counted from 1. The node restarts if ``cut`` is positive, and stays down if it is negative.
+    """
+
+    kind: str
+    node: int
+    what: Any = None
+    cut: int = 0
+    draws: Draws = ()
+
+
+class ViolationFound(Exception):
+    """Raised when a step of the model checker causes a violation.
+
+    ``kind`` is ``check``, or ``failed`` for an exception in the protocol class.
+    """
+
+    def __init__(self, what: str, kind: str) -> None:
+        super().__init__(what)
+        self.kind = kind
