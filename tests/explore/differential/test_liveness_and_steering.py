@@ -133,7 +133,7 @@ def compare_eventually(case: Case) -> str:
             assert is_violated(UNLIMITED) or is_violated(1) or is_violated(2), found
             assert gs.replay(found.token, case.spec, eventually=is_good).violation == found.found
     if result.found:
-        return "cycle" if "repeat" in result.found else "stuck"
+        return "cycle" if "cycle" in result.found else "stuck"
     if result.stopped or "not even" in result.reason:
         raise TooManyStates
     assert is_violated(duplicates_of(result)) == ("later than others" in result.reason), result

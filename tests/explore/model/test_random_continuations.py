@@ -78,4 +78,4 @@ def test_agreement_is_inconclusive_if_the_value_never_leaves_its_sender(channels
 def test_a_request_waits_for_ever_only_if_no_random_number_answers_it(channels):
     options = {"ask": {"n1": ["read"]}, "check": "register", "timers": 1, "channels": channels}
     assert gs.explore(CoinReader, 1, **options).outcome == "holds"
-    assert "waits" in gs.explore(HopelessReader, 1, **options).found
+    assert "can never be answered" in gs.explore(HopelessReader, 1, **options).found
