@@ -1,23 +1,20 @@
 """Chooses the model of time for a search, and records what the choice leaves out.
 
 Nothing tells which durations a class compares its clock with. So each number in its source or in a request counts as
-one, and gets executions of its own in which a few ticks make up that duration. A number that is no duration adds
-states, but hides none.
+one, and gets executions of its own in which a few ticks make up that duration.
 """
 
 from __future__ import annotations
 
-import ast
 import math
-import operator
-from collections.abc import Iterable, Iterator
-from contextlib import suppress
-from typing import Any, Final
+from collections.abc import Iterable
+from typing import Final
 
 from gostore.check.specification import Specification
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Timing
 from gostore.explore.model.transitions import NodeTransitions
+from gostore.explore.timing.duration_scan import durations_in
 from gostore.explore.timing.ticks import Ticks
 from gostore.explore.timing.zones import Zones
 
@@ -27,7 +24,8 @@ TICKS_PER_DURATION: Final = 2
 PERIODS: Final = 2.5
 """The number of durations that the ticks of an execution cover by default: one lease, the next, and a delay."""
 
-SHORTEST_S: Final = 1e-3
+ANY_DURATION_S: Final = 2.0
+"""The duration for a class without numbers, so that it too meets clocks that have drifted apart."""
 
 LONG_S: Final = 30 * 86_400.0
 """A further default resolution, after which everything has expired, however the class computes its durations."""
@@ -47,8 +45,6 @@ TOO_MANY_DURATIONS: Final = (
     "pass clock_resolution_s="
 )
 
-_ARITHMETIC: Final[dict[type, Any]] = {ast.Add: operator.add, ast.Mult: operator.mul, ast.Div: operator.truediv}
-
 
 def timing_for(spec: Specification, nodes: NodeTransitions, arguments: Iterable[object]) -> Timing | None:
     """Return the model of time for ``spec``, or None if time is not measured. ``arguments`` are the requests'."""
@@ -58,43 +54,13 @@ def timing_for(spec: Specification, nodes: NodeTransitions, arguments: Iterable[
         return None
     if not nodes.reads_clock:
         return Zones(spec.clock_drift)
-    durations_s, count = _durations(nodes, arguments), math.ceil(PERIODS * TICKS_PER_DURATION)
+    sources = {nodes.source_of(node).source for node in range(len(nodes.names))}
+    durations_s = durations_in(sources, arguments) or [ANY_DURATION_S]
+    count = math.ceil(PERIODS * TICKS_PER_DURATION)
     if (resolution_s := spec.clock_resolution_s) is not None:
-        count = max(count, math.ceil(PERIODS * max(durations_s, default=0.0) / resolution_s))
+        count = max(count, math.ceil(PERIODS * max(durations_s) / resolution_s))
         return Ticks(spec.clock_drift, [resolution_s], spec.clock_ticks or count)
     if len(durations_s) > DURATIONS_MAX:
         nodes.approximations.add(Cause.CLOCK, TOO_MANY_DURATIONS)
     resolutions_s = [seconds / TICKS_PER_DURATION for seconds in durations_s[-DURATIONS_MAX:]]
     return Ticks(spec.clock_drift, resolutions_s, spec.clock_ticks or count, LONG_S)
-
-
-def _durations(nodes: NodeTransitions, arguments: Iterable[Any]) -> list[float]:
-    """Return the numbers in the classes' source and among ``arguments`` that may be durations, in ascending order."""
-    sources = {nodes.source_of(node).source for node in range(len(nodes.names))}
-    numbers = [*arguments, *(number for source in sources for number in _numbers_in(ast.parse(source)))]
-    return sorted({float(one) for one in numbers if type(one) in (int, float) and SHORTEST_S <= one < LONG_S})
-
-
-def _numbers_in(tree: ast.AST) -> Iterator[float]:
-    """Yield the values of the constant expressions in ``tree``, except for indexes, increments by 1 and signed ones."""
-    match tree:
-        case ast.Subscript(value):
-            yield from _numbers_in(value)
-        case ast.AugAssign(value=ast.Constant(1)) | ast.UnaryOp(ast.USub(), ast.Constant()):
-            pass
-        case _ if (value_s := _value_of(tree)) is not None:
-            yield value_s
-        case _:
-            for child in ast.iter_child_nodes(tree):
-                yield from _numbers_in(child)
-
-
-def _value_of(tree: ast.AST) -> float | None:
-    """Return the value of a number or of arithmetic on numbers, such as ``5 * 60``; None for any other expression."""
-    match tree:
-        case ast.Constant(int() | float() as number):
-            return number
-        case ast.BinOp(left, sign, right) if type(sign) in _ARITHMETIC:
-            with suppress(TypeError, ArithmeticError):
-                return float(_ARITHMETIC[type(sign)](_value_of(left), _value_of(right)))
-    return None

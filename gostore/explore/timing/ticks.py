@@ -62,7 +62,6 @@ class Ticks:
     def __str__(self) -> str:
         rates = "Clocks agree at the start, and each runs at its slowest or its fastest rate. " if self._drift else ""
         scales = [f"{plural(self._count, 'tick')} of {' or '.join(map(_text_of, self._resolutions_s))}"]
-        scales = scales if self._resolutions_s else []
         scales += [f"{LONG_TICKS} ticks of {_text_of(self._long_s)}"] if self._long_s else []
         return f"{rates}The resolution of time is {', or '.join(scales)}."
 
