@@ -1,6 +1,6 @@
-"""A third solution of lab 18: causal order without waiting, and total order from agreed timestamps, with calls.
+"""A third solution of lab 18: causal order from FIFO relaying, and total order from agreed timestamps, with calls.
 
-In stages 1 to 3 a message carries the whole log of its sender, so nothing is held back, but messages keep growing.
+In stages 1 to 3 a node relays its deliveries in order, and a receiver takes those of each sender in that order.
 Stage 4 is Skeen's algorithm (Birman and Joseph, "Reliable Communication in the Presence of Failures", ACM TOCS, 1987):
 every node proposes a timestamp, and the largest one is final.
 """
@@ -10,8 +10,10 @@ from typing import Any
 
 
 @dataclass(frozen=True)
-class Log:
-    entries: dict  # (origin, number) -> payload, in the sender's order of delivery
+class Entry:
+    position: int  # in the sender's order of delivery
+    key: tuple  # (origin, number)
+    payload: Any
 
 
 @dataclass(frozen=True)
@@ -30,7 +32,9 @@ class Broadcast:
     def __init__(self, me):
         self.me = me
         self.count = 0
-        self.log = {}
+        self.delivered = set()
+        self.entries = {}  # (sender, position) -> entry
+        self.taken = dict.fromkeys(me.peers, 0)
         self.outbox = []  # one broadcast at a time keeps FIFO order
         self.time = 0
         self.proposed = {}  # (origin, number) -> this node's proposal
@@ -41,7 +45,7 @@ class Broadcast:
         self.count += 1
         request.reply()
         if request.kind == "broadcast":
-            self.merge({(self.me.name, self.count): request.args[0]})
+            self.deliver((self.me.name, self.count), request.args[0])
             return
         self.outbox.append(Propose(self.count, request.args[0]))
         if len(self.outbox) == 1:
@@ -51,18 +55,22 @@ class Broadcast:
 
     def on_message(self, sender, message):
         match message:
-            case Log(entries):
-                self.merge(entries)
+            case Entry():
+                self.take(sender, message)
             case Final():
                 self.finish(sender, message)
 
-    def merge(self, entries):
-        new = [key for key in entries if key not in self.log]
-        for key in new:
-            self.log[key] = entries[key]
-            self.me.deliver(entries[key])
-        if new:
-            self.tell_peers(Log(self.log))
+    def take(self, sender, message):
+        self.entries[sender, message.position] = message
+        while entry := self.entries.get((sender, self.taken[sender])):
+            self.taken[sender] += 1
+            self.deliver(entry.key, entry.payload)
+
+    def deliver(self, key, payload):
+        if key not in self.delivered:
+            self.tell_peers(Entry(len(self.delivered), key, payload))
+            self.delivered.add(key)
+            self.me.deliver(payload)
 
     def tell_peers(self, message):
         for peer in self.me.peers:

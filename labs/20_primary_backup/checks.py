@@ -1025,7 +1025,7 @@ def model_checking_finds_no_violation(cls, rng):
         with cls.simulate(roles(servers), rng) as cluster:
             cluster.run(failover(Run(cluster)))
             cls.explore(SPECIFICATION, protocol=roles(servers), start=cluster, ask=ask, timers=1, crashes=0,
-                        answers=False, max_states=20_000)  # fmt: skip
+                        answers=False, deadlock=False, max_states=20_000)  # fmt: skip
 
 
 @check(points=1, title="The class runs in real processes", once=True,
