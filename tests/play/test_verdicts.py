@@ -26,7 +26,7 @@ def answer_of(requests, limit_s, **options):
 
 def test_a_search_that_covers_the_game_holds():
     assert answer_of(2, 60).startswith("Holds: invariant small, in every execution of this game")
-    assert answer_of(2, 60, is_partial=True).endswith("may also be wrong in what the game does not check.")
+    assert answer_of(2, 60, is_partial=True).endswith("may still be wrong in what the game does not check.")
 
 
 def test_a_search_that_runs_out_of_time_is_inconclusive_and_names_no_argument():
