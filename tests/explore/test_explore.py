@@ -34,7 +34,7 @@ def test_a_vote_that_is_not_saved_is_found_in_eleven_steps(unsaved):
     assert not unsaved
     assert "both lead term 1" in unsaved.found
     assert len(unsaved.steps) == 11
-    assert sum("starts again" in step for step in unsaved.steps) == 1
+    assert sum("restarts" in step for step in unsaved.steps) == 1
 
 
 def test_the_token_shows_the_same_in_a_simulation(unsaved):
@@ -118,7 +118,7 @@ def test_a_search_whose_messages_are_always_new_keeps_its_bound(begun):
             start=cluster if begun else None,
         )
     assert not found.complete
-    assert "more than" in found.sentence
+    assert "reached max_states=" in found.summary
     assert found.states <= 2_100
 
 
