@@ -86,7 +86,7 @@ class ExactlyOnceSearch(Search):
         if world in self._known:
             return False
         self._known.add(world)
-        self._levels[self._used[mask & self._budget_bits][0]].append(len(self._worlds))
+        self._queue_for[mask & self._budget_bits](len(self._worlds))
         self._worlds.append(world)
         self._parents.append(index)
         return self._passed is not None and self._judge(key)

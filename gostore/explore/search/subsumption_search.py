@@ -71,7 +71,7 @@ class Search(PackedTransitions):
     """
 
     _nodes_recur = False
-    """Whether the search checks the same node states again even if the clients have only one state."""
+    """Whether the search meets the same node states again, as it does with different states of the clients."""
 
     def __init__(
         self,
@@ -89,6 +89,7 @@ class Search(PackedTransitions):
         self.complete = False
         self.checker = checker or StateChecker(rules)
         self._passed = self.checker.passed if self.checker.is_needed else None
+        self._nodes_recur |= any(rules.clients.asks)
         self._nodes_only = (1 << self._top) - 1
         symmetry = self.checker.symmetry
         self._reduce: Callable[[int, int], tuple[int, int, Renaming]] | None = None
@@ -113,6 +114,10 @@ class Search(PackedTransitions):
         self._used = _in_order(rules.budget)
         """Maps the remaining budget, as mask bits, to (rank in the search order, total amount used)."""
         self._levels = [array("i") for _ in self._used]
+        self._queue_for = {
+            left: self._levels[rank if below is None else 0].append for left, (rank, _) in self._used.items()
+        }
+        """Maps the remaining budget to the function that queues the index of a state."""
         self._level = self._position = 0
         self._openings = rules.openings()
         self._opening: tuple[Step, ...] = ()
@@ -324,8 +329,7 @@ class Search(PackedTransitions):
                     return False
             masks = [*[other for other in known_masks if mask | other != mask], mask]
             self._seen[key] = mask if len(masks) == 1 else masks if len(masks) <= COVERS_MAX else set(masks)
-        level = 0 if self._below is not None else self._used[mask & self._budget_bits][0]
-        self._levels[level].append(len(self._keys))
+        self._queue_for[mask & self._budget_bits](len(self._keys))
         self._keys.append(key)
         self._masks.append(mask)
         self._parents.append(index)
@@ -396,12 +400,11 @@ class Search(PackedTransitions):
         """Check the invariant in the state that was added last. If it is violated, record that and return True."""
         if key > self._nodes_only:  # otherwise the set of passed states shares the integer, which saves memory
             key &= self._nodes_only
-        if key in self.checker.passed:
+        checker = self.checker
+        if key in checker.passed or not (violation := checker.violation(key, recurs=self._nodes_recur)):
             return False
-        violation = self.checker.violation(key, recurs=self._nodes_recur or len(self.rules.clients.fronts) > 1)
-        if violation:
-            self._fail(violation, "always", self.worlds - 1)
-        return bool(violation)
+        self._fail(violation, "always", self.worlds - 1)
+        return True
 
     def _fail(self, what: str, kind: str, index: int) -> None:
         steps = self.path_at(index)
