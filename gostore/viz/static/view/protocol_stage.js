@@ -2,7 +2,7 @@
 
 const LABELLED_MAX = 12; // with more nodes, only their colours show the state
 const LINE = 14; // height of a label's line, in pixels
-const LETTER = 6.3; // average width of a label's letter
+const LETTER = 6.4; // average width of a label's letter
 const ARCS_MAX = 3;
 const ARC_GAP = 4.5;
 const FLIGHTS_NAMED_MAX = 10; // up to this many messages in flight show their type
@@ -67,7 +67,7 @@ extend(
       const { data, parts, r, x } = node;
       const k = this.zoom;
       const level = [...this.nodes.values()].filter((other) => other !== node && Math.abs(other.y - node.y) < (this.lines * LINE - 2) * k && other.data.y > 0.05 === data.y > 0.05);
-      const width = Math.min(2 * x - 6, 2 * (this.width - x) - 6, 250 * k, ...level.map((other) => Math.abs(other.x - x) - 8 * k));
+      const width = Math.min(1.9 * x, 1.9 * (this.width - x), 250 * k, ...level.map((other) => Math.abs(other.x - x) - 8 * k));
       const letters = Math.max(Math.floor(width / (LETTER * k)), 6);
       const text = JSON.stringify([lines, letters, r, data.y]);
       if (text === node.labelText) return;
