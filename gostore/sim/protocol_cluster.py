@@ -38,7 +38,7 @@ from gostore.recordings.recorder import RecordingProtocol
 from gostore.recordings.recording import Recording
 from gostore.sim import determinism_guard
 from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
-from gostore.sim.client_runner import SimRunner
+from gostore.sim.client_runner import SimRunner, _run_by_hand
 from gostore.sim.errors import BrokenInvariant
 from gostore.sim.faults import ProtocolFaults
 from gostore.sim.fifo_channels import ReliableChannels
@@ -453,6 +453,10 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
                 status = replies[name] = record.driver.status()
                 self._learn(name, status)
         return replies
+
+    def _snapshot_now(self) -> dict[str, Any]:
+        """Return the snapshot without running a task on the simulated client, which would take virtual time."""
+        return _run_by_hand(self._look()) if self._running else self.snapshot_sync()
 
     def instances(self) -> dict[str, Any]:
         """Return the instances of the user's protocol class, by node name. Read them, but do not modify them.

@@ -15,7 +15,6 @@ from gostore.check.predicates import Invariant, Invariants, SkippedState, name_o
 from gostore.core.errors import BadRequest, GoStoreError, NotFound, NotSupported, Unavailable
 from gostore.protocol.state_outline import Field, Outline, compact_text, outline_of
 from gostore.protocol.values import short, unpack
-from gostore.sim.client_runner import _run_by_hand
 from gostore.sim.fifo_channels import ReliableChannels
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_process import SimProtocolMessage
@@ -90,8 +89,7 @@ class ProtocolControl:
     def snapshot(self) -> dict[str, Any]:
         """Return the cluster's snapshot."""
         with self.lock:
-            cluster = self._cluster
-            return _run_by_hand(cluster._look()) if cluster._running else cluster.snapshot_sync()
+            return self._cluster._snapshot_now()
 
     def outlines(self, fields_of: Callable[[Any], tuple[Field, ...]]) -> dict[str, Outline]:
         """Return the outline of each running node. ``fields_of`` converts a protocol object."""
