@@ -1,6 +1,6 @@
 """Explore all global states that are reachable from an initial state, skipping those that another state subsumes.
 
-A global state ("world") is encoded as a key and a mask; see :mod:`gostore.explore.search.packed_transitions`.
+A global state is encoded as a key and a mask; see :mod:`gostore.explore.search.packed_transitions`.
 
 **A state subsumes another state** with the same key if its mask includes all bits of the other's. Every execution from
 the other state is then possible from this one too, because messages need not arrive. The search skips subsumed states,

@@ -47,8 +47,7 @@ class Forgetful(Election):
 
 class RandomTimeouts(Election):
     def timeout(self):
-        self.waits_s = self.me.random.uniform(1, 2)
-        return self.waits_s
+        return self.me.random.uniform(1, 2)
 
 
 class PrefersLowerNames(Election):
