@@ -233,7 +233,7 @@ def commands() -> str:
         "With `--json`, the last line of a command is one JSON object with its figures; only `completion` and `fs cat`",
         "lack this option. The exit status is 0 on success, 1 when a command failed or found a violation, and 2 for",
         "wrong arguments. The commands that check a property (`check`, `explore`, `sim` and `test`) exit with 3 if the",
-        "result is inconclusive, and add `outcome`, `reason` and `checked` to their JSON object.",
+        "result is inconclusive, and add `outcome`, `summary`, `violation`, `reason` and `checked` to their JSON.",
         "",
         "The commands that use a running cluster have the option `--at PATH`: the cluster's directory (by default",
         "`.gostore`), or `HOST:PORT[,...]` with the secret in `GOSTORE_SECRET`.",

@@ -128,7 +128,8 @@ class Verdict:
 
     def verdict_fields(self) -> dict[str, Any]:
         """Return the keys that every checking command adds to its ``--json`` output."""
-        return {"outcome": self.outcome, "reason": self.reason, "checked": self.checked.to_dict()}
+        texts = {"outcome": self.outcome, "summary": self.summary, "violation": self.violation, "reason": self.reason}
+        return texts | {"checked": self.checked.to_dict()}
 
 
 def outcome_of(violation: object, reason: str) -> CheckOutcome:

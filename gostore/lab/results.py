@@ -23,8 +23,9 @@ POINTS_KEPT: Final = "No violation was found in the part that was checked, so yo
 class CheckResult(Verdict):
     """The result of one check on one submission.
 
-    ``message`` says why the check failed, and is empty if it passed. ``value`` is its metric for the leaderboard, if it
-    has one.
+    The check ``name`` has earned ``points`` of ``points_max``, and is ``hidden`` if students do not have it.
+    ``message`` says why it failed, and is empty if it passed; ``hint``, ``seed`` and ``time_s`` belong to that failure.
+    ``value`` is its metric for the leaderboard, if it has one.
 
     The result is true only if its ``outcome`` is "holds". An inconclusive check has a ``reason``. It keeps its points
     if it has judged a part without finding a violation, as a search does that stops at the lab's limit. If it has

@@ -502,7 +502,7 @@ def test_the_command(tmp_path):
     assert result.exit_code == 1
     assert list(found) == [
         "found", "steps", "states", "worlds", "complete", "token", "wall_s", "distinct_states", "witness",
-        "outcome", "reason", "checked",
+        "outcome", "summary", "violation", "reason", "checked",
     ]  # fmt: skip
     assert found["found"] == "n1 and n2 both hold the lock"
     assert found["token"].startswith("gx1.")
