@@ -271,7 +271,9 @@ def test_the_keyboard_alone_reaches_everything_and_all_of_it_has_a_name(
     page.execute_script("arguments[0].focus()", node)
     keys.send_keys(tools.Keys.ARROW_RIGHT, tools.Keys.ENTER).perform()
     assert query(page, ".gs-detail h3")[0].text == "n2"
-    while page.switch_to.active_element.text != "kill":
+    for _ in reached:
+        if page.switch_to.active_element.get_attribute("data-act") == "kill":
+            break
         keys.send_keys(tools.Keys.TAB).perform()
     keys.send_keys(tools.Keys.ENTER).perform()
     assert page.execute_script(SENT)[-1] == {"type": "act", "what": "kill", "node": "n2"}
