@@ -17,7 +17,7 @@ import sys
 import tokenize
 import types
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final, TypeVar
 
 _Result = TypeVar("_Result")
@@ -62,6 +62,29 @@ def fill_locations(tree: _Node) -> _Node:
             if isinstance(child, ast.expr | ast.stmt) and not hasattr(child, "lineno"):
                 ast.copy_location(child, parent if hasattr(parent, "lineno") else ast.Pass(lineno=1, col_offset=0))
     return tree
+
+
+def wrap_in_calls(tree: _Node, functions: Mapping[ast.AST, str]) -> _Node:
+    """Replace each expression in ``functions`` by a call that passes it to the function of that name."""
+
+    def wrapped(child: Any) -> Any:
+        if not isinstance(child, ast.expr) or child not in functions:
+            return child
+        function = ast.copy_location(ast.Name(functions[child], ast.Load()), child)
+        return ast.copy_location(ast.Call(function, [child], []), child)
+
+    for parent in [*ast.walk(tree)] if functions else ():
+        for field, value in ast.iter_fields(parent):
+            setattr(parent, field, [*map(wrapped, value)] if isinstance(value, list) else wrapped(value))
+    return tree
+
+
+def has_suspension(expression: ast.AST) -> bool:
+    """Return whether ``expression`` may suspend its frame, which then holds whatever a call around it has loaded."""
+    return any(
+        isinstance(node, ast.Await | ast.Yield | ast.YieldFrom) or getattr(node, "is_async", False)
+        for node in ast.walk(expression)
+    )
 
 
 def unparse(tree: ast.AST) -> str:

@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterable
 from random import Random
 from typing import Any, Final, Protocol
 
+from gostore.explore.model.id_uses import IdUses
 from gostore.explore.model.symbolic_draws import NAMES_MIN, Symbol
 from gostore.protocol.value_text import stable_repr
 
@@ -78,10 +79,13 @@ def _shown(method: Callable[..., Any]) -> Any:
     @functools.wraps(method)
     def wrapper(self: FixedRandom, *args: Any, **options: Any) -> Any:
         self.depth += 1
+        named = self.names["next"]
         try:
             result = method(self, *args, **options)
         finally:
             self.depth -= 1
+        if self.ids is not None and type(result) is int and self.names["next"] != named:
+            self.ids.add(result)
         if not self.depth and not (self.chooser and self.chooser.has_symbols):
             value = args[0] if result is None and args else result  # shuffle works in place
             self.shown.append(f"{method.__name__}() = {stable_repr(value, SHOWN_CHARACTERS)}")
@@ -110,14 +114,18 @@ class FixedRandom(Random):
         self.depth = 0
         """The number of running methods of this generator. Only the outermost is shown."""
         self.chooser: DrawChooser | None = None
-        self.original: Random | None = None
-        self.follow(tuple(script))
+        self.ids: IdUses | None = None
+        """Gets each unique ID that is drawn."""
+        self.operand_hooks: dict[str, Any] = {}
+        """The hooks of ``ids``, if the class that is loaded next is to call them."""
         super().__init__(0)
+        self.follow(tuple(script))
 
     def follow(self, script: Draws) -> None:
         """Take the next draws from ``script``."""
         self._script, self._position = script, 0
         self._continuation: Random | None = None
+        self.original: Random | None = None
         self.begin()
 
     def begin(self) -> None:
@@ -206,8 +214,14 @@ class FixedRandom(Random):
     def getstate(self) -> tuple[Any, ...]:
         return self.STATE, (self.kind, self.place, self.names["next"], self._script[self._position :]), None
 
-    def seed(self, *args: Any, **options: Any) -> None:
-        """Ignore the seed, because the script decides."""
+    def seed(self, a: Any = None, version: int = 2) -> None:
+        """Draw as a generator with the seed ``a`` does, until :meth:`follow` is called.
+
+        A search does that before each callback, so it covers every seed in later callbacks. A replay does not, and so
+        confirms only a counterexample that the seed allows.
+        """
+        if self.kind not in KINDS:
+            self.original = None if a is None else Random(a)
 
 
 def _spread(count: int, tick: int) -> int:

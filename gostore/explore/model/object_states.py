@@ -23,6 +23,7 @@ from gostore.explore.model.copying.state_recipes import (
     checksum_of,
 )
 from gostore.explore.model.fixed_random import KINDS, SAMPLING, Draws, FixedRandom, first_unique_id
+from gostore.explore.model.id_uses import NOT_AN_ID, IdUses
 from gostore.explore.model.node_instance import CALLS, CLOCK, LIFE, NAMES, HiddenStateFound, NodeInstance
 from gostore.explore.model.random_branches import RUNS_MAX, SAMPLING_RUNS_MAX, Batches, Probe, TimerRange, branches_of
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
@@ -132,6 +133,7 @@ class LocalCallbacks:
         self._programs = programs
         self._answers = answers
         self._shared = shared
+        self._ids = IdUses(functools.partial(self.record, Cause.RANDOMNESS, NOT_AN_ID))
         self._uses_clock = clock
         self.clocks_s: dict[int, float] = {}
         """The clock of each node, as its running callback or a method of its latest view reads it."""
@@ -222,11 +224,13 @@ class LocalCallbacks:
 
     def _load(
         self, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float,
-        draws: Probe | Draws = (), note: Callable[[str], None] = lambda text: None,
+        draws: Probe | Draws = (), note: Callable[[str], None] = lambda text: None, *, watches_ids: bool = True,
     ) -> Core:  # fmt: skip
         """Load a fresh copy of a node's class, and return its core, which has not started."""
         self._answers.names = {"next": first_unique_id(node, life)}
         self._begin(node, clock_s, draws)
+        self._answers.ids = self._ids
+        self._answers.operand_hooks = self._ids.hooks if watches_ids and NAMES in self._shared else {}
         clock = functools.partial(self._now, node)
         core = self._programs[node].core(name, peers, life=life, rng=self._answers, clock=clock, saved=saved, note=note)
         core.on_life_read = None if LIFE in self._shared else functools.partial(self._report_untracked, LIFE)
@@ -333,6 +337,7 @@ class LocalCallbacks:
         if theirs.calls and CALLS not in self._shared:
             raise HiddenStateFound(CALLS)
         if self._freeze(theirs) is None:
+            load = functools.partial(load, watches_ids=False)  # the frames must have the simulation's bytecode
             return self._adopt_by_replay(self._unstarted(node, load), theirs, life)
         instance.holds = None
         instance.take(theirs)

@@ -43,6 +43,7 @@ from gostore.usercode.capture.source_match import (
 from gostore.usercode.free_names import codes_in, named_by, statements, variables_of
 from gostore.usercode.ipython_syntax import as_python, defined_at_margin, parse
 from gostore.usercode.module_bundle import is_shipped
+from gostore.usercode.runtime.operand_hooks import insert_operand_hooks
 from gostore.usercode.runtime.step_limit import insert_step_counting
 
 _FUTURES: Final = functools.reduce(
@@ -244,7 +245,7 @@ def assignments_to(name: str, thing: Any) -> Iterator[tuple[ast.expr, str]]:
                 break
 
 
-def module_code(module: types.ModuleType) -> tuple[types.CodeType, Changes]:
+def module_code(module: types.ModuleType, *, has_hooks: bool = False) -> tuple[types.CodeType, Changes]:
     """Return the code object that reloads a user's module, and the changes made to the module since its import.
 
     The code is instrumented to count loop iterations and calls, so that an infinite loop can be stopped. Raises
@@ -253,7 +254,7 @@ def module_code(module: types.ModuleType) -> tuple[types.CodeType, Changes]:
     text_and_changes = module_text(module)
     if text_and_changes is None:
         raise PolicyError(f"{module.__file__} {how_to_reload(module.__name__)}")
-    return _module_code(text_and_changes[0], str(module.__file__)), text_and_changes[1]
+    return _module_code(text_and_changes[0], str(module.__file__), has_hooks=has_hooks), text_and_changes[1]
 
 
 def how_to_reload(module: str) -> str:
@@ -263,8 +264,9 @@ def how_to_reload(module: str) -> str:
 
 
 @functools.lru_cache(maxsize=_TEXTS_MAX)
-def _module_code(text: str, file: str) -> types.CodeType:
-    return syntax_trees.compile_tree(insert_step_counting(syntax_trees.parse(text, file)), file)
+def _module_code(text: str, file: str, *, has_hooks: bool) -> types.CodeType:
+    tree = syntax_trees.parse(text, file)
+    return syntax_trees.compile_tree(insert_step_counting(insert_operand_hooks(tree) if has_hooks else tree), file)
 
 
 def module_text(module: types.ModuleType) -> tuple[str, Changes] | None:

@@ -60,7 +60,9 @@ class ProtocolEnvironment:
         """Whether the node's class is being loaded. During loading, virtual clocks read the cluster's start time."""
         self._given: dict[str, Any] = {}
         self.steps = StepBudget()
-        self.modules = IsolatedModules(self._give, self._print, self._counted())
+        self._hooks: Mapping[str, Any] = getattr(rng, "operand_hooks", {})
+        """The builtins by which the model checker's generator watches the uses of its IDs."""
+        self.modules = IsolatedModules(self._give, self._print, self._counted(), self._hooks)
 
     def _counted(self) -> Mapping[str, Any]:
         """Return the builtins that the user's instrumented modules call to count loop iterations and function calls."""
@@ -68,7 +70,7 @@ class ProtocolEnvironment:
 
     def builtins(self) -> dict[str, Any]:
         """Return the builtins for a protocol node's code, with ``print``, imports and forbidden functions replaced."""
-        own = {**self.steps.names, **_REFUSING, "print": self._print, "__import__": self._import}
+        own = {**self.steps.names, **self._hooks, **_REFUSING, "print": self._print, "__import__": self._import}
         return vars(builtins) | own | self._virtual()
 
     def _virtual(self) -> dict[str, bool]:

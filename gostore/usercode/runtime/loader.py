@@ -21,6 +21,7 @@ from gostore.core.policy_slots import SLOTS, PolicySource
 from gostore.usercode.literals import is_fixed, is_plain, same_value
 from gostore.usercode.module_bundle import install
 from gostore.usercode.runtime.error_reports import describe_failure, line_of
+from gostore.usercode.runtime.operand_hooks import COMPARED, insert_operand_hooks
 from gostore.usercode.runtime.original_classes import ORIGINALS, use_originals
 from gostore.usercode.runtime.step_limit import UNCOUNTED, StepBudget, insert_step_counting
 from gostore.usercode.syntax_trees import compile_tree, fill_locations, parse
@@ -71,7 +72,8 @@ class Code:
         vars(module)["__builtins__"] = around
         # `dataclass` looks up the module by name while it processes a class.
         sys.modules[module.__name__] = module
-        exec(self._code, vars(module))
+        code = _compiled(self.source.source, self.source.filename, has_hooks=True) if COMPARED in around else self._code
+        exec(code, vars(module))
         cls = vars(module).get(self.source.name)
         if isinstance(cls, type):
             self._share_tables(cls)
@@ -126,8 +128,9 @@ def _packed(value: Any) -> bytes:
 
 
 @functools.lru_cache(maxsize=100)
-def _compiled(text: str, file: str) -> types.CodeType:
-    return compile_tree(_shared(insert_step_counting(parse(text, file))), file, _POSTPONED_ANNOTATIONS)
+def _compiled(text: str, file: str, *, has_hooks: bool = False) -> types.CodeType:
+    tree = insert_operand_hooks(parse(text, file)) if has_hooks else parse(text, file)
+    return compile_tree(_shared(insert_step_counting(tree)), file, _POSTPONED_ANNOTATIONS)
 
 
 def _shared(tree: ast.Module) -> ast.Module:

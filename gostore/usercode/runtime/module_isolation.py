@@ -41,11 +41,14 @@ class IsolatedModules:
     """The private copies of the user's modules for one incarnation of one node.
 
     ``given`` returns the node's replacement for a module such as ``time`` or ``random``, by name. ``note`` replaces
-    ``print``. ``steps`` holds the builtins with which the modules' code counts its loop iterations and calls.
+    ``print``. ``steps`` holds the builtins with which the modules' code counts its loop iterations and calls, and
+    ``hooks`` those of :mod:`gostore.usercode.runtime.operand_hooks`, if any.
     """
 
-    def __init__(self, given: Callable[[str], Any], note: Callable[..., None], steps: Mapping[str, Any]) -> None:
-        self._steps = steps
+    def __init__(
+        self, given: Callable[[str], Any], note: Callable[..., None], steps: Mapping[str, Any], hooks: Mapping[str, Any]
+    ) -> None:
+        self._steps, self._hooks = steps, hooks
         self._given = given
         self._note = note
         self.known: dict[str, tuple[types.CodeType, Mapping[str, Any], dict[type, bool]]] = {}
@@ -83,7 +86,7 @@ class IsolatedModules:
         module = self.loaded[name] = types.ModuleType(name)
         scope = vars(module)
         scope.update({key: value for key, value in vars(original).items() if key in _ABOUT})
-        around = {**vars(builtins), **UNCOUNTED, "print": self._note, "__import__": self.find}
+        around = {**vars(builtins), **UNCOUNTED, **self._hooks, "print": self._note, "__import__": self.find}
         scope["__builtins__"] = around
         scope["__getattr__"] = lambda item: self._below(name, item)
         if not getattr(original, "__file__", None):
@@ -99,6 +102,7 @@ class IsolatedModules:
                 within = {path: value for path, value in changes.values.items() if "." in path}
                 self.known[name] = code, within | assigned_in_module(original, self._assigned), {}
             code, overrides, is_shared = self.known[name]
+            code = module_code(original, has_hooks=True)[0] if self._hooks else code
             with loading(name):
                 exec(code, scope, _Names(scope, original, is_shared))
         except Exception as error:  # user code may raise anything, even though the program's own import succeeded

@@ -40,6 +40,8 @@ def search(tmp_path, monkeypatch, expression, is_async=False, **options):
         ("next(iter(self.by_term[1][0]))", False),
         ("[*(self.votes - {'n1'})]", False),
         ("set(self.votes).pop()", False),
+        ("{*self.votes}.pop()", False),
+        ("list({vote.upper() for vote in self.votes})", True),
         ("set.union({'n2'}, self.votes).pop()", False),
         ("max(self.votes, key=len)", False),
         ("self.me.deliver(','.join(frozenset(self.votes)))", False),

@@ -26,6 +26,7 @@ from gostore.protocol.node import Action, CancelTimer, Deliver, Reply, Request, 
 from gostore.usercode import module_bundle
 from gostore.usercode.literals import ATOMS
 from gostore.usercode.module_origin import is_library
+from gostore.usercode.runtime.step_limit import NEW_SET
 from gostore.usercode.syntax_trees import parse
 
 ROTATIONS_MAX: Final = 3
@@ -206,6 +207,7 @@ def _ignoring_order(function: Callable[..., Any]) -> Callable[..., Any]:
 
 _BUILTINS: Final = {
     "set": WatchedSet,
+    NEW_SET: WatchedSet,
     "frozenset": WatchedFrozenSet,
     **{function.__name__: _ignoring_order(function) for function in (sorted, min, max)},
 }

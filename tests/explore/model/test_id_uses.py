@@ -1,0 +1,120 @@
+"""A large draw stands for all its values only while it serves as an ID, and a seed decides the draws that follow it."""
+
+import importlib
+import random
+
+import pytest
+
+import gostore as gs
+
+SOURCE = """
+import dataclasses, heapq, random, secrets, uuid
+
+import {name}_rules as rules
+
+@dataclasses.dataclass(order=True, frozen=True)
+class Ballot:
+    number: int
+    owner: object
+
+class Candidate:
+    result = None
+
+    def on_start(self):
+        self.own = {draw}
+        self.describe = lambda: self.own
+
+    async def on_request(self, request):
+        own, other = self.own, await self.me.call("n2", "id?")
+        self.result = {use}
+        return True
+
+    def on_call(self, sender, message):
+        return self.own
+"""
+
+BITS, UUID = "random.getrandbits(64)", "str(uuid.uuid4())"
+
+
+@pytest.fixture
+def candidate(tmp_path, monkeypatch):
+    def define(draw, use):
+        name = f"candidate_{tmp_path.name}"
+        (tmp_path / f"{name}_rules.py").write_text("def wins(one, other):\n    return one > other\n")
+        (tmp_path / f"{name}.py").write_text(SOURCE.format(name=name, draw=draw, use=use))
+        monkeypatch.syspath_prepend(tmp_path)
+        return importlib.import_module(name).Candidate
+
+    return define
+
+
+def search(protocol, **options):
+    return gs.explore(protocol, 2, ask={"n1": ["elect"]}, always=lambda nodes: True, channels="fifo", **options)
+
+
+@pytest.mark.parametrize(
+    ("draw", "use"),
+    [
+        (BITS, "own > other"),
+        (BITS, "rules.wins(own, other)"),
+        (BITS, "Ballot(1, own) < Ballot(1, other)"),
+        (BITS, "heapq.heappush([(1, own)], (1, other))"),
+        (BITS, "[own, other].sort()"),
+        ("random.randint(10**6, 10**7)", "other % 2"),
+        ("random.randrange(10**6)", "other < 500_000"),
+        (UUID, "max((1, own), (1, other))"),
+        (UUID, "hash(other)"),
+        ("uuid.uuid4().hex[:8]", "sorted({'a': own, 'b': other}.items(), key=lambda item: item[1])"),
+        (UUID, "uuid.UUID(other).int & 1"),
+        ("secrets.token_hex(8)", "other[0]"),
+    ],
+)
+def test_an_id_whose_value_matters_later_is_inconclusive(candidate, draw, use):
+    result = search(candidate(draw, use))
+    assert result.outcome == "inconclusive"
+    assert "ordered or computed with" in result.reason
+
+
+@pytest.mark.parametrize(
+    ("draw", "use"),
+    [
+        (BITS, "own == other, {own} <= {own, other}, {own} - {other}, '%x' % own, own > 0, own >= own"),
+        (UUID, "max((1, own), (2, other))[0], sorted([Ballot(2, own), Ballot(1, other)]), f'{own}'[:8]"),
+    ],
+)
+def test_an_id_that_decides_no_order_holds(candidate, draw, use):
+    assert search(candidate(draw, use)).outcome == "holds"
+
+
+@pytest.mark.parametrize("is_waiting", [False, True])
+def test_a_search_with_ids_starts_from_a_simulation(candidate, is_waiting):
+    protocol = candidate(BITS, "own - own < 1 and random.getrandbits(64)")
+    with gs.simulate(2, protocol=protocol, channels="fifo") as cluster:
+        if is_waiting:
+            cluster.faults.pause_sync("n2")
+            with pytest.raises(gs.GoStoreError):
+                cluster.ask_sync("n1", "elect", timeout_s=0.1)
+        cluster.sleep_sync(0.1)
+        assert search(protocol, start=cluster, timers=0).outcome == "holds"
+
+
+class CommonCoin:
+    side = None
+
+    def on_request(self, request):
+        if request.kind != "toss":
+            random.seed(7)
+        if request.kind != "seed":
+            self.side = random.choice(["heads", "tails"])
+        return True
+
+
+def same_side(nodes):
+    return len({node.side for node in nodes.values()} - {None}) <= 1
+
+
+@pytest.mark.parametrize(
+    ("requests", "outcome"), [(["seed and toss"], "holds"), (["seed", "toss"], "inconclusive"), (["toss"], "violated")]
+)
+def test_nodes_with_the_same_seed_are_never_reported_to_differ(requests, outcome):
+    assert gs.explore(CommonCoin, 2, ask={"n1": requests, "n2": requests}, always=same_side).outcome == outcome
