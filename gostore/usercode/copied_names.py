@@ -10,6 +10,7 @@ from __future__ import annotations
 import dis
 import enum
 import functools
+import inspect
 import types
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final
@@ -46,6 +47,12 @@ def refuse_copied_names(function: Callable[..., object], nodes: Mapping[str, Any
                     "each node has its own copy of that class or object, so it would never match. Compare an "
                     "attribute instead, such as type(node).__name__ or role.name"
                 )
+            if found := _identity_of_copies(function, node, nodes.values()):
+                raise ConfigError(
+                    f"the function {getattr(function, '__name__', type(function).__name__)} compares the attribute "
+                    f"{found[0]} with `is`, but each node has its own copy of the enum {found[1]}, so the members of "
+                    "two nodes would never match. Use == instead"
+                )
             _accepted[cls] = [function, *accepted[: _ACCEPTED_MAX - 1]]
 
 
@@ -61,6 +68,21 @@ def _copied_name(function: Callable[..., object], cls: type) -> str:
         if copies and not is_shared and uses.tells_apart(value, copies[0]):
             return name
     return ""
+
+
+def _identity_of_copies(function: Callable[..., object], node: Any, nodes: Iterable[Any]) -> tuple[str, str] | None:
+    """Return an attribute whose identity ``function`` tests, and a copied enum that it may hold."""
+    other = next((other for other in nodes if other is not node), None)
+    if is_library(type(node).__module__) or other is None or not (attributes := _Uses(function).identical_attributes):
+        return None
+    theirs = dict(definitions_seen_by(type(other)))
+    for path, cls in definitions_seen_by(type(node)):
+        if isinstance(cls, enum.EnumType) and theirs.get(path, cls) is not cls:
+            for name in sorted(attributes):
+                value = inspect.getattr_static(node, name, None)
+                if isinstance(value, cls) or not isinstance(value, enum.Enum | bool):
+                    return name, path
+    return None
 
 
 def _origin_of(value: object) -> object:
@@ -92,6 +114,8 @@ class _Uses:
 
     def __init__(self, function: Callable[..., object]) -> None:
         self.values: list[tuple[Any, str]] = []
+        self.identical_attributes: set[str] = set()
+        """The attributes of objects that are the right operand of ``is``, as in ``one.role is other.role``."""
         self._tests_types = self._tests_identity = False
         seen: dict[int, Any] = {}
         waiting: list[tuple[Any, str]] = [(function, "")]
@@ -142,12 +166,14 @@ class _Uses:
     ) -> Iterator[tuple[Any, str]]:
         """Yield the value of each dotted name, such as ``Role.LEADER``, that ``code`` loads."""
         self._tests_types |= not _TYPE_TESTS.isdisjoint(code.co_names)
-        value, name, before = NOTHING, "", ""
+        value, name, before, attribute = NOTHING, "", "", ""
         for instruction in dis.get_instructions(code):
             operation, argument = instruction.opname, instruction.argval
             self._tests_types |= operation == "MATCH_CLASS"
             self._tests_identity |= operation == "IS_OP" and before != "LOAD_CONST"
-            before = operation
+            if operation == "IS_OP" and attribute:
+                self.identical_attributes.add(attribute)
+            before, attribute = operation, argument if operation in _ATTRIBUTES and not _is_namespace(value) else ""
             if operation in _ATTRIBUTES and _is_namespace(value):
                 value, name = getattr(value, argument, NOTHING), f"{name}.{argument}"
             elif operation != "EXTENDED_ARG":

@@ -34,6 +34,12 @@ class Mood(enum.Enum):
     def timeout_s(self):
         return random.random()
 
+class Right(enum.Flag):
+    READ, WRITE = 1, 2
+
+    def timeout_s(self):
+        return random.random()
+
 @dataclass(frozen=True)
 class Term:
     number: int = field(default_factory=majority)
@@ -65,6 +71,7 @@ def one_leader(nodes):
 
 WORKING = [
     ("Role.LEADER", "node.role is Role.LEADER"),
+    ("Right.READ | Right.WRITE", "node.role == nodes['n1'].role"),
     ("Term()", "isinstance(node.role, Term) and node.role == Term(2)"),
     ("[CHOSEN]", "node.role[0] is CHOSEN"),
     ("Logged(1)", "node.role == Logged(1) == nodes['n1'].role"),
@@ -75,6 +82,7 @@ REFUSED = [
     ("Mood.LEADER", "node.role is Mood.LEADER"),
     ("Leading()", "isinstance(node.role, (int, Leading))"),
     ("Logged(1)", "type(node.role) is Logged"),
+    ("Mood.LEADER", "node.role is nodes['n1'].role"),
     ("1", "isinstance(node, Server)"),
 ]
 
@@ -145,3 +153,9 @@ def test_an_enum_that_changes_a_table_is_not_shared(define):
     with pytest.raises(ConfigError, match="Role.LEADER"):
         simulated(module)
     assert module.TIMEOUTS == {"LEADER": 0.3}
+
+
+@pytest.mark.parametrize("define", ["cell"], indirect=True)
+def test_two_nodes_hold_the_identical_member_of_a_shared_enum(define):
+    module = define("Role.LEADER", "node.role is nodes['n1'].role")
+    assert (searched(module), simulated(module)) == ("violated", "violated")

@@ -54,7 +54,7 @@ def compare_across_copies(cls: Any, original: type) -> None:
         kind, own = type(other), type(self)
         is_copy = kind is not own and kind.__name__ == own.__name__
         if is_copy and (kind is original or compares_with(kind, original)):
-            other = own.__members__.get(other.name, other) if is_enum else _converted(other, own)
+            other = _member_like(other, own) if is_enum else _converted(other, own)
         return equals(self, other)
 
     accepting_copies.__original__ = original  # type: ignore[attr-defined]
@@ -64,6 +64,11 @@ def compare_across_copies(cls: Any, original: type) -> None:
 def compares_with(cls: type, original: type) -> bool:
     """Return whether :func:`compare_across_copies` has made ``==`` on ``cls`` accept instances of ``original``."""
     return getattr(cls.__eq__, "__original__", None) is original
+
+
+def _member_like(member: enum.Enum, cls: type[enum.Enum]) -> enum.Enum:
+    """Return the member of ``cls`` that stands for a ``member`` of its copy. A combination of flags is not listed."""
+    return cls(member.value) if isinstance(member, enum.Flag) else cls.__members__.get(member.name, member)
 
 
 def _converted(value: Any, cls: type) -> Any:
