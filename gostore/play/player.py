@@ -59,7 +59,7 @@ BEFORE: Final = 30
 """The number of steps before the violation at which a game starts, if the whole recording cannot be played."""
 FUTURE: Final = 200
 """The number of recorded steps that a game keeps as its first branch when the user takes over a run."""
-TAKEN_OVER: Final = "You are the network now. Choose a move, or press the right arrow to follow the original run."
+TAKEN_OVER: Final = "You control the run now. Choose a move, or press the right arrow to follow the original run."
 NO_VIOLATION: Final = "this run does not violate the checked properties"
 TURNING_S: Final = 2.0
 """The time limit of the search for the turning point, which the debugger starts by itself."""
@@ -357,7 +357,7 @@ def make_player(
     lossy. ``answers`` selects the random numbers that the nodes draw.
     """
     budget = Budget(timers, crashes, DOUBLES if found.channels == "lossy" else 0)
-    title = f"You are the network of {found.programs[0].name}"
+    title = f"Interactive run: {found.programs[0].name}"
     return Player(found, budget, title, answers, not_checked=not_checked)
 
 
