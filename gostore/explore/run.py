@@ -433,8 +433,11 @@ class _SearchSession:
             findings = findings.cut_off(stopped)
         else:
             findings = replace(findings, stopped=self._open_ending).with_approximation(Cause.LIMIT, self._open_ending)
+        vacuity = SearchCoverage(self.config, rules).vacuity()
+        if vacuity and self.config.spec.has_property:
+            vacuity = f"in the searched states, {vacuity}"
         findings = replace(
-            findings.with_approximation(Cause.VACUOUS, SearchCoverage(self.config, rules).vacuity()),
+            findings.with_approximation(Cause.VACUOUS, vacuity),
             seen={**findings.seen, "complete_fault_levels": level},
             unidentified=rules.nodes.unidentified,
         )

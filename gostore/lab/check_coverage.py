@@ -65,8 +65,8 @@ class CheckEvidence:
             text = f"{which} stopped at its limit, after {states:,} states"
         faults = min(search.fault_levels for search in self.cut_off) - 1
         if faults > 0:
-            return f"{text}; all interleavings with at most {plural(faults, 'fault')} (timeouts, power cuts) were tried"
-        return f"{text}; all interleavings without timeouts and power cuts were tried" if faults == 0 else text
+            return f"{text}; all interleavings with at most {plural(faults, 'fault')} (timeouts, crashes) were tried"
+        return f"{text}; all interleavings without timeouts and crashes were tried" if faults == 0 else text
 
     def coverage(self, check: str, seeds: range, *, judged: bool) -> CheckCoverage:
         """Return this evidence as the :class:`CheckCoverage` to report for the check ``check`` run with ``seeds``.
