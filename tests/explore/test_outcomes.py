@@ -196,6 +196,8 @@ def test_unnamed_clients_before_the_start_share_a_lock_as_in_a_check():
 
 def test_invalid_specifications_are_refused():
     with pytest.raises(BadRequest, match="expected a function or one of"):
+        gs.explore(Cell, 1, check="lokc")
+    with pytest.raises(ConfigError, match="expected one model or check"):
         gs.explore(Cell, 1, check=["lock"])
     with pytest.raises(ConfigError, match="must be between 1 and 16"):
         gs.explore(gs.Specification(Cell, 17))
