@@ -254,7 +254,8 @@ class _PhaseRun:
 
     def _sort(self, messages: list[Message]) -> list[Message]:
         """Hold back the messages on blocked links and a few others, and return the rest."""
-        prompt, late = [], []
+        prompt: list[Message] = []
+        late: list[Message] = []
         for message in messages:
             link = message.sender, message.receiver
             may_wait = message.sender != message.receiver and set(link) <= set(self._episode.nodes)
