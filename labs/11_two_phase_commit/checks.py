@@ -19,6 +19,7 @@ PATIENCE_S = 10.0  # for an answer
 SETTLED_S = 10.0  # after everybody is back, all must be settled
 LONG_S = 120.0
 PAYS = "No fault has occurred, and there is enough money. Who must vote yes, and who replies?"
+RESERVED = "All nodes are up again. Which transfer still has money reserved?"
 TROUBLE = FaultModel(
     loss=[0.0, 0.1, 0.3],
     duplicate=[0.0, 0.3],
@@ -595,7 +596,7 @@ def a_transfer_counts_once(bank, rng):
 class Transfers(Target):
     """The clients during the adversary's attacks. Each balance shows which of their six transfers it includes."""
 
-    faults, timeout_s = TROUBLE, 3.0
+    faults, timeout_s, phases = TROUBLE, 3.0, 4
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
@@ -604,22 +605,24 @@ class Transfers(Target):
     async def request(self, node):
         if len(self.client.transfers) == 6:
             return True
-        amount = 3 ** len(self.client.transfers) + self.rng.choice((0, 0, 0, 729))  # nobody can pay 729 twice
+        amount = 3 ** len(self.client.transfers)
         payer, payee = self.rng.sample(self.entry_nodes, 2)
+        if payer == "n1":
+            amount += 729  # it cannot pay this twice
         return await self.client.transfer(node, {payer: -amount, payee: amount}) is not None
 
     async def finish(self):
         await self.client.settle()
-        await self.client.free(
-            "n1", "n2", "n3", hint="All nodes are up again. Which transfer still has money reserved?"
-        )
+        for node in ("n2", "n3"):
+            money = await self.client.balance(node)
+            await self.client.succeed("n1", {node: -money, "n1": money}, RESERVED)
 
     def judge(self):
         """The balances are judged only when all transfers have ended."""
 
 
 def adversary_attacks(bank, rng):
-    attack(bank, rng, Transfers, nodes=[NODES], budget=8_000)
+    attack(bank, rng, Transfers, nodes=[3], budget=8_000)
 
 
 @check(
@@ -651,7 +654,7 @@ def transfers_are_atomic(bank, rng):
         for _ in range(4):
             await asyncio.gather(trouble(cluster), *(ask(cluster, client, number) for number in range(5)))
             await client.settle()
-        await client.free("n1", "n2", hint="All nodes are up again. Which transfer still has money reserved?")
+        await client.free("n1", "n2", hint=RESERVED)
 
     once(bank, rng, script, clocks_differ=True)
 

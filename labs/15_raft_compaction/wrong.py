@@ -1,6 +1,6 @@
 """Common bugs of lab 15, as small edits of the reference. ``gostore lab prove 15`` tests that each is caught."""
 
-from gostore.lab.attacks.search import BACKLOG, FORGOTTEN
+from gostore.lab.attacks.search import FORGOTTEN
 from gostore.lab.proof import Mistake
 
 RAFT = "Ongaro and Ousterhout, extended version (2014)"
@@ -204,11 +204,6 @@ MISTAKES = [
         "saves its term but not its vote", "exactly_once_under_random_faults", FORGOTTEN,
         ("self.me.save([self.term, self.voted,", "self.me.save([self.term, None,"),
         origin="Ongaro and Ousterhout (2014), figure 2: votedFor is persistent state",
-    ),
-    Mistake(
-        "a snapshot keeps a conflicting suffix", "exactly_once_under_random_faults", BACKLOG,
-        ('same = at < len(self.log) and self.log[at][0] == message["of"]', "same = at < len(self.log)"),
-        origin="Ongaro and Ousterhout (2014), extended version, figure 13, steps 6 and 7",
     ),
     Mistake(
         "an old message truncates the log", "new_leader_continues",

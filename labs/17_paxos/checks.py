@@ -897,11 +897,15 @@ class Proposals(Target):
 
 
 def adversary_attacks(paxos, rng):
-    require_basics(paxos, rng)
     attack(paxos, rng, Proposals, nodes=(3, 3, 3, 4, 5), budget=8_000)
 
 
-@check(points=2, title="Consensus holds under random faults", hint=RANDOM, directed=adversary_attacks)
+def basics_and_attacks(paxos, rng):
+    require_basics(paxos, rng)
+    adversary_attacks(paxos, rng)
+
+
+@check(points=2, title="Consensus holds under random faults", hint=RANDOM, directed=basics_and_attacks)
 def consensus_holds_under_random_faults(paxos, rng):
     play(paxos, rng, rng.choice((3, 3, 4, 5)), partial(random_ballots, rng=rng), RANDOM)
     random_faults(paxos, rng)
