@@ -377,6 +377,10 @@ class Page:
         """The text of a cell's outputs; errors are in it."""
         return "\n".join(o.text for o in self.cells()[index].find_elements(By.CSS_SELECTOR, ".jp-OutputArea-output"))
 
+    def expect_output(self, index: int, words: str) -> None:
+        """Wait until a cell's outputs contain these words. A widget may be drawn after its cell has ended."""
+        wait_for(f"{words!r} in the output of cell {index}", lambda: words in self.output(index))
+
     def command(self, label: str) -> None:
         """Run one of JupyterLab's commands by its id."""
         self.driver.execute_script("return window.jupyterapp.commands.execute(arguments[0])", label)

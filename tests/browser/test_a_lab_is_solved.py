@@ -51,9 +51,9 @@ def test_a_lab_is_solved_from_its_stub_to_full_marks(tools: ModuleType, lab: Any
         page.command("application:close")
         page.run_to_end(stub)
         page.run_to_end(stub + 1)  # imports gostore, and shows two clients inside
-        assert "both hold the lock" in page.output(stub + 1)
+        page.expect_output(stub + 1, "both hold the lock")
         page.run_to_end(check, 300)
-        assert "hint: Whom has n2 asked?" in page.output(check)
+        page.expect_output(check, "hint: Whom has n2 asked?")
         page.run_to_end(marks, 300)
         chromium.set_window_size(1024, 700)
         tools.wait_for("the marks", lambda: page.click(page.find(".gs-graded button[title^='Choose']")[0]))
@@ -63,9 +63,10 @@ def test_a_lab_is_solved_from_its_stub_to_full_marks(tools: ModuleType, lab: Any
         page.script(WRITE, stub, (LAB / "reference.py").read_text(encoding="utf-8"))
         page.run_to_end(stub)
         page.run_to_end(check, 300)
+        page.expect_output(check, "Holds:")
         assert page.output(check) == 'Holds: "A node inside excludes all others" (1 of 1 point).'
         page.run_to_end(marks, 300)
-        assert "13 of 13" in page.output(marks)
+        page.expect_output(marks, "13 of 13")
         assert page.errors() == []
     finally:
         lab.end_kernel(lab.kernel_of("07_mutual_exclusion.ipynb"))
@@ -115,6 +116,7 @@ def test_an_inconclusive_check_has_a_label_and_no_run_to_show(tools: ModuleType,
         rows = page.find(".gs-graded tr[data-outcome='inconclusive']")
         assert [row.get_attribute("data-passed") for row in rows] == ["true", "false"]
         assert not page.find(".gs-graded button")
+        page.expect_output(3, "nconclusive")
         assert page.output(3).count("inconclusive") == 1, "a single check prints its result once"
         assert page.errors() == []
     finally:

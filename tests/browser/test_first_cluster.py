@@ -57,9 +57,9 @@ def test_the_view_moves_while_a_cell_blocks_and_an_interrupt_leaves_the_cluster(
     lab.api(f"kernels/{kernel}/interrupt", "POST")
     tools.wait_for("the interrupt", lambda: "KeyboardInterrupt" in page.output(1))
     page.run_to_end(2)
-    assert page.output(2).startswith("pids ")
+    page.expect_output(2, "pids ")
     assert [process.pid for process in lab.processes_of(kernel)] == before
-    assert tools.text(page, ".gs-status") == "live"
+    tools.wait_for("a live view", lambda: tools.text(page, ".gs-status") == "live")
 
 
 @pytest.mark.slow

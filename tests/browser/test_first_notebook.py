@@ -49,7 +49,9 @@ def test_the_first_notebook_from_top_to_bottom(tools: ModuleType, lab: Any, chro
             page.run_to_end(index, 300)
             tools.wait_for("a ring of four", lambda: tools.owners(page) == ["n1", "n3", "n4", "n5"])
             tools.wait_for("a node that is gone", lambda: look(page, "n2") == "gone")
-            assert "n2" in tools.text(page, "[data-mode=cluster] .gs-events-list")
+            tools.wait_for(
+                "its event", lambda: "n2 is killed" in tools.text(page, "[data-mode=cluster] .gs-events-list")
+            )
         elif ".restart()" in source:
             page.run_to_end(index, 300)
             tools.wait_for("a ring of five again", lambda: tools.owners(page) == ["n1", "n2", "n3", "n4", "n5"])
@@ -59,7 +61,8 @@ def test_the_first_notebook_from_top_to_bottom(tools: ModuleType, lab: Any, chro
         if calls := {call for call in WATCHED if call in source}:
             watched |= calls
             assert page.script(IN_SIGHT), f"cell {index}: {source}"
-        if "view.follow_" in source:
+        if kind := next((kind for kind in ("write", "rumour") if f"view.follow_{kind}" in source), None):
+            tools.wait_for("its steps", lambda kind=kind: page.find(f".gs-walk[data-kind={kind}]:not([hidden])"))
             tools.wait_for("arrows", lambda: page.find(".gs-arrow"))
             assert page.script(IN_SIGHT), f"cell {index}: {source}"
         if "gs.predict" in source:

@@ -51,7 +51,7 @@ def test_the_diagram_shows_when_it_was_too_late_and_a_button_makes_a_situation_h
     page = tools.Page(chromium, lab, "late.ipynb")
     try:
         page.run_to_end(0)
-        assert "The violation is unavoidable after step 7: n1 receives" in page.output(0)
+        page.expect_output(0, "The violation is unavoidable after step 7: n1 receives")
         marks = tools.wait_for("the debugger", lambda: page.find(".gd-places [data-kind=turning]"))
         assert [mark.get_property("textContent") for mark in marks] == ["Turning point 7"]
         page.run_to_end(1)

@@ -30,7 +30,7 @@ def test_an_election_is_steered_in_the_dock_which_the_newest_view_takes_over(too
     tools.errors_of(chromium)
     page.run_to_end(0)
     view = Controls(tools, chromium, "protocol", jupyter_theme(tools, chromium))
-    assert page.script(VIEWS) == [["beside", 3]]
+    view.wait("the view in the dock", lambda: page.script(VIEWS) == [["beside", 3]])
     assert not page.script("return document.activeElement.closest('.gs-view')"), "Shift+Enter must still work"
     view.expect(".gs-invariant", "terms_are_small holds")
 
@@ -62,7 +62,7 @@ def test_an_election_is_steered_in_the_dock_which_the_newest_view_takes_over(too
     view.wait("the dock to close with its output", lambda: page.script(VIEWS) == [])
     page.run_to_end(0)
     view.click(".gs-to-beside")
-    assert page.script(VIEWS) == [["beside", 5]]
+    view.wait("the view in the dock", lambda: page.script(VIEWS) == [["beside", 5]])
     assert page.errors() == []
     assert tools.errors_of(chromium) == []
     kernel = lab.kernel_of("election.ipynb")
