@@ -96,14 +96,15 @@ def brute_force(script, durations, *, older_first=True):
 
 
 def searched(script, **options):
+    """Return the logs of all states of a search, or None if it has reached ``max_states``."""
     logs = set()
 
     def note(nodes):
         logs.add(tuple(node.log for node in nodes.values()))
 
     roles = {"n": gs.role(Scripted, len(NAMES), script=script)}
-    assert gs.explore(roles, always=note, channels="reliable", timers=EXPIRIES, limit_s=600, **options).complete
-    return logs
+    result = gs.explore(roles, always=note, channels="reliable", timers=EXPIRIES, limit_s=600, **options)
+    return logs if result.complete else None
 
 
 @pytest.mark.parametrize("first", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in of_this_commit(2))])
@@ -114,7 +115,7 @@ def test_perfect_clocks_give_the_states_of_integer_time(first):
         timed = searched(script, clock_drift=0)
         exact = partial(brute_force, script, lambda node, seconds: [seconds // 4])
         assert exact() <= timed <= exact(older_first=False), seed
-        fewer += timed < searched(script)
+        fewer += not first and timed < searched(script)
     assert first or fewer, "time excludes nothing in these scripts, so they test nothing"
 
 
@@ -123,7 +124,9 @@ def test_drifting_clocks_cover_every_constant_rate_and_stay_within_the_bound(fir
     more = 0
     for seed in range(first, first + 8):
         script = random_script(seed)
-        timed = searched(script, clock_drift=1 / 3)  # 4 s on a clock take 3 to 6 s, which are 1 to 2 units of 3 s
+        # 4 s on a clock take 3 to 6 s, which are 1 to 2 units of 3 s.
+        if (timed := searched(script, clock_drift=1 / 3, max_states=5_000)) is None:
+            continue  # too large for the brute force
         for units in product((1, 2), repeat=len(NAMES)):
             rate = dict(zip(NAMES, units, strict=True))
             assert brute_force(script, lambda node, seconds, rate=rate: [seconds // 4 * rate[node]]) <= timed, seed
