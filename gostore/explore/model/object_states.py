@@ -261,27 +261,29 @@ class LocalCallbacks:
             return batches, lambda: self._finish(instance, batches, (stored, step))
 
         result = self._branches(draws, execute)
-        for branch in (result, *result.others) if app in self._with_sets else ():
-            if found := self._order_dependence(instance, stored, step._replace(draws=branch.draws)):
-                return result._replace(approximations=(*result.approximations, found))
+        if app in self._with_sets and (found := self._order_dependence(instance, stored, step, result)):
+            return result._replace(approximations=(*result.approximations, found))
         return result
 
-    def _order_dependence(self, instance: NodeInstance, stored: StoredState, step: NodeInput) -> Approximation | None:
-        """Run an input again with other orders of the state's sets, and compare the results."""
+    def _order_dependence(
+        self, instance: NodeInstance, stored: StoredState, step: NodeInput, result: CallbackResult
+    ) -> Approximation | None:
+        """Run each branch of an input again with other orders of the state's sets, and compare the results."""
 
-        def run(probe: OrderProbe) -> Batches:
+        def run(draws: Draws, probe: OrderProbe) -> Batches:
             self._restore(instance, stored)
             with probe.applied(instance.core.cls):
                 instance.watch_sets(probe)
-                batches = self._apply(instance, step, step.draws)
+                batches = self._apply(instance, step, draws)
             instance.compare()
             return batches
 
         def state_key() -> Any:
             return None if instance.core.failed else instance.key()
 
+        branches = [functools.partial(run, branch.draws) for branch in (result, *result.others)]
         try:
-            return order_dependence(step.callback, run, state_key, lambda member: repr(key_of(member)))
+            return order_dependence(step.callback, branches, state_key, lambda member: repr(key_of(member)))
         except UncomparableValue as error:
             raise PolicyError(instance.explain(error)) from None
 

@@ -41,6 +41,8 @@ def search(tmp_path, monkeypatch, expression, is_async=False, **options):
         ("[*(self.votes - {'n1'})]", False),
         ("set(self.votes).pop()", False),
         ("{*self.votes}.pop()", False),
+        ("self.me.random.random() < 0.5 and self.votes.pop() == 'n2'", False),
+        ("self.me.random.choice([('n3',), (self.votes.pop(),)])", False),
         ("list({vote.upper() for vote in self.votes})", True),
         ("set.union({'n2'}, self.votes).pop()", False),
         ("max(self.votes, key=len)", False),
@@ -58,6 +60,7 @@ def test_a_result_that_depends_on_the_order_is_inconclusive(tmp_path, monkeypatc
     [
         ("'n2' in self.votes and self.votes >= {'n3'} and isinstance(self.votes, set)", False),
         ("sorted(self.votes), min(self.votes), {vote.upper() for vote in self.votes}", False),
+        ("self.me.send(self.me.random.choice(list(self.votes)), 'gossip')", False),
         ("[self.me.send(peer, self.votes) for peer in self.votes]", False),
         ("[self.me.send(peer, 'commit') for peer in self.votes]", True),
     ],

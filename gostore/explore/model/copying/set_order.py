@@ -230,21 +230,38 @@ def _channels_of(batches: Sequence[Sequence[Action]]) -> list[Send]:
 
 
 def order_dependence(
-    callback: str, run: Callable[[OrderProbe], Batches], state_key: Callable[[], Any], rank: Callable[[Any], str]
+    callback: str,
+    branches: Sequence[Callable[[OrderProbe], Batches]],
+    state_key: Callable[[], Any],
+    rank: Callable[[Any], str],
 ) -> Approximation | None:
-    """Probe a callback, and return an approximation if its result depends on the order of a set.
+    """Probe a callback, and return an approximation if its possible results depend on the order of a set.
 
-    ``run`` runs the callback under a probe. ``state_key`` returns the key of the state that it has left.
+    Each of ``branches`` runs the callback under a probe, with one list of random draws. Another order may permute their
+    results, as in ``choice(list(peers))``. ``state_key`` returns the key of the state that the latest run has left.
     """
-    batches = run(first := OrderProbe(0, rank))
-    if not first.size:
+
+    def result_of(batches: Batches) -> tuple[Any, ...]:
+        return state_key(), effects_of(batches), _channels_of(batches)
+
+    watched, expected = [], []
+    for run in branches:
+        batches = run(probe := OrderProbe(0, rank))
+        if probe.size:
+            watched.append((run, probe))
+            expected.append(result_of(batches))
+    if not watched:
         return None
-    name, size, found = f"the set {first.observed}" if first.observed else "a set", first.size, None
-    expected = state_key(), effects_of(batches)
+    observed, size, found = watched[0][1].observed, max(probe.size for _, probe in watched), None
     for order in range(1, 2 if size == 2 else min(size + 1, ROTATIONS_MAX + 2)):
-        other = run(OrderProbe(order, rank))
-        if (state_key(), effects_of(other)) != expected:
+        results = [result_of(run(OrderProbe(order, rank))) for run, _ in watched]
+        if not _have_same_items([result[:2] for result in results], [result[:2] for result in expected]):
+            name = f"the set {observed}" if observed else "a set"
             return Approximation(Cause.SET_ORDER, f"on_{callback} depends on the order of {name}, {_REMEDY}")
-        if _channels_of(other) != _channels_of(batches):
+        if not _have_same_items(results, expected):
             found = SEND_ORDER
     return found
+
+
+def _have_same_items(one: list[Any], other: list[Any]) -> bool:
+    return one == other or (all(item in other for item in one) and all(item in one for item in other))
