@@ -222,7 +222,7 @@ class Tasks:
             elif isinstance(result := function(sender, value), AWAITABLE_TYPES):
                 self.spawn("on_call", result, caller)
             else:
-                self._return("on_call", caller, result)
+                self.send_result("on_call", caller, result)
         elif life == core.life and (wait := self.calls.pop((sender, number), None)) is not None:
             self._take_reply(wait, sender, value if marker == REPLY else _Refusal(value))
 
@@ -280,9 +280,9 @@ class Tasks:
             if wait.method == "quorum" and not wait.count:
                 self._end(wait, {}, None)
             return
-        self._return(task.callback, task.asker, value)
+        self.send_result(task.callback, task.asker, value)
 
-    def _return(self, callback: str, asker: Asker, value: Any) -> None:
+    def send_result(self, callback: str, asker: Asker, value: Any) -> None:
         """Pass the result of a callback to whoever has asked for it."""
         core = self._core
         if asker is None:

@@ -61,7 +61,7 @@ def trace_effects(callback: Callable[[], object], filename: str) -> list[TracedE
 
 def _sends_result(frame: FrameType) -> bool:
     """Return whether ``frame`` sends what ``on_call`` or an ``async`` callback has just returned."""
-    return any(caller.f_code is Tasks._return.__code__ for caller, _ in traceback.walk_stack(frame))
+    return any(caller.f_code is Tasks.send_result.__code__ for caller, _ in traceback.walk_stack(frame))
 
 
 def _lines_above(frame: FrameType, filename: str) -> list[int]:
