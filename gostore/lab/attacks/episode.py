@@ -152,7 +152,7 @@ class _PhaseRun:
 
     def _observe(self, event: Event) -> None:
         self._wake.set()
-        if event.kind == "send":
+        if event.kind == "send" and event.node in self._episode.nodes:  # a program's services get no faults
             label, size = event.data["function"], event.data["bytes"]
             self._acted[event.node] = label, size
             if (kind := (event.node, event.data["to"], label, size)) not in self._seen:
