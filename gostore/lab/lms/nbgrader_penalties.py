@@ -2,6 +2,9 @@
 
 nbgrader computes the penalty once, during ``nbgrader autograde``, and stores it as a number of points. With the policy
 ``zero``, that number is the score of that moment.
+
+A penalty that does not match the configured policy stays unchanged, unless it cancelled the whole old score. It then
+cancels the whole new score.
 """
 
 from __future__ import annotations

@@ -218,12 +218,12 @@ def planted(number, name):
     return Mistake(name, "", "", *BUGS[number][name]).applied_to(reference)
 
 
-def attack_alone(number, source):
-    """Return the failure that the adversary finds with the lab's budget and seed, or None."""
+def attack_alone(number, source, seed=1):
+    """Return the failure that the adversary finds with the lab's budget, or None. Grades use the seed 1."""
     lab = load_lab(LABS, number)
     subject = ProtocolSubject(extract_class_source(source, lab.class_name), trusted=True)
     with quiet():
-        return run_check(Check("attack", 1, "", load_module(lab.folder, "checks").adversary_attacks), subject, 1)[0]
+        return run_check(Check("attack", 1, "", load_module(lab.folder, "checks").adversary_attacks), subject, seed)[0]
 
 
 if __name__ == "__main__":
