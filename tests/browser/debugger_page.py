@@ -109,7 +109,7 @@ class DebuggerPage:
 
     def operate_run(self) -> None:
         """Use the controls that need no kernel, on the run :data:`STALE_READ`."""
-        self.wait("the turning point", lambda: self.texts(".gd-places [data-kind=turning]"))
+        self.wait("the violation", lambda: self.texts(".gd-places [data-kind=violation]"))
         assert (self.step, self.texts(".gd-row[data-current=true] .gd-flag")[0]) == (39, "Violation")
         assert "34" not in self.texts(".gd-number"), "the explanation omits what n3 has answered"
         self.act("scope")
@@ -164,8 +164,9 @@ class DebuggerPage:
         self.act("play")
         self.wait("the run to play", lambda: self.step > 22)
         self.act("play", "Pause")
-        self.act("mark", "Turning point")
-        assert self.text(".gd-banner").count("Turning point") == 1
+        self.act("mark", "Violation")
+        assert self.text(".gd-banner").count("Violation") == 1
+        assert not self.texts("[data-kind=turning]"), "a turning point that equals the violation is omitted"
         self.act("help")
         assert "zoom" in self.text(".gd-help")
         self.press("?")

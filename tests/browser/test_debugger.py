@@ -267,8 +267,8 @@ def test_every_control_works_in_jupyterlab(tools: ModuleType, lab: Any, chromium
         page = show_only(5)
         assert not page.texts("[data-kind=turning]")
         page.act("analyse")
-        page.act("mark", "Turning point")
-        assert "step 314 only reveals the violation" in page.text(".gd-banner[data-kind=turning]")
+        page.wait("the analysis", lambda: "step 314 only reveals the violation" in page.text(".gd-note"))
+        assert not page.texts("[data-kind=turning]")
         assert not page.texts("[data-act=analyse]")
 
         page = show_only(2)

@@ -193,6 +193,8 @@ class Debugger(DebuggerWidget):
             self._note = error.message
         else:
             run.too_late, self._turning = point.marked_step, point.sentence
+            if point.marked_step is None and len(run.rows) > ANALYSED_ROWS:  # the user has asked, and gets no mark
+                self._note = point.sentence
             self._build()
 
     def still(self) -> str:
