@@ -748,12 +748,15 @@ class AddsAndMoves(Target):
                 self.move = None
 
     async def finish(self):
-        """The owner must go on without the node that has replied, so a node that is stuck is needed."""
+        """An owner that has had two leaders must go on without its present one, so a node that is stuck is needed."""
         self.moves = False
         if self.move is not None:
             await self.clients.repeat_move(*self.move)
-        await self.cluster.faults.power_cut(await self.clients.add("ann"))
-        await self.clients.add("ann")
+        leader = await self.clients.add("ann")
+        group = next(group for group in GROUPS.values() if leader in group)
+        if len({answer.argument["node"] for answer in self.clients.answers.values()} & set(group)) > 1:
+            await self.cluster.faults.power_cut(leader)
+            await self.clients.add("ann")
 
     def judge(self):
         self.clients.judge()
