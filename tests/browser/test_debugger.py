@@ -300,4 +300,4 @@ def _play_by_keyboard(page: DebuggerPage) -> None:
     page.press(Keys.ARROW_RIGHT)
     page.reach(2)
     choose("request: enter", 3)
-    page.wait("the violation", lambda: page.text(".gd-wrong").startswith("n1 and n2 both hold the lock. You broke it"))
+    page.wait("the violation", lambda: page.text(".gd-wrong").startswith("n1 and n2 both hold the lock. You reached"))

@@ -35,7 +35,7 @@ class Moves {
     const column = hadFocus?.closest?.("[data-node]")?.dataset.node;
     this.drawBranches();
     const notice = (text, look = "gd-notice") => this.options.replaceChildren(make("p", { class: look, role: "status" }, text));
-    if (isCurrent && game.wrong) notice(`${game.wrong}. ${game.says.match(/You broke it in .*/)?.[0] ?? ""}`, "gd-wrong");
+    if (isCurrent && game.wrong) notice(`${game.wrong}. ${game.says.match(/You reached a violation in .*/)?.[0] ?? ""}`, "gd-wrong");
     else if (trace.offline) notice("This is a saved page. Continuing the game needs the notebook.");
     else if (position < 0) notice("This step was recorded before the game begins.");
     else if (isCurrent) this.drawOptions();
