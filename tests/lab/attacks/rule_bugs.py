@@ -117,6 +117,7 @@ SHARDS = (
         ],
     }
 )
+del SHARDS["a minority elects"]  # in a group of three, the first vote from another node makes a majority
 
 PAXOS = {
     "the promise is not saved": [
@@ -208,7 +209,16 @@ BUGS = {
     "20": PRIMARY_BACKUP,
 }
 
-MISSED = {number: () for number in BUGS}
+MISSED = {
+    "11": ("reuses identifiers after a restart", "reserves no money"),
+    "12": (),
+    "13": ("compares only the last indexes", "a leader ignores a higher term"),
+    "15": ("a leader ignores a higher term", "sessions are not saved"),
+    "16": ("a follower commits all that it has", "omits the consistency check", "sessions do not move"),
+    "17": ("counts promises of other ballots",),
+    "18": (),
+    "20": ("a get is not forwarded", "confirms in any view", "the duplicate table is not transferred"),
+}
 """The bugs that the adversary alone does not catch with the lab's budget and seed."""
 
 
