@@ -382,6 +382,7 @@ def test_a_node_that_dies_of_an_exception_makes_a_run_and_its_replay_inconclusiv
         cluster.ask_sync("n1", "write", 5)
         cluster.sleep_sync(1)
         assert cluster.ask_sync("n3", "read") == 5
+        assert len(cluster.node_failures()) == 1
     for result in (gs.check(cluster, spec), gs.replay(cluster.recording_sync(), spec)):
         assert (result.outcome, "exception" in result.reason) == ("inconclusive", True)
 

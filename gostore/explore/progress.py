@@ -9,7 +9,7 @@ from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import Search
 from gostore.system.progress_line import StatusLine, is_interactive
 
-WATCHED_STATES: Final = 50_000
+WATCHED_STATES: Final = 100_000
 """The number of states after which a search starts to show its progress.
 
 This threshold is not a time, so that a saved notebook looks the same on every machine.

@@ -246,7 +246,8 @@ class ProtocolControl:
             if not names:
                 raise BadRequest(f"{node} has no pending timer {timer}")
             before = driver.figures.callbacks
-            self._cluster.fire(node, names[0])
+            # A node's callback may run only while the scheduler is driven.
+            self._scheduler.after(0.0, lambda _: self._cluster.fire(node, names[0]))
             self.advance(1.0, lambda: driver.figures.callbacks != before)
 
     def send_request(self, node: str, kind: str, args: tuple[Any, ...]) -> None:

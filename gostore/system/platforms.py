@@ -10,6 +10,7 @@ import os
 import sys
 import time
 from functools import partial
+from time import perf_counter
 from typing import Final
 
 from gostore.core.errors import ConfigError
@@ -28,18 +29,17 @@ _reported: set[str] = set()
 
 if sys.platform == "darwin":
     # The event loop's clock continues while a Mac sleeps, and so does this one. `time.monotonic` stands still.
-    _clock = partial(time.clock_gettime, time.CLOCK_MONOTONIC_RAW)
+    monotonic = partial(time.clock_gettime, time.CLOCK_MONOTONIC_RAW)
 else:
-    # Before Python 3.13, `time.monotonic` has steps of 16 ms on Windows, which is longer than a message takes.
-    _clock = time.perf_counter if WINDOWS else time.monotonic
+    monotonic = time.monotonic
 
 
 def machine_time_s() -> float:
     """Return the seconds on a monotonic clock that all processes of this machine share, and that orders their events.
 
-    It advances at the rate of the event loop's clock.
+    Before Python 3.13, ``time.monotonic`` has steps of 16 ms on Windows, which is longer than a message takes.
     """
-    return _clock()
+    return perf_counter() if WINDOWS else monotonic()
 
 
 def start_method() -> str:

@@ -79,7 +79,7 @@ class LiarCore:
 
     def timer(self, name):
         number, own = name
-        return self.sorted_out(number, self.cores[number].timer(own))
+        return list(self.sorted_out(number, self.cores[number].timer(own)))
 
     def each(self, event, asked=False):
         pairs = enumerate(zip(self.faces, self.cores, strict=True))

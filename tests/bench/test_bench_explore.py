@@ -22,7 +22,7 @@ def test_two_phase_commit_has_the_published_number_of_states(managers, published
     result = gs.explore(Instance(TWO_PHASE, managers).specification())
     assert result.outcome == "holds"
     assert result.distinct_states == bench.two_phase_states(managers) == published
-    assert f"{published:,} distinct states" in result.sentence
+    assert f"({published:,} without messages in flight)" in result.summary
 
 
 def test_paxos_holds_only_if_a_proposer_adopts_the_accepted_value():

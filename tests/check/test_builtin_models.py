@@ -216,6 +216,8 @@ def expected_outcome(history: History, reference: Reference) -> str:
     completed = [o for o in history if o.outcome is Outcome.OK]
     if not any(all(has_order(spans, start, successors) for spans in by_key) for start in reference.starts):
         return "violated"
+    if reference.model in ("set", "counter") and all(o.kind == "add" and o.result is None for o in completed):
+        return "inconclusive"  # nothing has observed the additions
     return "inconclusive" if all(o.result is False and o.kind in reference.refusable for o in completed) else "holds"
 
 

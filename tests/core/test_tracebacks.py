@@ -36,7 +36,7 @@ with gs.simulate(1) as cluster:
 
 CAUGHT = """
 try:
-    gs.simulate(1, nodes=2)
+    gs.simulate(1, 2, 3)
 except TypeError as error:
     raise gs.lab("99") from error
 """

@@ -109,4 +109,4 @@ def test_roles_typed_arguments_and_a_client_of_two_nodes(tmp_path, reader, statu
     ask = f"alice:cell1.write([Point(x=1), {{Color.RED}}]),{reader}.read"
     result = CliRunner().invoke(main, ["explore", f"{file}:CELLS", "--ask", ask, "--check", "register"])
     assert result.exit_code == status, result.output
-    assert ("alice asks cell1 to write([Point(x=1), {Color.RED}])" in result.output) == bool(status)
+    assert ("client alice sends write([Point(x=1), {Color.RED}]) to cell1" in result.output) == bool(status)

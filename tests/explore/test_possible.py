@@ -107,6 +107,7 @@ def test_a_simulation_shows_no_state_that_is_impossible(table, budget, asked, no
         with ExitStack() as stack, pytest.MonkeyPatch.context() as patch:
             observer = Observer(patch, nodes)
             cluster = stack.enter_context(gs.simulate(nodes, seed=number, **options))
+            stack.callback(cluster.node_failures)  # a generated protocol may flood the network
             if begun:
                 cluster.run(cluster.sleep(rng.random() * rng.choice([0.001, 3])))
             found = setup_for(gs.Specification(protocol, nodes, ask=ask, channels=channels), cluster if begun else None)
@@ -118,6 +119,7 @@ def test_a_simulation_shows_no_state_that_is_impossible(table, budget, asked, no
             possible = states(search.rules, reached(search))
             if not begun:
                 cluster = stack.enter_context(gs.simulate(nodes, seed=number, **options))
+                stack.callback(cluster.node_failures)
             observer.left = budget.timers
             cluster.always(observer.look)
             with suppress(AssertionError, BaseExceptionGroup):  # enough

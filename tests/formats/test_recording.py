@@ -17,5 +17,5 @@ def test_a_recording(name: str, requests: int) -> None:
     assert [operation.outcome for operation in again.cluster.history] == ["ok"] * requests
     expected = json.loads((V1_3 / "expected.json").read_text())[name]
     assert json.loads(json.dumps(held_in(again))) == expected
-    first = "goes on from a copy of its state" if name == "last_part" else "starts"
+    first = "resumes from a checkpoint" if name == "last_part" else "starts"
     assert str(again.steps[0]).endswith(first)

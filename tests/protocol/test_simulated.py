@@ -291,7 +291,10 @@ def test_mistakes_are_told_before_anything_runs() -> None:
 
 
 def test_copied_disks_are_for_the_whole_store() -> None:
-    with gs.simulate(2, protocol=Counter) as cluster, pytest.raises(NotSupported, match="copy_disks: only a simulated"):
+    with (
+        gs.simulate(2, protocol=Counter) as cluster,
+        pytest.raises(NotSupported, match="only by a simulated cluster of the store"),
+    ):
         cluster.faults.copy_disks_sync()
 
 
@@ -395,5 +398,5 @@ def test_an_altered_message_is_delivered_and_told(channels: str) -> None:
 
 
 def test_only_a_protocol_has_messages_that_can_be_altered() -> None:
-    with gs.simulate(1) as cluster, pytest.raises(NotSupported, match="only a cluster with `protocol`"):
+    with gs.simulate(1) as cluster, pytest.raises(NotSupported, match="only by a cluster that runs a protocol"):
         cluster.faults.alter_sync(0.5)

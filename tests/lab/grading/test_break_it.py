@@ -61,7 +61,7 @@ def test_what_is_no_schedule_is_refused() -> None:
     game = game_of(load_lab(LABS, "07"))
     with pytest.raises(BadRequest, match="step 1, ask at 0 s: expected a node"):
         game.run(1, [(0.0, "ask", "n9", "enter")])
-    with pytest.raises(NotFound, match="nodes 1 to 3"):
+    with pytest.raises(NotFound, match="classes 1 to 3"):
         game.source(4)
     with pytest.raises(NotFound, match="no nodes to break"):
         open_lab("01").break_it()

@@ -125,10 +125,8 @@ def test_a_node_does_not_start_on_what_the_other_policy_wrote(replication: str) 
         task = cluster.world.restart("n1").task
         assert task is not None
         await until(task.done)
-        with pytest.raises(ConfigError, match=f"were written by '{replication}'"):
-            task.result()
 
-    with World(1) as world:
+    with World(1) as world, pytest.raises(ConfigError, match=f"were written by '{replication}'"):
         world.run(scenario(Cluster(world, 3, replication=replication)), timeout_s=60.0)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import json
 import time
@@ -155,6 +156,7 @@ def test_a_message_can_be_opened_and_dropped_and_a_timer_expired(latency):
         assert use(view, type="expire", node="n1", timer="reset") == ""
         assert labels(view, "value")["n1"] == "0"
         assert cluster.sim.now < 2
+        assert asyncio._get_running_loop() is None, "a node's loop must not outlast the step"
         assert gs.replay(cluster.recording_sync(), Copy).outcome != "violated"
 
 
