@@ -281,7 +281,7 @@ def test_23_the_change_begins_at_the_stated_step_before_any_acknowledgement(note
     book = notebook("23")
     steps = gs.explore(book.Raft, 4, ask=REMOVALS, always=book.leader_completeness, timers=2, limit_s=400).steps
     number = int(re.search(r"Step (\d+):", solutions("23"))[1])
-    assert re.search("n2.*remove", steps[number - 1]), steps
+    assert re.search("remove.* to n2", steps[number - 1]), steps
     assert not any("Ack" in step for step in steps[:number])
 
 

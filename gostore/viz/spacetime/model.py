@@ -43,7 +43,7 @@ NAMES_EVERY: Final = 30
 """The node names are repeated after this many rows, so that they stay visible when a long diagram is scrolled."""
 TRACED_MAX: Final = 3
 """The number of facts, counted from the last one, whose values an explanation follows back to their origins."""
-LATE: Final = "From here on, the violation is unavoidable."
+LATE: Final = "The violation is now unavoidable."
 """The label of the line below the turning point."""
 WIDTH_PX: Final = 720
 WIDTH_PX_MIN: Final = 480

@@ -67,10 +67,9 @@ class Layout:
     def __init__(self, diagram: SpaceTime) -> None:
         count = max(len(diagram.nodes), 1)
         longest = max((len(f"{row.event.node} {row.words}") for row in diagram.rows), default=0)
-        self.dividers = diagram.dividers()
-        longest = max([longest, *map(len, self.dividers.values())])
         words = min((longest + 2) * CHARACTER_PX / 0.92, LABELS_PX_MIN)
         self.steps = diagram.steps() if diagram.clock == "seconds" else []
+        self.dividers = diagram.dividers()
         self.left = MARGIN_PX + TIME_PX + STEP_PX * any(step is not None for step in self.steps)
         room = diagram.width_px - MARGIN_PX - self.left - words
         self.pitch = min(max(room / count, PITCH_PX[0]), PITCH_PX[1])

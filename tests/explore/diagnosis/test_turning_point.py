@@ -115,7 +115,7 @@ def test_the_diagram_shows_it_and_the_result_says_it():
     diagram = found.turning_point().space_time()
     assert diagram == found.space_time()
     assert diagram.rows[diagram.too_late].words == 'sends "yes at: [2, n2]" to n2'
-    assert "From here on, the violation is unavoidable." in diagram.svg()
+    assert "The violation is now unavoidable." in diagram.svg()
     assert "turning  ~~~" in diagram.text()
     assert "The violation is unavoidable after step 7: n1 receives" in found._repr_html_()
 

@@ -150,6 +150,13 @@ class Comparison:
 
     # checks of replies and deliveries
 
+    def conflicts_are_final(self) -> bool:
+        """Return whether no node decides twice. Timers beyond the budget can still repair a conflict."""
+        if not properties.decides_once(self.states):
+            return False
+        later = ReferenceExplorer(replace(self.table, timers=self.table.timers + 2, crashes=0), UNLIMITED)
+        return properties.decides_once(later.reachable(STATES_MAX))
+
     def compare_check(self) -> str:
         result, check = self.search(), self.table.check
         if result.found is not None:
@@ -161,8 +168,8 @@ class Comparison:
             return "inconclusive"
         self.adopt_duplicates(result)
         for states in (self.states, self.timed_states()):
-            is_final = check != "agreement" or properties.decides_once(self.states)
-            require(not (is_final and properties.is_unsafe(check, states)), f"missed violation of {check}", result)
+            is_missed = properties.is_unsafe(check, states) and (check != "agreement" or self.conflicts_are_final())
+            require(not is_missed, f"missed violation of {check}", result)
         is_stuck, is_undecidable = self.is_stuck(duplicates=0)
         if check == "agreement":  # a difference is judged only where the search reaches the end of an execution
             learners = properties.learners_in(self.states)

@@ -56,7 +56,7 @@ def test_a_run_has_the_same_step_numbers_everywhere(both_inside: Any) -> None:
     assert marks_of(point.space_time().debugger()) == expected
     assert marks_of(player) == expected
     assert len(player.steps) == expected["violation"] == 12
-    assert f"Step {point.step}. From here on, the violation is unavoidable." in point.space_time().svg()
+    assert f"Step {point.step}. The violation is now unavoidable." in point.space_time().svg()
     assert re.search(rf"^ +{point.step} .*{point.node} ", point.space_time().text(), re.MULTILINE)
 
 
