@@ -35,6 +35,7 @@ ROOT = Path(__file__).parents[2]
 SITE = ROOT / "build" / "tab"
 
 SAMPLE = ("03", "07", "08")
+OTHERS = [lab.name[:2] for lab in find_labs(ROOT / "labs") if lab.name[:2] not in SAMPLE]
 
 CELLS = """
 const notebook = window.jupyterapp.shell.currentWidget.content;
@@ -73,12 +74,9 @@ return often();
 
 MARKS = """
 import json
-from gostore.lab import find_labs, grade, labs_folder
-def marks(found):
-    return [[check.name, check.points, check.seed, check.value, check.told] for check in found.checks]
-solutions = json.loads({solutions!r})
-labs = [lab for lab in find_labs(labs_folder()) if lab.name in solutions]
-json.dumps({{lab.name: marks(grade(lab, solutions[lab.name], seeds=1)) for lab in labs}})
+from gostore.lab import grade, labs_folder, load_lab
+found = grade(load_lab(labs_folder(), {number!r}), {solution!r}, seeds=1)
+json.dumps([[check.name, check.points, check.seed, check.value, check.told] for check in found.checks])
 """
 
 
@@ -274,20 +272,21 @@ def test_python_that_does_not_answer_is_started_again(tools: ModuleType, chromiu
     )
 
 
-@pytest.mark.parametrize("sample", [True, pytest.param(False, marks=pytest.mark.slow)], ids=["sample", "others"])
-def test_solutions_have_the_marks_of_a_computer(tools: ModuleType, chromium: Any, address: str, sample: bool) -> None:
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize(
+    "numbers", [SAMPLE, *(pytest.param(OTHERS[first::2], marks=pytest.mark.slow) for first in range(2))], ids="-".join
+)
+def test_solutions_get_the_same_marks_as_in_a_local_installation(tools, chromium, address, numbers) -> None:
     page = Notebook(tools, chromium, address, "04_your_first_protocol.ipynb")
-    labs = [lab for lab in find_labs(ROOT / "labs") if (lab.name[:2] in SAMPLE) == sample]
-    solutions = json.dumps({lab.name: lab.reference.read_text(encoding="utf-8") for lab in labs})
-    outputs = page.run(0, MARKS.format(solutions=solutions))
-    found = json.loads(literal_eval(outputs[-1]["data"]["text/plain"]))
-    assert found.keys() == {lab.name for lab in labs}
-    for lab in labs:
+    for number in numbers:
+        lab = load_lab(ROOT / "labs", number)
+        outputs = page.run(0, MARKS.format(number=number, solution=lab.reference.read_text(encoding="utf-8")))
+        found = json.loads(literal_eval(outputs[-1]["data"]["text/plain"]))
         here = [
             [check.name, check.points, check.seed, check.value, check.told]
             for check in grade(lab, read_submission(lab.reference), seeds=1).checks
         ]
-        for mine, other in zip(found[lab.name], here, strict=True):
+        for mine, other in zip(found, here, strict=True):
             assert mine == other or mine[-1] == [ON_A_COMPUTER], lab.name
 
 

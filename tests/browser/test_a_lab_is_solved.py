@@ -116,8 +116,8 @@ def test_an_inconclusive_check_has_a_label_and_no_run_to_show(tools: ModuleType,
         rows = page.find(".gs-graded tr[data-outcome='inconclusive']")
         assert [row.get_attribute("data-passed") for row in rows] == ["true", "false"]
         assert not page.find(".gs-graded button")
-        page.expect_output(3, "nconclusive")
-        assert page.output(3).count("inconclusive") == 1, "a single check prints its result once"
+        page.expect_output(3, "Inconclusive:")
+        assert page.output(3).lower().count("inconclusive") == 1, "a single check prints its result once"
         assert page.errors() == []
     finally:
         lab.end_kernel(lab.kernel_of("inconclusive.ipynb"))

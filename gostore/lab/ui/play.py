@@ -136,7 +136,7 @@ def _with_timer_names(recording: Recording, history: StateHistory) -> Recording:
     """Return a recording with the names of the student's timers, which the sandbox has replaced by numbers."""
     keys: dict[tuple[str, Any], str | bytes] = {}
     for change in history.changes:
-        if change.timer and change.input >= 0:
+        if change.timer and change.input >= 0 and history.inputs[change.input].kind == TIMER:
             try:
                 key = key_of_timer(ast.literal_eval(change.timer))
             except (ValueError, SyntaxError):

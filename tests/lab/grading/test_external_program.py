@@ -22,7 +22,7 @@ def test_a_program_gets_the_points_that_it_deserves() -> None:
     assert grade(lab, gs.program(TURNS), seeds=1, only=check).points == 1
     rude = grade(lab, gs.program([*TURNS, "rude"]), seeds=1, only=check)
     assert rude.points == 0
-    assert "inside" in rude.checks[0].message
+    assert "both hold the lock" in rude.checks[0].message
 
 
 def test_other_labs_need_a_class() -> None:
