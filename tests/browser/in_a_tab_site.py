@@ -21,6 +21,7 @@ import pytest
 
 from docs.links import LINK, headings_of, target_of
 from tests.browser.controls import Controls, jupyter_theme, set_window
+from tests.browser.election import ELECTION, steer_election
 from tests.browser.in_a_tab import CELLS, SITE, Notebook, text
 
 pytestmark = pytest.mark.timeout(900)
@@ -126,6 +127,13 @@ def test_the_first_notebook_runs_in_simulation(tools: ModuleType, chromium: Any,
             r"[^\n]* which only a local installation has; use [^\n]* here\.\n", text(page.run(last, source))
         )
     assert text(page.run(last, "view.save('run.svg').stat().st_size > 0")) == "True"
+
+
+def test_a_protocol_is_steered_in_the_live_view(tools, chromium, course):
+    set_window(chromium, 1366, 768)
+    page = Notebook(tools, chromium, course, "04_your_first_protocol.ipynb")
+    page.run(0, ELECTION)
+    steer_election(Controls(tools, chromium, "course_protocol", jupyter_theme(tools, chromium)))
 
 
 def test_links_file_names_and_corrections(tools: ModuleType, chromium: Any, course: str, tmp_path: Path) -> None:

@@ -6,18 +6,10 @@ import nbformat
 import pytest
 
 from tests.browser.controls import Controls, jupyter_theme, set_window
+from tests.browser.election import ELECTION, steer_election
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
-ELECTION = """import gostore as gs
-from gostore.core.policy_slots import PolicySource
-leader = PolicySource("Leader", gs.lab("12").lab.reference.read_text())
-nodes = globals().get("nodes", 2) + 1
-cluster = await gs.simulate(nodes, protocol=leader, seed=1)
-def terms_are_small(nodes):
-    return all(node.term < 9 for node in nodes.values())
-cluster.always(terms_are_small)
-cluster.view(dock=nodes == 3)"""
 VIEWS = """
 return [...document.querySelectorAll(".gs-view")].map((v) => [v.dataset.layout, v.querySelectorAll(".gs-node").length]);
 """
@@ -32,29 +24,7 @@ def test_an_election_is_steered_in_the_dock_which_the_newest_view_takes_over(too
     view = Controls(tools, chromium, "protocol", jupyter_theme(tools, chromium))
     view.wait("the view in the dock", lambda: page.script(VIEWS) == [["beside", 3]])
     assert not page.script("return document.activeElement.closest('.gs-view')"), "Shift+Enter must still work"
-    view.expect(".gs-invariant", "terms_are_small holds")
-
-    view.click("[data-node=n3]")
-    view.click(".gs-expire")
-    view.wait("two messages", lambda: len(view.find(".gs-flight")) == 2)
-    view.click(".gs-flight[aria-label$='to n1']")
-    view.expect(".gs-message", "PreVote: n3 → n1")
-    view.photograph("message")
-    view.click(".gs-drop")
-    view.wait("one message", lambda: len(view.find(".gs-flight")) == 1)
-    view.click(".gs-clock-step")
-    view.expect(".gs-flight", "Vote")
-    view.click(".gs-clock-toggle[data-playing=false]")
-    view.wait("n3 to lead", lambda: view.find("[data-node=n3][data-role=leader]"))
-    view.pause()
-    view.expect("[data-node=n3] .gs-node-labels", "term 1")
-    assert len([button for button in view.find(".gs-play, .gs-clock-toggle") if button.is_displayed()]) == 1
-    view.find(".gs-request input")[0].send_keys("leader" + tools.Keys.ENTER)
-    view.wait("the request", lambda: view.find(".gs-flight[data-type=leader]"))
-    view.click(".gs-debug")
-    view.wait("the debugger", lambda: view.find(".gs-debugger .gd-row"))
-    view.photograph("debugger")
-    view.click(".gs-close-debugger")
+    steer_election(view)
 
     page.run_to_end(0)
     view.wait("the new view in the dock", lambda: page.script(VIEWS) == [["beside", 4]])
