@@ -265,7 +265,8 @@ def test_after_a_majority_is_lost(cluster: Operator) -> None:
     (cluster.home(6) / "notes.txt").write_text("notes")
     cluster.type(6, command("hosts.md", "gostore fs put notes.txt"))
     for what in ("backup all.gsb", "restore all.gsb"):
-        cluster.type(6, command("backup.md", f"gostore db {what}") + " --at 10.77.7.1:7100")
+        line = command("backup.md", f"gostore db {what}").removesuffix(" --at restored")
+        cluster.type(6, f"{line} --at 10.77.7.1:7100")
     cluster.until_well("n1", "n2", "n3")
     for number in (1, 2, 3):
         cluster.end(number, kill=True)
