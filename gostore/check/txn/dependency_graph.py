@@ -192,6 +192,16 @@ class _Builder:
                 self.result.later.setdefault(key, []).append(node)
                 if last := self._order.get(key, [])[-1:]:
                     self.result.add(Edge(self.writers[key][last[0]], node, "ww", key, last[0], last[0] + 1))
+        self._add_unfinished_writers()
+
+    def _add_unfinished_writers(self) -> None:
+        """Order a transaction with a numbered and an unnumbered write of a key before the key's other later writers.
+
+        Each of those overwrites the numbered version, whether before or after the transaction's own last write.
+        """
+        for (key, version), node in self.passing.items():
+            for after in self.result.later.get(key, ()) if key in self.transactions[node].later else ():
+                self.result.add(Edge(node, after, "ww", key, version, version + 1))
 
     def _reads(self, transaction: Transaction) -> Iterator[Access]:
         """Yield the versions that a transaction read, then version 0 for each key that its range reads found absent."""

@@ -166,6 +166,13 @@ def test_a_non_repeatable_read_does_not_hide_circular_information_flow():
     assert "G1c" in gs.check(history, consistency="read-committed").summary
 
 
+def test_a_read_of_the_first_of_two_own_appends_orders_the_transaction_before_unread_appends():
+    first = [["append", "x", 1], ["r", "x", [1]], ["append", "x", 2], ["append", "y", 3]]
+    second = [["append", "y", 4], ["r", "y", [4]], ["append", "x", 5]]
+    for level in LEVELS:
+        assert "G0" in gs.check(concurrent(first, second), consistency=level).summary
+
+
 class Snapshots:
     """A database with snapshots, in which the first committer wins if ``checks_conflicts`` is true."""
 
