@@ -39,7 +39,8 @@ LIMITS: Final[dict[str, tuple[tuple[str, str, str], ...]]] = {
         ("timeouts, and crashes", "check.specification:BUDGET_MAX", ""),
         ("global states", "explore:MAX_STATES", "max_states="),
         ("time", "explore:LIMIT_S", "limit_s="),
-        ("memory", "usercode.runtime.resource_limits:MEMORY_BYTES_MAX", ""),
+        ("memory", "", "max_memory="),
+        ("memory in a lab", "lab.model_checking:SEARCH_BYTES", ""),
         ("callbacks per allowed state", "explore.limits:CALLBACKS_EACH", ""),
         ("nesting of attributes", "explore.model.state_copy:DEPTH_MAX", ""),
     ),
@@ -326,12 +327,13 @@ def _with_table(page: str, rows: Iterable[Iterable[str]]) -> str:
 def limits() -> str:
     """Return the page of limits, with the values of the source."""
     defaults = {name: field.default for _, fields in _sections() for name, field in fields}
+    defaults["max_memory="] = "half of the available memory"
     rows = [("area", "limit", "value", "changed by")]
     for area, entries in LIMITS.items():
         for index, (what, constant, changer) in enumerate(entries):
             value = pkgutil.resolve_name(f"gostore.{constant}") if constant else defaults[changer]
             unit_name = constant.partition(":")[2].lower().replace("_s_max", "_s") or changer
-            text = _number(unit_name, int(value))
+            text = value if isinstance(value, str) else _number(unit_name, int(value))
             rows.append(("" if index else area, what, text, changer and f"`{changer}`"))
     return _with_table("limits.md", rows)
 

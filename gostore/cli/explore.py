@@ -104,6 +104,14 @@ from gostore.core.errors import BadRequest
     "--limit", "limit_s", default=45.0, show_default=True, type=float, metavar="SECONDS",
     help="The time limit. A search that reaches it is inconclusive.",
 )  # fmt: skip
+@click.option(
+    "--max-states", type=click.IntRange(1), metavar="N",
+    help="The limit on global states, or on steps in the random mode. The default is 3,000,000.",
+)  # fmt: skip
+@click.option(
+    "--max-memory", metavar="SIZE",
+    help="The memory limit, such as 4GiB or 500MB. The default is half of the available memory.",
+)  # fmt: skip
 @checking_command
 def explore(
     where: str,
@@ -130,6 +138,8 @@ def explore(
     mode: str,
     seed: int | None,
     limit_s: float,
+    max_states: int | None,
+    max_memory: str | None,
 ) -> None:
     """Model check a protocol class, and show the shortest counterexample.
 
@@ -141,6 +151,7 @@ def explore(
     """
     from gostore.check.initial_value import FROM_HISTORY
     from gostore.check.specification import Specification
+    from gostore.explore import MAX_STATES
     from gostore.explore import explore as search
     from gostore.usercode.reference_loading import load_reference
 
@@ -159,7 +170,9 @@ def explore(
         initial=FROM_HISTORY if initial is None else json_or_text(initial), kinds=_kinds(kinds),
         symmetric=_groups(symmetric), partition=_groups(partition), peek=peek, **functions,
     )  # fmt: skip
-    result = search(spec, limit_s=limit_s, mode=mode, seed=seed)
+    result = search(
+        spec, mode=mode, seed=seed, limit_s=limit_s, max_states=max_states or MAX_STATES, max_memory=max_memory
+    )
     witness = result.witness
     if wants_json():
         summary: dict[str, Any] = {"found": result.found, "steps": list(result.steps), "states": result.states}

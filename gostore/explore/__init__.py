@@ -16,6 +16,7 @@ from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.predicates import Invariant, Predicate
 from gostore.check.specification import DEFAULT_TIMERS, accepts_specification
 from gostore.compat.renames import renamed_keywords
+from gostore.explore.interrupts import Interrupts
 from gostore.lazy import callable_package
 
 if TYPE_CHECKING:
@@ -60,6 +61,7 @@ def explore(
     seed: int | str | None = None,
     limit_s: float = LIMIT_S,
     max_states: int = MAX_STATES,
+    max_memory: float | str | None = None,
 ) -> Exploration:
     """Model-check a protocol: try every interleaving of its events, and report the shortest counterexample.
 
@@ -111,21 +113,29 @@ def explore(
     ``gs.replay("run.gsrec", Turn).at(40)``. The search starts from that state and does not modify it. Its
     counterexamples have steps, but no replay token.
 
-    The search stops after ``limit_s`` seconds or ``max_states`` global states, or when you interrupt it. The result is
+    ``max_memory`` is the memory that the search may add to its process: bytes, or a size such as ``"4 GiB"``. The
+    default is half of what the machine, the container or the browser has available.
+
+    The search stops at ``limit_s`` seconds, ``max_states`` global states, ``max_memory`` or an interrupt. The result is
     then inconclusive, as it is if no property was given or evaluated, or if the search has left out anything else
     within its bounds, such as the values of a stored random float; ``result.checked.approximations`` lists these.
     Raises :class:`ConfigError` or :class:`BadRequest` for invalid arguments, and :class:`PolicyError` if the class
     holds a value that cannot be copied or compared.
     """
-    from gostore.explore.run import search
+    interrupts = Interrupts()
 
-    return search(
-        protocol, nodes, others=others, channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
-        initial=initial, kinds=kinds, always=always, peek=peek, start=start, limit_s=limit_s, max_states=max_states,
-        symmetric=symmetric, sometimes=sometimes, eventually=eventually, partition=partition, prune=prune, mode=mode,
-        seed=seed, consistency=consistency, clock_drift=clock_drift, clock_resolution_s=clock_resolution_s,
-        clock_ticks=clock_ticks, deadlock=deadlock,
-    )  # fmt: skip
+    def run() -> Exploration:
+        from gostore.explore.run import search
+
+        return search(
+            protocol, nodes, others=others, channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
+            initial=initial, kinds=kinds, always=always, peek=peek, symmetric=symmetric, sometimes=sometimes,
+            eventually=eventually, partition=partition, prune=prune, consistency=consistency, clock_drift=clock_drift,
+            clock_resolution_s=clock_resolution_s, clock_ticks=clock_ticks, deadlock=deadlock, start=start, mode=mode,
+            seed=seed, limit_s=limit_s, max_states=max_states, max_memory=max_memory, interrupts=interrupts,
+        )  # fmt: skip
+
+    return interrupts.run(run)
 
 
 callable_package(__name__, explore)

@@ -7,11 +7,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
+from gostore.explore.interrupts import Interrupts
+from gostore.explore.memory_limit import REACHED, MemoryLimit
 from gostore.explore.model.transitions import CallbackLimitReached
 from gostore.explore.progress import SearchProgress
 from gostore.explore.search.selection import AnySearch
 from gostore.explore.symmetry.renaming import OutOfTime
-from gostore.usercode.runtime.resource_limits import MEMORY_BYTES_MAX, data_bytes, lift
 
 INTERRUPTED: Final = "the search was interrupted"
 
@@ -40,19 +41,28 @@ class SearchLimits:
     """Counts the states of a search, shows its progress, and ends it at ``end_s`` or after ``max_states`` states.
 
     ``limit_s`` is the user's argument from which ``end_s`` follows. ``stopped`` is the reason why the search was ended,
-    or "".
+    or "". All searches of one call share its ``memory`` and ``interrupts``.
     """
 
-    def __init__(self, end_s: float, max_states: int, limit_s: float | None = None) -> None:
+    def __init__(
+        self, end_s: float, max_states: int, limit_s: float | None = None, memory: MemoryLimit | None = None,
+        interrupts: Interrupts | None = None,
+    ) -> None:  # fmt: skip
         self.end_s, self.max_states = end_s, max_states
         self.callbacks_max = max(CALLBACKS_EACH * max_states, CALLBACKS_MIN)
         self.states = 0
         self.stopped = ""
         self._time_limit = "its time limit" if limit_s is None else f"limit_s={limit_s:g}"
-        self._memory = data_bytes() or 0
+        self._memory = memory or MemoryLimit()
+        self._interrupts = interrupts or Interrupts()
         self._looked_s = time.monotonic()
         self._look_states = 1
         self._progress = SearchProgress()
+
+    @property
+    def is_aborted(self) -> bool:
+        """Whether an interrupt or a lack of memory has ended the search, rather than its time or its states."""
+        return self.stopped == INTERRUPTED or self.stopped.startswith(REACHED)
 
     @contextmanager
     def applied(self) -> Iterator[None]:
@@ -68,12 +78,10 @@ class SearchLimits:
                 f"the search reached its limit of {self.callbacks_max:,} callback executions; raise max_states"
             )
         except KeyboardInterrupt:
+            self._interrupts.has_occurred = True
             self.stopped = INTERRUPTED
         except MemoryError:
-            lift()
-            # A search has the same memory limit as a node's callbacks, or less if less is free.
-            gibibytes = min(self._taken_bytes(), MEMORY_BYTES_MAX) / (1 << 30)
-            self.stopped = f"the search reached its memory limit of {gibibytes:.2g} GiB"
+            self.stopped = self._memory.recover()
         finally:
             self._progress.clear()
 
@@ -91,11 +99,11 @@ class SearchLimits:
 
     def check_resources(self, search: AnySearch | None = None) -> None:
         """End the block of :meth:`applied` if time or memory has run out. Otherwise, show the progress."""
+        self._interrupts.check()
         self._looked_s = time.monotonic()
         if self._looked_s > self.end_s:
             raise OutOfTime
-        if self._taken_bytes() > MEMORY_BYTES_MAX:
-            raise MemoryError
+        self._memory.check()
         self._progress.update(search, self.states, self.end_s)
 
     def advance(self, search: AnySearch, end: int) -> None:
@@ -116,7 +124,4 @@ class SearchLimits:
         failure = search.failure
         if failure is None or failure.kind != "failed" or "MemoryError" not in failure.what:
             return False
-        return self._taken_bytes() > SMALL_BYTES
-
-    def _taken_bytes(self) -> int:
-        return (data_bytes() or 0) - self._memory
+        return self._memory.taken_bytes > SMALL_BYTES

@@ -9,8 +9,9 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any, Final
 
 from gostore.check.deliveries import RELIABLE_BROADCAST
@@ -21,7 +22,9 @@ from gostore.core.user_arguments import from_numpy_scalar
 from gostore.explore.counterexample_token import budget_of
 from gostore.explore.diagnosis.shortening import shrink_counterexample
 from gostore.explore.findings import Counterexample, Findings
+from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED, LOOK_STATES, SearchLimits
+from gostore.explore.memory_limit import MemoryLimit, parse_max_memory
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.network import DOUBLES, Network
@@ -53,7 +56,6 @@ from gostore.explore.symmetry.renaming import Symmetry
 from gostore.explore.timing.choice import NO_PAUSES
 from gostore.explore.vacuity import SearchCoverage
 from gostore.system.gc_tuning import fewer_collections
-from gostore.usercode.runtime.resource_limits import ResourceLimits, lift
 
 SHORTER_MAX: Final = 4
 """The search for a shorter counterexample may visit this many times as many states as the original search."""
@@ -67,7 +69,8 @@ MODES: Final = ("exhaustive", "random")
 @renamed_keywords(worlds_max="max_states")
 def search(
     protocol: Any, nodes: int | Sequence[str] = 3, *, start: Any, limit_s: float, max_states: int,
-    mode: str = "exhaustive", seed: int | str | None = None, restarts: bool = True, **fields: Any,
+    max_memory: float | str | None = None, mode: str = "exhaustive", seed: int | str | None = None,
+    restarts: bool = True, interrupts: Interrupts | None = None, **fields: Any,
 ) -> Exploration:  # fmt: skip
     """Validate the limits and run the model checker. :func:`gostore.explore` documents the arguments.
 
@@ -79,31 +82,44 @@ def search(
     limit_s, max_states, seed = map(from_numpy_scalar, (limit_s, max_states, seed))
     _validate_limits(limit_s, max_states)
     _validate_mode(spec, mode, seed, restarts=restarts)
+    memory = MemoryLimit(parse_max_memory(from_numpy_scalar(max_memory)), len(spec.names))
+    interrupts = interrupts or Interrupts()
     started_s, is_random = time.monotonic(), mode == "random"
     budget = Budget(RANDOM_TIMERS if is_random and spec.has_default_timers else spec.timer_budget, spec.crashes)
     start = getattr(start, "cluster", start)  # a replay is accepted in place of its cluster
+    latest: SearchLimits | None = None
+    """The limits of the search whose findings are not among the ``parts`` yet."""
 
     def limits_until(end_s: float) -> SearchLimits:
-        return SearchLimits(end_s, max_states, limit_s)
+        nonlocal latest
+        latest = SearchLimits(end_s, max_states, limit_s, memory, interrupts)
+        return latest
 
     def search_safety(config: Setup, limits: SearchLimits) -> Findings:
         return _SearchSession(config, budget, limits, restarts).run()
 
     parts: list[Findings] = []
-    config = None
-    try:
-        config = setup_for(spec, start)
-        with ResourceLimits(len(spec.names)).applied(), fewer_collections():
-            if is_random:
-                parts = sample(config, budget, 0 if seed is None else seed, lambda: limits_until(started_s + limit_s))
-            else:
-                for part in check_properties(config, search_safety, started_s + limit_s, limits_until):
-                    parts.append(part)
-        return build_result(spec, config, budget, parts, time.monotonic() - started_s)
-    except KeyboardInterrupt:  # between two searches, or while a counterexample is confirmed
-        if not parts or parts[-1].violation is None:
-            parts.append(Findings().cut_off(INTERRUPTED))
-        return build_result(spec, config, budget, parts, time.monotonic() - started_s)
+    config, stopped, end_s = None, "", started_s + limit_s
+    with memory.applied(), fewer_collections():
+        try:
+            with interrupts.allowed():
+                config = setup_for(spec, start)
+                if is_random:
+                    parts = sample(config, budget, 0 if seed is None else seed, partial(limits_until, end_s))
+                else:
+                    for part in check_properties(config, search_safety, end_s, limits_until):
+                        parts.append(part)
+                        latest = None
+                latest = None
+        except KeyboardInterrupt:  # between two searches, or while a counterexample is confirmed
+            interrupts.has_occurred = True
+        except MemoryError:
+            stopped = memory.recover()
+    stopped = INTERRUPTED if interrupts.has_occurred else stopped
+    if stopped and not (parts and (parts[-1].violation or parts[-1].stopped == stopped)):
+        parts.append(Findings(states=latest.states if latest else 0).cut_off(stopped))
+    result = build_result(spec, config, budget, parts, time.monotonic() - started_s)
+    return replace(result, stopped=INTERRUPTED) if stopped == INTERRUPTED else result
 
 
 def _validate_limits(limit_s: object, max_states: object) -> None:
@@ -426,7 +442,6 @@ class _SearchSession:
 
     def _cut_off(self) -> Findings:
         """Return the findings of a search that a limit has stopped."""
-        lift()  # it may have stopped for lack of memory
         rules, stopped = self.searches[0].rules, self.limits.stopped
         level, findings = max(search.level for search in self.searches), self._findings()
         if stopped:
@@ -452,7 +467,9 @@ class _SearchSession:
             return findings
         self.searches.clear()  # free memory for the long random execution
         self._ended = self._exact = None
-        growing = growing_attribute(self.config.rules(rules.network, self.budget._replace(crashes=0)))
+        growing = ""
+        with suppress(MemoryError):  # the findings are worth more than this diagnosis
+            growing = growing_attribute(self.config.rules(rules.network, self.budget._replace(crashes=0)))
         return findings.with_remark(growing and f"The state space may be infinite: {growing}.")
 
     def _shortest(self, search: AnySearch, failure: Failure) -> Counterexample:

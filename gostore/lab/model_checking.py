@@ -27,6 +27,7 @@ from gostore.core.plural import plural
 from gostore.explore.diagnosis.turning_point import TurningPoint
 from gostore.explore.findings import FailureKind
 from gostore.explore.limits import INTERRUPTED
+from gostore.explore.memory_limit import MACHINE_IS_FULL
 from gostore.explore.model.approximations import Approximation, Approximations, Cause
 from gostore.explore.model.copying import frame_state
 from gostore.explore.result import Exploration
@@ -34,12 +35,16 @@ from gostore.explore.run import search
 from gostore.explore.search_config import parse_client_requests
 from gostore.lab.check_coverage import CheckEvidence, CutOffSearch
 from gostore.lab.checks import UNANSWERED, Inconclusive, Wrong
+from gostore.lab.errors import NO_GRADE, GraderError
 from gostore.lab.random_orders import random_orders
 
 if TYPE_CHECKING:
     from gostore.lab.class_under_test import ProtocolSubject
 
 UNLIMITED_S: Final = 1e9
+
+SEARCH_BYTES: Final = 1 << 30
+"""The memory limit of a lab's search. It is fixed, so that no score depends on the machine."""
 
 FUTURES_MAX: Final = 5_000
 """The number of global states explored to find the step after which a violation was unavoidable."""
@@ -76,7 +81,7 @@ def model_check(
     try:
         with_class = spec.replace(protocol=subject.program())
         with subject.on_one_cpu():
-            run = partial(search, with_class, start=start, limit_s=UNLIMITED_S, **options)
+            run = partial(search, with_class, start=start, limit_s=UNLIMITED_S, max_memory=SEARCH_BYTES, **options)
             result = None if frame_state.is_readable() else run(max_states=min(max_states, UNMERGED_STATES_MAX))
             if result is None or not result.unidentified:
                 result = run(max_states=max_states)
@@ -88,6 +93,8 @@ def model_check(
         return
     if result.stopped == INTERRUPTED:  # the search returns what it has seen, but a grade must not rest on that
         raise KeyboardInterrupt
+    if result.stopped.endswith(MACHINE_IS_FULL):
+        raise GraderError(f"{result.stopped}; free some memory, or grade fewer submissions at once. {NO_GRADE}")
     subject.evidence += _evidence_of(result, max_states)
     if result.kind is FailureKind.UNREACHABLE:
         raise Wrong(result.summary.removeprefix("Violated: "))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import importlib
 from pathlib import Path
 from typing import Final
 
@@ -41,6 +42,11 @@ def free_bytes(system: Path = _ROOT) -> int:
                 if free < min(candidates):
                     candidates.append(free + _cached_bytes(f"{group}/memory.stat", cached))
     return max(0, min(candidates))
+
+
+def browser_heap_bytes() -> int:
+    """Return the size of Pyodide's WebAssembly memory, which holds all of Python's objects. It never shrinks."""
+    return int(importlib.import_module("pyodide_js")._module.HEAP8.length)
 
 
 def _text(file: str) -> str:

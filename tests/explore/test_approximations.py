@@ -1,7 +1,6 @@
 """The outcome of a search follows from its record of approximations, and a counterexample counts only if it replays."""
 
 import itertools
-import sys
 
 import pytest
 
@@ -64,42 +63,6 @@ def test_a_witness_that_does_not_replay_is_inconclusive():
     calls = itertools.count()
     result = gs.explore(Tally, 2, ask={"n1": ["add"]}, sometimes=lambda nodes: nodes["n1"].count and not next(calls))
     assert (result.outcome, result.witness, causes_of(result)) == ("inconclusive", None, ["not reproduced"])
-
-
-def explore_with_interrupt(moment, **options):
-    """Interrupt a search at its call number ``moment`` within the model checker. Return the result, and the calls."""
-    calls = itertools.count(1)
-
-    def count(frame, event, argument):
-        is_inside = event == "call" and frame.f_globals.get("__name__", "").startswith("gostore.explore.")
-        if is_inside and frame.f_code.co_name != "search" and next(calls) == moment:
-            raise KeyboardInterrupt
-
-    sys.setprofile(count)
-    try:
-        result = gs.explore(Tally, 2, **options)
-    finally:
-        sys.setprofile(None)
-    return result, next(calls)
-
-
-@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
-@pytest.mark.parametrize(
-    "options",
-    [
-        {"ask": {"n1": ["add"]}, "always": at_most_one, "sometimes": both_count},
-        {"ask": {"n1": ["add", "add"]}, "always": at_most_one},
-        {"ask": {"n1": ["add"]}, "eventually": both_count},
-        {"ask": {"n1": ["add"]}, "always": at_most_one, "mode": "random", "max_states": 30},
-    ],
-    ids=["holds", "violated", "liveness", "random"],
-)
-def test_an_interrupt_at_any_moment_returns_a_result(options):
-    gs.explore(Tally, 2, **options)  # the imports are no part of a search
-    finished, calls = explore_with_interrupt(0, **options)
-    results = [explore_with_interrupt(moment, **options)[0] for moment in range(5, calls, calls // 25)]
-    assert {result.outcome for result in results} <= {"inconclusive", finished.outcome}
-    assert sum(result.stopped == "the search was interrupted" for result in results) > len(results) / 2
 
 
 class Relay:

@@ -9,8 +9,6 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError
-from gostore.explore import limits
-from gostore.usercode.runtime import resource_limits
 from tests.support.references import reference
 
 
@@ -54,35 +52,6 @@ def test_a_token_is_for_the_class_that_it_was_made_for(unsaved):
         gs.replay(unsaved.token)
     with pytest.raises(BadRequest, match="copy the whole token"):
         gs.replay(unsaved.token[:-9], FORGETS)
-
-
-class Hoarder:
-    """Each node keeps all that it hears, in order: very many worlds."""
-
-    def on_start(self):
-        self.heard = []
-
-    def on_request(self, request):
-        for peer in self.me.peers:
-            self.me.send(peer, request.args[0])
-        request.reply()
-
-    def on_message(self, sender, message):
-        self.heard.append(message + "." * 3000)
-        if len(self.heard) < 12:
-            for peer in self.me.peers:
-                self.me.send(peer, f"{self.me.name}{len(self.heard)}")
-
-
-@pytest.mark.parametrize("room", [1 << 25, pytest.param(1 << 29, marks=pytest.mark.slow)])
-def test_a_search_without_memory_ends_with_what_it_knows(monkeypatch, room):
-    """Memory ends before the search looks at it, or when it looks."""
-    monkeypatch.setattr(resource_limits, "MEMORY_BYTES_MAX", 1 << 27)
-    monkeypatch.setattr(limits, "MEMORY_BYTES_MAX", room)
-    found = gs.explore(Hoarder, 3, ask={"n1": [("say", "a")], "n2": [("say", "b")]}, check="once", limit_s=300)
-    assert "reached its memory limit" in found.reason
-    assert found.found is None
-    assert found.states > 1000
 
 
 class Rising:

@@ -110,3 +110,11 @@ def test_roles_typed_arguments_and_a_client_of_two_nodes(tmp_path, reader, statu
     result = CliRunner().invoke(main, ["explore", f"{file}:CELLS", "--ask", ask, "--check", "register"])
     assert result.exit_code == status, result.output
     assert ("client alice sends write([Point(x=1), {Color.RED}]) to cell1" in result.output) == bool(status)
+
+
+def test_the_limits_on_states_and_memory_are_options(explore):
+    options = "--ask n1:read,read --ask n2:read --check register --initial 7"
+    assert explore(f"{options} --max-memory 1GiB").exit_code == 0
+    assert "max_states=1" in explore(f"{options} --max-states 1").output
+    refused = explore(f"{options} --max-memory 4")
+    assert (refused.exit_code, "such as '4 GiB'" in refused.output) == (2, True)

@@ -15,6 +15,7 @@ from gostore.cli import main
 from gostore.core.errors import BadRequest
 from gostore.explore.replay.counterexample import CounterexampleReplay
 from gostore.lab import CheckResult, Lab, OpenLab, grade, load_lab
+from gostore.lab.errors import GraderError
 from gostore.lab.ui.grade_table import Table
 from gostore.lab.ui.notebook_interface import CheckFailed
 
@@ -225,6 +226,13 @@ def test_an_interrupted_search_gives_no_grade(tmp_path: Path, monkeypatch: pytes
 
     monkeypatch.setattr("gostore.explore.limits.SearchLimits.check_resources", interrupt)
     with pytest.raises(KeyboardInterrupt):
+        result_of(tmp_path, COMPLETE, STORE)
+
+
+def test_a_search_on_a_machine_without_free_memory_gives_no_grade(tmp_path, monkeypatch):
+    monkeypatch.setattr("gostore.explore.memory_limit.free_bytes", lambda: 1 << 20)
+    monkeypatch.setattr("gostore.explore.memory_limit.MemoryLimit.taken_bytes", 1 << 25)
+    with pytest.raises(GraderError, match="the machine has no more"):
         result_of(tmp_path, COMPLETE, STORE)
 
 

@@ -84,6 +84,7 @@ class RandomSession:
         size = f"{plural(executions, 'random execution')} (seed {self._seed!r}, {plural(steps, 'step')})"
         gaps = [
             (Cause.SAMPLING, f"no violation in {size}, which cannot show that a property holds"),
+            (Cause.LIMIT, stopped if self._limits.is_aborted else ""),
             (Cause.VACUOUS, coverage.vacuity() if coverage and stopped else ""),
             *((Cause.VACUOUS, f"{subject_of('sometimes', one)} is true in no state") for one in self._sought),
             *(

@@ -111,11 +111,22 @@ class ResourceLimits:
                     report_missing_limit("The memory limit of simulated nodes", "it works only in the main thread")
                 yield
         finally:
-            self.lift()
-            self._allowed_bytes = self._uncap = None
-            _applied.remove(self)
+            while self in _applied:  # an interrupt may have kept an inner block from restoring its cap
+                _applied.pop()._end()
             if before is not None:
                 self._taken_bytes = max(0, self._taken_bytes + (data_bytes() or before) - before)
+
+    def _end(self) -> None:
+        self._allowed_bytes = None
+        self.lift()
+        self._uncap = None
+
+    def allow(self, room_bytes: int) -> None:
+        """Within :meth:`applied`, let the process grow by ``room_bytes`` from its present size."""
+        if self._allowed_bytes is not None:
+            self.lift()
+            self._allowed_bytes = (data_bytes() or 0) + room_bytes
+            self.limit()
 
     def limit(self) -> None:
         if self._allowed_bytes is not None:

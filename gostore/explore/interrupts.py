@@ -1,0 +1,68 @@
+"""Turns an interrupt (Ctrl-C, or a notebook's stop button) at any moment of a search into a result.
+
+Catching ``KeyboardInterrupt`` is not enough. Python discards it in a finalizer, a protocol's bare ``except`` swallows
+it, and asyncio's signal handler, which a cell with ``await`` has, never raises it. It also must not strike while the
+limits of the process are being set or restored. A signal handler therefore records the interrupt, and raises it only
+within :meth:`Interrupts.allowed`. A second interrupt is raised wherever it strikes.
+"""
+
+from __future__ import annotations
+
+import signal
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from types import FrameType
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+
+
+class Interrupts:
+    """The interrupts of one call of the model checker. ``has_occurred`` is true from the first one on."""
+
+    def __init__(self) -> None:
+        self.has_occurred = False
+        self._signals = 0
+        self._is_allowed = False
+        self._previous: Any = None
+
+    def run(self, work: Callable[[], T]) -> T:
+        """Return ``work()``. If a first interrupt ends it, it is called again, and must then return at once."""
+        self._previous = signal.getsignal(signal.SIGINT)
+        is_handled = callable(self._previous) and threading.current_thread() is threading.main_thread()
+        try:
+            if is_handled:
+                signal.signal(signal.SIGINT, self._handle)
+            return work()
+        except KeyboardInterrupt:
+            if self._signals > 1:
+                raise
+            self.has_occurred = True
+            return work()
+        finally:
+            if is_handled:
+                signal.signal(signal.SIGINT, self._previous)
+
+    @contextmanager
+    def allowed(self) -> Iterator[None]:
+        """Let an interrupt raise ``KeyboardInterrupt`` within a block, or at its start if one has occurred."""
+        try:
+            self._is_allowed = True
+            self.check()
+            yield
+        finally:
+            self._is_allowed = False
+
+    def check(self) -> None:
+        """Raise ``KeyboardInterrupt`` if an interrupt has occurred."""
+        if self.has_occurred:
+            raise KeyboardInterrupt
+
+    def _handle(self, number: int, frame: FrameType | None) -> None:
+        self.has_occurred = True
+        self._signals += 1
+        with suppress(KeyboardInterrupt):
+            self._previous(number, frame)  # for example, asyncio cancels its main task
+        if self._is_allowed or self._signals > 1:
+            raise KeyboardInterrupt
