@@ -161,7 +161,7 @@ def test_objects_of_a_running_cluster(running: dict[str, Any]) -> None:
     figures("db", "rm", "things", "k", *at)
     missing = invoke("db", "get", "things", "k", *at)
     assert missing.exit_code == 1
-    assert "things has nothing under 'k'; `gostore db set`" in missing.output
+    assert "things has no value for the key 'k'; write one with `gostore db set`" in missing.output
     figures("db", "set", "things", "k", "null", *at)
     assert figures("db", "get", "things", "k", *at) == {"value": None}
     assert "not JSON" in invoke("db", "set", "things", "k", "text", *at).output

@@ -274,7 +274,7 @@ def played_recording(scenario, spec):
 
 def played_situation(scenario, spec):
     """The game that a situation opens has the nodes and the property of the check."""
-    player = gs.check(simulated(scenario, spec), spec).coverage().example("a node lost its power, and started again")
+    player = gs.check(simulated(scenario, spec), spec).coverage().example("a node crashed and restarted")
     return gs.explore(player.game.found.spec.replace(timers=0, crashes=0)).outcome
 
 

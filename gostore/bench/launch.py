@@ -89,7 +89,7 @@ def bench_launch(peers: Sequence[str], *, rounds: int, progress: Callable[[str],
     cases.append(_case("20 nodes ready", "s", _time_start(OURS.format(nodes=20))))
     progress("20 nodes: done; now memory and idle cost")
     memory_mb, idle_percent = _memory_and_idle()
-    cases.append(_case(f"memory a node ({_MEMORY}), 5 nodes", "MB", memory_mb))
+    cases.append(_case(f"memory per node ({_MEMORY}), 5 nodes", "MB", memory_mb))
     cases.append(_case("idle 5 nodes, of one core", "%", idle_percent))
     cases.append(_case("import gostore", "s", statistics.median(_time_import() for _ in range(rounds))))
     return cases + compared(f"memory of all processes ({_MEMORY}), 5 nodes", "MB", 1)

@@ -10,7 +10,7 @@ These cases take up to two minutes on one core:
 * *network events*: a minimal model of SWIM in which forty members probe each other. It measures the engine without a
   GoStore node.
 * *protocol messages*: twenty nodes of a user-defined protocol exchange requests and replies, with events enabled.
-* *fresh world*: the time to create and close a simulated cluster of five nodes, without starting them.
+* *create a simulation*: the time to create and close a simulated cluster of five nodes, without starting them.
 * *graded protocol messages*: the same twenty nodes as a lab runs them, without hashing the trace and without logging
   inputs for recordings or diagrams.
 
@@ -100,7 +100,7 @@ def bench_sim(*, rounds: int, full: bool = True, progress: Callable[[str], None]
               VIRTUAL_A_CORE_S_MIN),
         _case("network events, bare SWIM", "1/core s", statistics.median(events), EVENTS_A_CORE_S_MIN),
         _case("protocol messages", "1/core s", statistics.median(messages), PROTOCOL_MESSAGES_A_CORE_S_MIN),
-        _case("fresh world, 5 nodes", "ms", statistics.median(worlds), WORLD_MS_MAX, less_is_better=True),
+        _case("create a simulation, 5 nodes", "ms", statistics.median(worlds), WORLD_MS_MAX, less_is_better=True),
         _case("graded protocol messages", "1/core s", statistics.median(graded)),
     ]  # fmt: skip
     return quick + full_cases(progress) if full else quick

@@ -159,7 +159,7 @@ class History:
     ) -> Operation:
         """Record the start of an operation. Raises :class:`BadRequest` if the history is full."""
         if len(self.operations) >= OPERATIONS_MAX:
-            raise BadRequest(f"a history holds at most {OPERATIONS_MAX:,} operations; begin another one")
+            raise BadRequest(f"a history holds at most {OPERATIONS_MAX:,} operations; start a new history")
         operation = Operation(len(self), process, kind, key, argument, self._position, self._time_s(time_s))
         self._position += 1
         self.operations.append(operation)

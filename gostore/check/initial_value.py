@@ -26,8 +26,8 @@ EMPTY: Final[tuple[Any, ...]] = (None, 0, "", False, 0.0, [], {})
 class _InitialValueSource(Enum):
     """Sentinels for the ``initial`` argument: use the model's default, or infer the value from the history."""
 
-    MODEL = "as the model says"
-    HISTORY = "as the history shows"
+    MODEL = "the model's initial value"
+    HISTORY = "inferred from the history"
 
 
 MODELS_OWN: Final = _InitialValueSource.MODEL

@@ -82,7 +82,7 @@ def as_model(history: History, model: str | CustomModel, kinds: Mapping[str, str
     for operation in _with_unnamed_clients(history) if model == "lock" else history:
         if operation.kind not in names:
             raise BadRequest(
-                f"a {model} has no request {operation.kind!r}; it has {', '.join(NAMES[model])}. Say what it means: "
+                f"a {model} has no request {operation.kind!r}; it has {', '.join(NAMES[model])}. Map it to one: "
                 f"kinds={{{operation.kind!r}: {next(iter(NAMES[model].values()))!r}}}, or leave it out with None"
             )
         kind = names[operation.kind]

@@ -200,7 +200,7 @@ class Specification:
             raise ConfigError(f"peek = {self.peek!r}: expected the name of a request, such as 'leader'")
         if self.peek is not None and not self.reads_nodes:
             raise ConfigError(
-                f"peek = {self.peek!r}: the answers are for `always`, which is missing, as are `sometimes`, "
+                f"peek = {self.peek!r}: no predicate reads the replies; add one of `always`, `sometimes`, "
                 "`eventually` and `prune`"
             )
         if self.kinds is not None and not (

@@ -39,9 +39,7 @@ def bench(what: str, vs: str, rounds: int, full: bool) -> None:
         from gostore.bench.sim import bench_sim
 
         if peers:
-            raise BadRequest(
-                f"--vs {vs}: no peer simulates this node; `bench sim` compares with the targets it was set"
-            )
+            raise BadRequest(f"--vs {vs}: `bench sim` has no other system to compare with; leave it out")
         cases = bench_sim(rounds=rounds, full=full, progress=say)
     elif what == "explore":
         from gostore.bench.explore import bench_explore

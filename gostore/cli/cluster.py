@@ -160,7 +160,7 @@ async def _shared_settings(connection: Any) -> dict[str, Any]:
     answers, _ = await connection.admin.statuses()
     newest_node = newest_reporter(answers)
     if newest_node is None:
-        raise Unavailable("no member answers; see gostore status")
+        raise Unavailable("no node of the cluster responds; see gostore status")
     status = answers[newest_node]
     shared = {"db.shards": status["shard_count"], "ring.replicas": status["replicas"], **status.get("settings", {})}
     settings: dict[str, Any] = {}

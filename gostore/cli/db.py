@@ -38,7 +38,7 @@ def db_get(container: str, key: str, path: str, at: str) -> None:
     value = client(at, lambda c: c.db.get(container, key, *accessors(path), default=_NOTHING))
     if value is _NOTHING:
         where = f" at {path}" if path else ""
-        raise NotFound(f"{container} has nothing under {key!r}{where}; `gostore db set` puts something there")
+        raise NotFound(f"{container} has no value for the key {key!r}{where}; write one with `gostore db set`")
     click.echo(json.dumps({"value": value} if wants_json() else value, default=repr))
 
 

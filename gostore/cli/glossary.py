@@ -26,7 +26,7 @@ def glossary(word: tuple[str, ...]) -> None:
     if (term := find(query)) is None:
         near = get_close_matches(query.lower(), {name.lower(): name for name in MEANINGS}, cutoff=0.5)
         hint = f"did you mean {' or '.join(map(repr, near))}? " if near else ""
-        raise NotFound(f"the glossary has no word {query!r}; {hint}`gostore glossary` lists all words")
+        raise NotFound(f"the glossary has no entry {query!r}; {hint}`gostore glossary` lists all entries")
     names = next(names for names in GLOSSARY if term in names.split(", "))
     click.echo(click.wrap_text(f"{names}: {MEANINGS[term]}"))
     print_json({"word": term, "meaning": MEANINGS[term]})

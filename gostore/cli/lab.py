@@ -102,7 +102,7 @@ def lab_run(name: str, folder: str | None) -> None:
 @click.argument("files", type=click.Path(path_type=Path), nargs=-1)
 @click.option("--reference", is_flag=True, help="Grade the reference solution.")
 @click.option("--program", metavar="COMMAND", help="Grade a program in any language (docs/languages.md).")
-@click.option("--break-it", "schedules", is_flag=True, help="Grade the schedules that expose seeded bugs.")
+@click.option("--break-it", "schedules", is_flag=True, help="Grade the schedules that expose planted bugs.")
 @click.option(
     "--jobs",
     default=0,
@@ -293,7 +293,7 @@ def _print_first_failure(failed: Any) -> None:
 
 def _check_one(files: tuple[Path, ...], reference: bool, program: str | None) -> None:
     if [bool(files), reference, program is not None].count(True) != 1:
-        raise BadRequest("name a FILE to grade, or say --reference or --program")
+        raise BadRequest("name a FILE to grade, or pass --reference or --program")
 
 
 def _grade_program(entry: Any, command: str, seed: int, seeds: int | None) -> NoReturn:
@@ -333,7 +333,7 @@ def _show(row: Any, reports: Any) -> None:
 @seeds_option
 @checking_command
 def lab_prove(name: str, solutions: bool, mutants: bool, folder: str | None, seed: int, seeds: int | None) -> None:
-    """Validate a lab: its solutions must pass, and each of its known wrong solutions must fail the intended check.
+    """Validate a lab: its solutions must pass, and each planted bug must fail the intended check.
 
     It also lists the checks that are inconclusive for a solution, such as a search that stops at its limit, and
     suggests bounds with which the lab's searches catch the wrong solutions. The exit status is 0 if the lab is valid, 1

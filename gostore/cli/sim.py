@@ -61,7 +61,7 @@ from gostore.core.verdict import EXIT_STATUS
 )
 @click.option(
     "--save", metavar="DIR", type=FOLDER,
-    help="Write the journal and the space-time diagram of the first failing run (or of the replay) there.",
+    help="Write the journal and the space-time diagram of the first failing run (or of the replay) into this folder.",
 )  # fmt: skip
 @checking_command
 def sim(
@@ -79,7 +79,7 @@ def sim(
     if token is not None:
         summary = sim_command.replay_run(token, moment, save, say)
     elif moment is not None:
-        raise BadRequest("--at goes with --replay: it stops the replayed run at that event")
+        raise BadRequest("--at requires --replay: it stops the replayed run at that event")
     else:
         plan = SoakPlan(nodes, seconds, profile, replication, shards)
         summary = sim_command.run_seeds(

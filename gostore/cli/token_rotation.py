@@ -21,7 +21,9 @@ def change_token(root: Path) -> None:
     try:
         lock = locks.open_locked(root / "lock")
     except BlockingIOError:
-        raise BadRequest(f"--at {root}: the cluster runs; stop it first: nodes learn the token at start") from None
+        raise BadRequest(
+            f"--at {root}: the cluster is running; stop it first, because nodes read the token at startup"
+        ) from None
     try:
         record["settings"].setdefault("rest", {})["token"] = secrets.token_hex(20)
         record.pop("version")

@@ -15,7 +15,9 @@ DASHES = ("\N{EN DASH}", "\N{EM DASH}")
 
 
 @click.command(context_settings={"ignore_unknown_options": False})
-@click.option("-w", "--workload", "name", required=True, metavar="NAME", help="echo, unique-ids, broadcast, ...")
+@click.option(
+    "-w", "--workload", "name", required=True, metavar="NAME", help="The workload, such as echo or broadcast."
+)
 @click.option(
     "--nodes", "--node-count", default=5, show_default=True, type=click.IntRange(1, 100), help="Number of nodes."
 )
@@ -40,7 +42,12 @@ DASHES = ("\N{EN DASH}", "\N{EM DASH}")
     metavar="SECONDS",
     help="Mean time until a fault starts or ends.",
 )
-@click.option("--topology", default="grid", show_default=True, help="grid, line, tree, tree2, tree3, tree4 or total.")
+@click.option(
+    "--topology",
+    default="grid",
+    show_default=True,
+    help="The topology that is suggested to broadcast nodes: grid, line, tree, tree2, tree3, tree4 or total.",
+)
 @click.option(
     "--consistency-model",
     "--consistency-models",

@@ -90,7 +90,7 @@ class NodeNotJoined(Unavailable):
     """The error for a node that is running but has not joined its cluster yet. The call had no effect there."""
 
     def __init__(self, node: str | Address) -> None:
-        super().__init__(f"{node} is starting, and serves nothing yet")
+        super().__init__(f"{node} is starting, and does not accept requests yet")
 
 
 class NoDisk:

@@ -146,7 +146,7 @@ class Watch(SyncTwins):
         of a read.
         """
         if self._closed:
-            raise Unavailable("this watch was closed; make another one")
+            raise Unavailable("this watch was closed; open a new one")
         if self._range is not None:
             return self
         connection = self._connection()
@@ -182,12 +182,16 @@ class Watch(SyncTwins):
             if since[shard] > index:
                 raise BadRequest(f"since = {since[shard]}: shard {shard} is only at version {index}")
             if since[shard] < oldest:
-                raise self._gap(Compacted(f"shard {shard} keeps what came after {oldest}, not after {since[shard]}"))
+                raise self._gap(
+                    Compacted(
+                        f"shard {shard} retains only the changes after version {oldest}, not those after {since[shard]}"
+                    )
+                )
         return {shard: since[shard] for shard in known}
 
     @staticmethod
     def _gap(error: Compacted) -> Compacted:
-        return Compacted(f"{error.message}: read again, and begin a new watch before that", **error.details)
+        return Compacted(f"{error.message}: open a new watch, and then read the keys again", **error.details)
 
     async def close(self) -> None:
         """Close this stream of changes, which also ends any iteration over it. Calling it again has no effect."""
@@ -212,7 +216,7 @@ class Watch(SyncTwins):
 
     def __repr__(self) -> str:
         container, key, prefix = self._what
-        state = "closed" if self._closed else "not begun" if self._range is None else f"at {self.position}"
+        state = "closed" if self._closed else "not started" if self._range is None else f"at {self.position}"
         return f"<watch of {container!r}, {f'key {key!r}' if prefix is None else f'prefix {prefix!r}'}: {state}>"
 
     # consuming

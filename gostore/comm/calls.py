@@ -242,7 +242,7 @@ class Caller:
                 raise Unavailable(f"{self._passive} redirected requests await their acknowledgement: ask again later")
         elif len(self._calls) - self._passive >= self._limits.calls_in_flight_max:
             raise Unavailable(
-                f"calls_in_flight_max = {self._limits.calls_in_flight_max} allows no more: await some first"
+                f"calls_in_flight_max = {self._limits.calls_in_flight_max} was reached; wait for a call to finish"
             )
         call = OutCall(self.new_id(), conversation, deadline_s, attempts or self._limits.attempts_max)
         if passive:

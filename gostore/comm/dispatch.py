@@ -339,7 +339,7 @@ class Dispatcher:
         if answer.size_bytes > self._size_max:
             raise TooLarge(
                 f"{job.function.name}: an answer of {answer.size_bytes} bytes; message_size_bytes_max allows "
-                f"{self._size_max}: ask for less at a time",
+                f"{self._size_max}: request less data per call",
                 definite=False,
             )
         return answer

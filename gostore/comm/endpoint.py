@@ -485,7 +485,9 @@ class Endpoint:
                 async with asyncio.timeout_at(deadline_s):
                     await peer.stream.writable()
             except TimeoutError:
-                raise Timeout(f"{peer.name} takes no more data; the request was not sent", definite=True) from None
+                raise Timeout(
+                    f"{peer.name} is not accepting more data; the request was not sent", definite=True
+                ) from None
 
     async def _contact(self, address: Address, deadline_s: float) -> str:
         """Handshake with ``address`` and return the name of the RPC endpoint there. Uses TCP if the UDP port is 0."""
@@ -522,9 +524,9 @@ class Endpoint:
     def _on_refused(self, peer: Peer, reason: str) -> None:
         """Fail the unsent calls to a peer that reported that it cannot read this endpoint's packets."""
         explanation = {
-            "tag": "the secret is wrong: it is not the one of the cluster there",
-            "foreign": f"a cluster of another name is there, not {self._cluster!r}",
-            "version": "another release of GoStore is there; run the same one on all nodes and clients",
+            "tag": "the secret is wrong: the cluster at this address has a different one",
+            "foreign": f"this address belongs to a cluster with another name than {self._cluster!r}",
+            "version": "this address runs an incompatible release of GoStore; use one release on all nodes and clients",
             "http": "this is a web server; give the node's RPC port (tcp_port), not that of its REST interface",
         }[reason]
         # If another program has taken the port of a member, only this member is unreachable.

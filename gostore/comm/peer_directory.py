@@ -64,7 +64,9 @@ class Directory:
                 raise Unreachable(f"{self.name} knows no {name!r}")
             peer = self._add(name, address)
             if peer is None:
-                raise Unavailable(f"{self.name} talks to peers_max = {self._peers_max} peers; ask again later")
+                raise Unavailable(
+                    f"{self.name} has reached its limit of peers_max = {self._peers_max} peers; ask again later"
+                )
         return peer
 
     def meet(self, who: Identity) -> Peer | None:

@@ -333,7 +333,10 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
             "group": ("name", "as in `entry_proposed`"),
             "index": ("number", "as in `entry_proposed`"),
             "term": ("number", "as in `entry_proposed`"),
-            "followers": ("nodes", "followers that have acknowledged the entry; none if the node leads no longer"),
+            "followers": (
+                "nodes",
+                "followers that have acknowledged the entry; none if the node is no longer the leader",
+            ),
         },
     ),
     "chunks_sent": (

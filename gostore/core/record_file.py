@@ -84,7 +84,7 @@ class RecordFileReader:
         self._records = 0
         magic, version = HEAD.unpack(self._take(HEAD.size))
         if magic != self.magic:
-            raise self._wrong("it does not begin like one")
+            raise self._wrong("its first bytes belong to another file format")
         if version != self.version:
             age = "a newer" if version > self.version else "an older"
             raise NotSupported(
@@ -126,9 +126,9 @@ class RecordFileReader:
         ``actual`` is the record without its kind. It must consist of the record count followed by ``expected``.
         """
         if actual != [self._records - 1, *expected]:
-            raise self._wrong("its end does not match what is before: a part is missing or doubled")
+            raise self._wrong("its trailer does not match its content: a part is missing or duplicated")
         if self._file.read(1):
-            raise self._wrong("something follows its end")
+            raise self._wrong("there is extra data after its trailer")
 
     def _take(self, size: int) -> bytes:
         data = self._file.read(size)

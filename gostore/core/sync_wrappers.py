@@ -61,7 +61,9 @@ class SyncTwins:
             else:
                 continue
             if not hasattr(cls, f"{name}_sync"):
-                raise TypeError(f"{cls.__name__}.{name} has no twin: add the line `{name}_sync = sync_twin({name})`")
+                raise TypeError(
+                    f"{cls.__name__}.{name} has no blocking variant: add the line `{name}_sync = sync_twin({name})`"
+                )
 
 
 def sync_twin(

@@ -130,7 +130,9 @@ def _value(operand: Any, variables: dict[str, Value]) -> Value:
             return value
         case ["var", str(name), path]:
             if name not in variables:
-                raise BadRequest(f"the variable {name!r} was not set before; set are {', '.join(sorted(variables))}")
+                raise BadRequest(
+                    f"the variable {name!r} is not defined; defined variables: {', '.join(sorted(variables))}"
+                )
             accessors = path_from_wire(path)
             check_path(accessors)
             value = get_at(variables[name], accessors)

@@ -201,7 +201,7 @@ class Workload:
         # Only validated reads count: before its commit, a transaction may have seen an inconsistent state.
         self.sums += 1
         if sum(balances) != ACCOUNTS * BALANCE or min(balances) < 0:
-            self.wrong_sums.append(f"{client} saw the balances {balances}, together {sum(balances)}")
+            self.wrong_sums.append(f"{client} saw the balances {balances}, whose sum is {sum(balances)}")
 
     async def _count(self, client: str) -> None:
         name, amount = self._rng.choice(list(self.counters)), self._rng.randrange(1, 10)

@@ -81,7 +81,11 @@ def main() -> int:
     parser.add_argument("--new", action="store_true", help="seeds that depend on the commit, instead of --first")
     parser.add_argument("--seeds", type=int, default=100)
     parser.add_argument("--seconds", type=float, default=3.0, help="virtual seconds per run")
-    parser.add_argument("--faults", choices=["power", *generators.PROFILES], help="default: alternate power, promised")
+    parser.add_argument(
+        "--faults",
+        choices=["power", *generators.PROFILES],
+        help="the fault profile; by default, seeds alternate between two",
+    )
     parser.add_argument("--jobs", type=int, default=1, help="processes")
     parser.add_argument("--tally", type=Path, default=Path(".soak/files.jsonl"))
     options = parser.parse_args()

@@ -222,7 +222,7 @@ class FilesWorkload:
     async def _read(self, _: list[Document], document: Document) -> None:
         content = await self._look(document, self._fs.read(document.paths[0]))
         if content is not None and content != document.contents[0]:
-            self.wrong.append(f"{document.paths[0]} holds {content[:20]!r}..., not what was written last")
+            self.wrong.append(f"{document.paths[0]} holds {content[:20]!r}..., which is not the latest write")
 
     async def _look(self, document: Document, call: Coroutine[Any, Any, T]) -> T | None:
         """Return the result of a read, or None if it failed.
@@ -233,7 +233,7 @@ class FilesWorkload:
             async with asyncio.timeout(CALL_S):
                 result = await call
         except (NotFound, Corrupt, Conflict) as error:
-            self.wrong.append(f"{document.paths[0]} was acknowledged, and a read says: {error.message}")
+            self.wrong.append(f"{document.paths[0]} was acknowledged, but reading it fails: {error.message}")
             return None
         except (GoStoreError, TimeoutError):
             return None
@@ -253,7 +253,9 @@ class FilesWorkload:
             version, expected = versions[1 + index]["version"], document.past[index]
             content = await self._look(document, self._fs.read(path, version=version))
             if content is not None and content != expected:
-                self.wrong.append(f"version {version} of {path} holds {content[:20]!r}..., not what was written then")
+                self.wrong.append(
+                    f"version {version} of {path} holds {content[:20]!r}..., which differs from what was written"
+                )
             await self._change("restore", document, expected, self._fs.restore(path, version))
 
     async def _prune(self, _: list[Document], document: Document) -> None:
@@ -312,11 +314,11 @@ class FilesWorkload:
             copies = [(path, content) for path in document.paths if (content := await self._content(path)) is not None]
             possible = f"{len(document.contents)} possible contents at {' or '.join(document.paths)}"
             if not copies and None not in document.contents:
-                self.wrong.append(f"a file is lost: {possible}, and nothing is there")
+                self.wrong.append(f"a file is lost: expected one of {possible}, but no such file exists")
             elif len(copies) > 1:
-                self.wrong.append(f"a file that was moved is at {' and '.join(path for path, _ in copies)}")
+                self.wrong.append(f"a moved file exists at both {' and '.join(path for path, _ in copies)}")
             elif copies and copies[0][1] not in document.contents:
-                self.wrong.append(f"{copies[0][0]} holds {copies[0][1][:20]!r}..., none of {possible}")
+                self.wrong.append(f"{copies[0][0]} holds {copies[0][1][:20]!r}..., which is none of the {possible}")
         for number, log in enumerate(self.logs):
             text = (await self._content(f"/logs/{number}") or b"").decode()
             lines = [line for line in text.replace("-", "").split(";") if line]
@@ -325,9 +327,9 @@ class FilesWorkload:
             if missing := [line for line in sure if line not in lines]:
                 self.wrong.append(f"log {number} lost the acknowledged lines {missing[:5]}")
             if len(lines) != len(dict.fromkeys(lines)) or any(line not in known for line in lines):
-                self.wrong.append(f"log {number} has lines twice, or lines that were never written")
+                self.wrong.append(f"log {number} has duplicate lines, or lines that were never written")
             if len(text) != sum(len(line) for line in (*log.sure, *log.doubtful) if line.partition(";")[0] in lines):
-                self.wrong.append(f"log {number} has a line that is not whole")
+                self.wrong.append(f"log {number} has a partially written line")
 
     async def _content(self, path: str) -> bytes | None:
         try:
@@ -376,7 +378,7 @@ def run_files(
         cluster.start_sync()
         cluster.run(main())
     except* (GoStoreError, SimulationError) as errors:
-        workload.wrong.append(f"the run ended: {errors.exceptions[0]}")
+        workload.wrong.append(f"the run stopped with an error: {errors.exceptions[0]}")
     finally:
         cluster.sim.close()
     workload.wrong.extend(defects(cluster))

@@ -119,7 +119,7 @@ class Lesson:
         return self.verdict.text()
 
     def __repr__(self) -> str:
-        return f"<Lesson of seed {self.seed}: {len(self.history)} operations, {self.verdict.verdict}>"
+        return f"<Scenario run with seed {self.seed}: {len(self.history)} operations, {self.verdict.verdict}>"
 
 
 def run_scenario(

@@ -136,7 +136,7 @@ class Token:
         """
         here = _versions()
         return [
-            f"{what} was {self.versions.get(what, 'unknown')}, here it is {have}"
+            f"{what} was {self.versions.get(what, 'unknown')}, but here it is {have}"
             for what, have in here.items()
             if self.versions.get(what) != have
         ]

@@ -50,6 +50,9 @@ CUTTING: Final = ("partition", "one_way", "isolate", "pause", "loss", "delay")
 DISK_ERRORS: Final = ("full_disk", "corrupt", "fail_syncs")
 """The kinds of disk fault after which a node may legitimately shut itself down."""
 
+AFTER_RECOVERY: Final = "after the cluster has settled"
+"""Ends the violations that :func:`converge` reports."""
+
 DECLARED_S: Final = 12.0
 """The seconds after a node stops or starts during which it may still be declared offline, even if it has restarted."""
 
@@ -102,7 +105,7 @@ def published_defects(events: Iterable[Event]) -> Iterator[str]:
                 continue  # its disk is full or has failed, and the node is about to shut down
             yield f"{event.node}: {event.data['task']} failed: {event.data['error']}"
         elif event.kind == "node_stopping" and event.node not in excused:
-            yield f"{event.node} ended itself at {event.time_s:.3f} s: {event.data['reason']}"
+            yield f"{event.node} shut down after an error at {event.time_s:.3f} s: {event.data['reason']}"
 
 
 @dataclass(slots=True)
@@ -130,9 +133,9 @@ def judge_clients(workload: Workload) -> ClientCheckResults:
             results.unknown.append(f"{name}: {verdict.text()}")
     serializable = check_serializable(workload.transactions(), strict=True)
     if serializable.verdict is Serializable.NOT:
-        results.violations.append(f"cells: {serializable.text()}")
+        results.violations.append(f"transactions: {serializable.text()}")
     elif serializable.verdict is Serializable.UNKNOWN:
-        results.unknown.append(f"cells: {serializable.text()}")
+        results.unknown.append(f"transactions: {serializable.text()}")
     return results
 
 
@@ -168,9 +171,7 @@ def find_false_offline_declarations(events: Iterable[Event], schedule: Sequence[
                 declaration = (
                     f"{member} was declared offline at {event.time_s:.3f} s (event {event.seq} of {event.node})"
                 )
-                violations.setdefault(
-                    member, f"only the dead are declared offline: {declaration}, but had been running"
-                )
+                violations.setdefault(member, f"false failure detection: {declaration}, although it was running")
     return list(violations.values())
 
 
@@ -182,8 +183,8 @@ def committed_twice(events: Iterable[Event]) -> Iterator[str]:
             write, commit = event.data["write"], event.data["commit"]
             if commit and commits.setdefault(write, commit) != commit:
                 yield (
-                    f"at most once: one write of {event.data['path']} ({write}) was committed at {commits[write]} "
-                    f"and at {commit}"
+                    f"at most once: one write of {event.data['path']} ({write}) was committed twice, "
+                    f"as versions {commits[write]} and {commit}"
                 )
 
 
@@ -223,7 +224,7 @@ def _counters(workload: Workload) -> Iterator[str]:
         most = counter.added + counter.doubtful
         if counter.final is not None and not counter.added <= counter.final <= most:
             allowed = f"{counter.added}" if not counter.doubtful else f"{counter.added} to {most}"
-            yield f"counters: {name} is {counter.final} at the end; what was acknowledged makes it {allowed}"
+            yield f"counters: {name} is {counter.final} at the end, but the acknowledged additions require {allowed}"
 
 
 async def converge(cluster: SimCluster) -> list[str]:
@@ -245,7 +246,7 @@ async def converge(cluster: SimCluster) -> list[str]:
 async def _check_files(cluster: SimCluster) -> list[str]:
     check = await cluster.fs.check()
     problem_kinds = ("lost", "corrupt", "under_replicated", "orphans", "dangling", "intents")
-    return [f"files: {check[kind]} {kind.replace('_', ' ')} after quiet" for kind in problem_kinds if check[kind]]
+    return [f"files: {check[kind]} {kind.replace('_', ' ')} {AFTER_RECOVERY}" for kind in problem_kinds if check[kind]]
 
 
 def _left_over(nodes: dict[str, Node]) -> Iterator[str]:
@@ -255,13 +256,13 @@ def _left_over(nodes: dict[str, Node]) -> Iterator[str]:
             if shard.replication.role != "primary":
                 continue
             if machine.prepared or len(machine.locks):
-                stays = ", ".join(machine.prepared) or "a transaction that is not there"
-                yield f"locks: {stays} locks shard {shard.number} of {name} after quiet"
+                stays = ", ".join(machine.prepared) or "an unknown transaction"
+                yield f"locks: {stays} still holds locks in shard {shard.number} of {name} {AFTER_RECOVERY}"
             if machine.coordinated:
-                yield f"two-phase commit: {name} does not forget {', '.join(machine.coordinated)} after quiet"
+                yield f"two-phase commit: {name} still coordinates {', '.join(machine.coordinated)} {AFTER_RECOVERY}"
         doubted = node.cls.suspected()
         if doubted:
-            yield f"membership: {name} doubts {', '.join(doubted)} after quiet"
+            yield f"membership: {name} still suspects {', '.join(doubted)} {AFTER_RECOVERY}"
 
 
 def _unequal(nodes: dict[str, Node]) -> Iterator[str]:
@@ -283,7 +284,7 @@ def _damaged(nodes: dict[str, Node]) -> Iterator[str]:
         for key in node.fs.holder.keys():  # noqa: SIM118  # the holder is not a mapping
             try:
                 if hashlib.sha256(node.fs.holder.get(key)).hexdigest() != key:
-                    yield f"chunks: {name} gives bytes for {key} that it does not name"
+                    yield f"chunks: {name} returns data for {key} that does not match this hash"
             except Corrupt as error:
                 yield f"chunks: {name}: {error.message}"
 

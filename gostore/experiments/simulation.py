@@ -254,7 +254,7 @@ def minimise(run: Run, *, tries_max: int = 64, progress: Callable[[str], None] =
             run.seed, nodes=run.nodes, seconds=run.seconds, profile=run.profile, schedule=schedule, **run.settings
         )
         if again.violations:
-            progress(f"{len(schedule)} faults are enough ({tries} runs)")
+            progress(f"{len(schedule)} faults reproduce the failure ({tries} runs)")
         return bool(again.violations)
 
     schedule, _ = minimal_subset(run.schedule, fails)

@@ -168,7 +168,7 @@ class Tally:
         few = f"{plan.shards} shards, " if plan.shards != SHARDS else ""
         lines = [
             f"commit {self.commit}: {self.seeds:,} seeds of {plan.nodes} nodes x {plan.seconds:g} s, "
-            f"{few}faults {plan.profile}: {len(self.violated)} violated, {len(self.unknown)} unknown"
+            f"{few}faults {plan.profile}: {len(self.violated)} violated, {len(self.unknown)} inconclusive"
         ]
         for seed, why in list(sorted(self.violated.items()))[:SEEDS_SHOWN_MAX]:
             lines.append(f"    seed {seed}: {why}")

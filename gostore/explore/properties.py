@@ -80,7 +80,9 @@ class WatchedPredicate:
         if config.peek is not None and not config.observed.peek_answered:
             return f"No node ever answered peek={config.peek!r} with a value."
         if self._is_always_none:
-            return "It only ever returned None: unlike an invariant, it must return True if its condition holds."
+            return (
+                "The predicate always returned None: unlike an invariant, it must return True if its condition holds."
+            )
         return ""
 
 
@@ -98,7 +100,7 @@ def _check_reachability(config: Setup, search: SafetySearch, function: Predicate
     config, predicate = with_predicate(config, "sometimes", function), WatchedPredicate("sometimes", function)
 
     def is_false(nodes: Mapping[str, Any]) -> str | None:
-        return "it is true" if satisfies("sometimes", predicate, nodes, config.names) else None
+        return "the predicate is true" if satisfies("sometimes", predicate, nodes, config.names) else None
 
     negation = _without_check(config, always=is_false)
     searched = negation.settled(lambda: search(negation, limits()))
@@ -171,7 +173,7 @@ def _why_undecided(search: LivenessSearch, stopped: str) -> str:
     if search.undecided:
         return search.undecided
     if stopped:
-        return "" if search.has_passed_start else f"not even the executions without faults were finished when {stopped}"
+        return "" if search.has_passed_start else f"the fault-free executions had not all been checked when {stopped}"
     if search.is_tested:
         return ""
-    return "it is true in every state within the bounds, so nothing was tested; allow more timers, or use always="
+    return "the predicate is true in every state within the bounds (a vacuous check); allow more timers, or use always="

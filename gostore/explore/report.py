@@ -155,7 +155,7 @@ def describe_bounds(spec: Specification, budget: Budget, *, uses_timers: bool) -
     if spec.sides:
         bounds.append(f"the partition {' | '.join(map(' '.join, spec.sides))}")
     if spec.prune is not None:
-        bounds.append(f"no step after {subject_of('prune', spec.prune)} is true")
+        bounds.append(f"states are not expanded once {subject_of('prune', spec.prune)} is true")
     if spec.clock_drift is not None:
         bounds.append(f"a clock drift of {100 * spec.clock_drift:.4g} %" if spec.clock_drift else "perfect clocks")
     if not spec.deadlock:

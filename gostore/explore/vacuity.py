@@ -51,7 +51,7 @@ class SearchCoverage:
         if gap := next(filter(None, (find() for find in gaps)), ""):
             return gap
         if not self._config.spec.has_property:
-            return "no property was given, so only exceptions were looked for; pass check= or always="
+            return "no property was given, so the search checked only for exceptions; pass check= or always="
         return ""
 
     def unanswered(self) -> str:

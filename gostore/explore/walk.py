@@ -81,7 +81,7 @@ class Walk:
             return Step(kind, node, what, cut, tuple(draws))
         except (IndexError, TypeError, ValueError):
             raise BadRequest(
-                "these steps do not fit the class: it is not the one that the token was made for"
+                "the token's steps cannot be replayed, because it was made for a different class"
             ) from None
 
     def take(self, step: Step) -> None:

@@ -191,4 +191,4 @@ class Nemesis:
             elif state in ("killed", "crashed", "stopped"):
                 await self._target.faults.restart(name)
         except GoStoreError as error:
-            raise type(error)(f"{name} does not come back: {error.message}", definite=error.definite) from error
+            raise type(error)(f"{name} did not restart: {error.message}", definite=error.definite) from error

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-UNANSWERED: Final = "Who should call request.reply(), and what does it wait for?"
+UNANSWERED: Final = "Which node should call request.reply(), and what is it waiting for?"
 
 CheckFunction = Callable[[Any, Any], Any]
 """A check function. It receives the student's class (see :mod:`gostore.lab.class_under_test`) and a :class:`Draws`."""

@@ -421,9 +421,12 @@ class ProtocolSubject(Subject):
                 text, hint = f"{what}, although your nodes sent messages", UNANSWERED
             return Inconclusive(text, time_s=requests[0].invoked_s, hint=hint, about=requests[:1])
         if not talked:
-            what, hint = "each answered alone, without one message", "What must a node know of the others to answer?"
+            what, hint = (
+                "each node replied without sending a message",
+                "What must a node learn from the others before it replies?",
+            )
             return Inconclusive(
-                f"your nodes never talked: {what}", time_s=requests[0].invoked_s, hint=hint, about=requests[:1]
+                f"your nodes never communicated: {what}", time_s=requests[0].invoked_s, hint=hint, about=requests[:1]
             )
         return None
 

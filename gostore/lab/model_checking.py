@@ -59,7 +59,7 @@ NOT_SEARCHABLE: Final = "Replace that value with plain data, such as numbers, li
 
 NOT_REPLAYABLE: Final = "Does your class keep state outside its attributes, such as in a default argument or a module?"
 
-NOT_JUDGED: Final = "the search could not judge your class"
+NOT_JUDGED: Final = "the search was inconclusive for your class"
 
 TOO_MANY_STATES: Final = "The search reached its limit first. Does your class answer, and can it send fewer messages?"
 

@@ -171,13 +171,13 @@ async def redeem_short_code(code: JoinCode) -> str:
                 key = _shared_key(side, await _receive(reader))
                 long_code = _decrypt(key, await _receive(reader))
                 if long_code is None:
-                    raise Unauthorized(f"code = '{code.port}-{code.secret}': these are not the classroom's letters")
+                    raise Unauthorized(f"code = '{code.port}-{code.secret}': the letters of this code are wrong")
                 await _send(writer, _encrypt(key, THANKS))
             finally:
                 await _close(writer)
     except (asyncio.IncompleteReadError, ConnectionResetError, ConnectionAbortedError, BrokenPipeError):
         raise Unauthorized(
-            "the classroom takes no short codes any more, as too many were wrong; ask the teacher for the long one"
+            "the classroom has disabled short codes after too many wrong attempts; ask the teacher for the long one"
         ) from None
     except (OSError, TimeoutError, ValueError) as error:
         raise Unreachable(f"nobody answers at {code.host}:{code.port}: {error or 'no answer in time'}") from None

@@ -103,7 +103,7 @@ class ClassroomClient(Client):
             ) from None
         except Timeout as error:
             raise Timeout(
-                f"the class does not see the node of this notebook; {_hint(self.code.host)}\n{error.message}"
+                f"the classroom cannot reach the node of this notebook; {_hint(self.code.host)}\n{error.message}"
             ) from None
 
     def _members(self) -> tuple[str, ...]:
@@ -130,7 +130,7 @@ class ClassroomClient(Client):
     leave_sync = sync_twin(leave)
 
     def __repr__(self) -> str:
-        return f"<{self.name} is a node of the class>" if self.joined else f"<{self.name} has left the class>"
+        return f"<{self.name}: in the classroom>" if self.joined else f"<{self.name} has left the classroom>"
 
 
 def _hint(host: str) -> str:
@@ -141,7 +141,7 @@ def _hint(host: str) -> str:
             'For other computers, and for containers, the teacher starts it with gs.classroom(host="0.0.0.0")'
         )
     return (
-        "the classroom has ended, or the network keeps computers apart, as many Wi-Fis do: then use notebooks on "
+        "the classroom has ended, or the network isolates its clients, as Wi-Fi often does: then use notebooks on "
         f"one JupyterHub{LOCAL_NETWORK_ADVICE}"
     )
 

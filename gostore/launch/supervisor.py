@@ -141,7 +141,7 @@ class Supervisor(ABC):
     def _bind(self, request: dict[str, Any]) -> dict[str, Any]:
         node, host = request["node"], request["host"]
         if node in self._pids:
-            raise BadRequest(f"{node} has its sockets already")
+            raise BadRequest(f"{node} has already bound its sockets")
         self._release(request)  # Close sockets left by a start that failed.
         sockets: dict[str, socket.socket] = {}
         try:

@@ -1,6 +1,6 @@
 """Measures fault coverage: which situations occurred in the runs that passed a check, and which never did.
 
-A class that forgets its vote passes every run without a power failure. This module therefore counts the situations that
+A class that forgets its vote passes every run without a crash. This module therefore counts the situations that
 common bugs need in order to show, using recorded events such as deliveries, crashes and overlapping requests. A run
 proves nothing about a situation that never occurred; :mod:`gostore.play.situation_search` can produce it.
 """
@@ -17,15 +17,15 @@ from gostore.check.specification import Specification
 from gostore.core.events import Event
 from gostore.viz.spacetime.labels import ENTER, LEAVE, grants_lock
 
-OVERLAP: Final = "two clients asked at the same time"
-INSIDE: Final = "a client asked while another one was inside"
+OVERLAP: Final = "two clients had concurrent requests"
+INSIDE: Final = "a client requested the lock while another one held it"
 CROSSED: Final = "two nodes sent each other messages at the same time"
 OVERTAKEN: Final = "a message overtook an earlier one"
 TWICE: Final = "a message arrived twice"
 LOST: Final = "a message was lost"
-RESTARTED: Final = "a node lost its power, and started again"
-UNSAVED: Final = "the power failed before a value was saved"
-OUTLIVED: Final = "a message arrived that its sender had sent before it started again"
+RESTARTED: Final = "a node crashed and restarted"
+UNSAVED: Final = "a node crashed before its state was saved"
+OUTLIVED: Final = "a message arrived after its sender had restarted"
 
 SITUATIONS: Final = (OVERLAP, INSIDE, CROSSED, OVERTAKEN, TWICE, LOST, RESTARTED, UNSAVED, OUTLIVED)
 

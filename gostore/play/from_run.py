@@ -40,9 +40,9 @@ def steps_of_run(cluster: Any) -> list[GameTokenStep]:
     steps: list[GameTokenStep] = []
     for event in cluster.events:
         if event.kind == "node_started" and event.data["incarnation"] > 1:
-            raise BadRequest("a node was started again in it")
+            raise BadRequest("a node restarted during the run")
         if event.kind == "node_started" and event.node not in names:
-            raise BadRequest(f"{event.node} was removed in it")
+            raise BadRequest(f"{event.node} was removed during the run")
         if event.kind == "recv":
             sender, index = names.index(event.data["from"]), event.data["message"] - 1
             steps.append(("message", names.index(event.node), [sender, index], 0))
@@ -85,7 +85,7 @@ def take_recorded(
                 game.take(("restart", node, None, 0))
             case recorder.MESSAGE:
                 if step.what[0] not in game.names:
-                    raise BadRequest(f"a message of {step.what[0]} arrives, which has been removed")
+                    raise BadRequest(f"a message arrives from {step.what[0]}, a node that has been removed")
                 sender = game.names.index(step.what[0])
                 key = (step.node, *step.what[:2])
                 left[key] -= 1
@@ -97,7 +97,7 @@ def take_recorded(
                 timers = game.now.walk.rules.nodes.states[game.now.walk.world.nodes[node]].timers
                 indexes = [index for index, (name, _) in enumerate(timers) if step.what[0] in keys_of_timer(name)]
                 if not indexes:
-                    raise BadRequest(f"{step.node} has no such timer here")
+                    raise BadRequest(f"{step.node} has no such timer in the game")
                 game.take(("timer", node, indexes[0], 0))
             case recorder.REQUEST:
                 client = operations[step.what[1]].process
@@ -114,4 +114,4 @@ def _message_index(game: Game, sender: int, to: int, data: bytes, arrived: set[t
         message = walk.rules.nodes.messages[number]
         if message.to == to and (sender, index) not in arrived and is_recorded_as(message.data, data):
             return index
-    raise BadRequest(f'{game.names[sender]} does not send "{text_of(unpack(data))}" here')
+    raise BadRequest(f'{game.names[sender]} does not send "{text_of(unpack(data))}" in the game')

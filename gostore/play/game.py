@@ -299,7 +299,9 @@ class Game:
         rules, world = walk.rules, walk.world
         steps = list(rules.steps(world))
         for step in () if self.now.after_loss else rules.start_cuts(self.steps()):
-            words = ("⚡ in the first start" if step.cut else "first start") + draws_text(rules.outcome(world, step))
+            words = ("crash during the first start" if step.cut else "first start") + draws_text(
+                rules.outcome(world, step)
+            )
             yield Option(step.node, "start", words, step, hint=text_of(rules, world, step, shows_copy=True))
         for step in steps:
             words = self._words(rules, world, step) + draws_text(rules.outcome(world, step))

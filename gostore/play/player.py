@@ -229,7 +229,7 @@ class Player(DebuggerWidget):
         if answer.token.answers == self.game.answers:
             return self.load(answer.token.steps)
         self._renew(answer.token.answers)
-        return f"{self.load(answer.token.steps)} The nodes draw other random numbers here, so a new game has begun."
+        return f"{self.load(answer.token.steps)} It needs different random numbers, so a new game has begun."
 
     def begin(self, steps: Iterable[GameTokenStep], note: str) -> None:
         """Execute ``steps`` from the initial state, let the user continue from there, and show the message ``note``."""
@@ -434,7 +434,7 @@ def _recorded_game(
     try:
         take_recorded(game, run.steps[begin:end], recording.asked, begin)
     except BadRequest as error:
-        return player, f"From here on, this run depends on more than its messages: {error.message}"
+        return player, f"The game cannot reproduce the rest of this run: {error.message}"
     if game.now.wrong and game.now.step is not None and run.violation:
         # A game's step includes its save, so it ends where the recorded save releases the violating reply.
         last = run.steps[(violating := violating_step(run)) - 1]
@@ -464,7 +464,7 @@ def _shrunk_run(player: Player, run: Any) -> tuple[GameTokenStep, ...]:
     try:
         game.load(steps_of_run(run))
     except BadRequest as error:
-        raise BadRequest(f"only a run that depends on nothing but its messages can be played: {error}") from None
+        raise BadRequest(f"the game cannot reproduce this run from its messages alone: {error}") from None
     if game.now.wrong:
         return game.fewest()
     if not player.spec.has_property:

@@ -103,7 +103,7 @@ def _describe_check(spec: Specification) -> str:
     if spec.consistency not in (None, "linearizable") or name == "transactions":
         return f"The replies satisfy the consistency model {spec.consistency or 'serializable'} ({_readable(name)})."
     own = spec.check.description if isinstance(spec.check, CustomModel) else _DELIVERY_CHECKS.get(name)
-    return own or f"The replies are linearizable: they fit one {_readable(name)} that takes one request at a time."
+    return own or f"The replies are linearizable: they match a sequential execution of one {_readable(name)}."
 
 
 def _summary(function: object) -> str:

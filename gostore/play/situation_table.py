@@ -16,6 +16,7 @@ import traitlets
 
 from gostore.check.specification import Specification
 from gostore.compat.renames import renamed_members
+from gostore.compat.situation_names import SituationCounts, current_situation, released_situation
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.plural import plural
 from gostore.explore.model.clients import route_request
@@ -38,7 +39,7 @@ ASKED: Final = 6
 CLIENTS: Final = 8
 
 
-@renamed_members(never="missing", make="example")
+@renamed_members(never="_missing_as_released", make="example")
 @dataclass(frozen=True, slots=True, repr=False)
 class Situations:
     """A coverage report: how often each situation, such as a lost message or a restart, occurred in some runs.
@@ -49,13 +50,20 @@ class Situations:
     counts: Mapping[str, int]
     runs: int
     _config: Setup | None = None
-    _refusal: str = "only the class of a simulated cluster has examples of a situation"
+    _refusal: str = "examples of situations need a simulated cluster of a protocol class"
     """The reason why no game can be opened, if ``_config`` is None."""
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "counts", SituationCounts(self.counts))
 
     @property
     def missing(self) -> tuple[str, ...]:
         """The situations (such as a lost message or a restart) that could have occurred in the runs, but did not."""
         return tuple(situation for situation, count in self.counts.items() if not count)
+
+    @property
+    def _missing_as_released(self) -> tuple[str, ...]:
+        return tuple(map(released_situation, self.missing))
 
     @property
     def playable(self) -> bool:
@@ -71,7 +79,7 @@ class Situations:
         ``situation`` is its text, or its position in ``counts``, counted from 1. See ``docs/play.md``. Raises
         :class:`BadRequest`.
         """
-        names = list(self.counts)
+        names, situation = list(self.counts), current_situation(situation)
         if isinstance(situation, int) and not isinstance(situation, bool) and 1 <= situation <= len(names):
             situation = names[situation - 1]
         if situation not in names:

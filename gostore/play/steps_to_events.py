@@ -33,7 +33,7 @@ class GameJournal(StepEvents):
     """
 
     def __init__(self, game: Game) -> None:
-        super().__init__(game.now.walk.rules, "you lost it")
+        super().__init__(game.now.walk.rules, "you dropped it")
         self.words: dict[int, str] = {}
         self.history = History(MODEL)
         self.latest: list[Event] = []

@@ -35,7 +35,7 @@ WHOLE_WORLDS: Final = 30_000
 RANDOM_SHARE: Final = 0.3
 """The share of the time limit that is reserved for random executions."""
 
-PARTIAL: Final = "The class may still be wrong in what the game does not check."
+PARTIAL: Final = "The class may still violate properties that the game does not check."
 
 RANDOM_STEPS: Final = 100_000
 """The number of steps of all random executions together."""

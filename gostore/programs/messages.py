@@ -128,6 +128,6 @@ def decode_error_reply(body: dict[str, Any]) -> dict[str, Any]:
     """
     code = body.get("code")
     code = code if type(code) is int and abs(code) < 1 << 63 else None
-    name = "an error without a code" if code is None else ERRORS.get(code, "an error of its own")
+    name = "an error without a code" if code is None else ERRORS.get(code, "a custom error")
     detail = f": {short(body['text'], SHOWN)}" if body.get("text") else ""
     return {"text": f"{name} ({code}){detail}", "code": code, "definite": code in ERRORS and code not in INDEFINITE}

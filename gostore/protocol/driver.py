@@ -334,7 +334,7 @@ class Driver:
         self._last_check = self._wire.asked(), self._loop.time()
         self._actions_left = CIRCLE_MAX
         if self._last_check[0] == asked and self._last_check[1] - since_s < 1:
-            self.core.refuse(f"more than {CIRCLE_MAX:,} messages and timers in a second, and nobody asked for anything")
+            self.core.refuse(f"more than {CIRCLE_MAX:,} messages and timers in one second, without any client request")
 
     def _send(self, action: Send) -> None:
         to, label, data = action

@@ -275,7 +275,7 @@ class Request:
 
     def _answer(self, ok: bool, data: bytes) -> None:
         if self.answered:
-            raise ValueError(f"{self!r} was answered before")
+            raise ValueError(f"{self!r} has already been answered")
         self.answered = True
         self._core.do_later(Reply(self.number, ok, data))
 
@@ -454,7 +454,7 @@ class Core:
         if self.flood:
             raise Flood(self.flood)
         if len(self.actions) >= ACTIONS_MAX:
-            raise Flood(f"more than {ACTIONS_MAX:,} messages, timers and the like in one callback")
+            raise Flood(f"more than {ACTIONS_MAX:,} actions, such as messages and timers, in one callback")
         self.actions.append(action)
 
     def do_later(self, action: Action) -> None:

@@ -35,7 +35,7 @@ def prepare_role(given: Role, roles: tuple[str, ...] = (), shared: tuple[type, .
     program: Any = protocol
     if not hasattr(program, "in_role"):  # an external program learns about the others from their names
         if given.parameters:
-            raise ConfigError(f"{program.name} is no protocol class, so it takes no parameters")
+            raise ConfigError(f"{program.name} is not a protocol class, so it takes no parameters")
         return protocol  # type: ignore[no-any-return]
     try:
         in_role: Runnable = program.in_role(packed_role(roles, given.parameters))

@@ -342,7 +342,7 @@ def _why(error: BaseException) -> str:
     if isinstance(error, OverflowError):
         return "an integer needs more than 64 bits; send it as text"
     if isinstance(error, UnicodeEncodeError):
-        return f"the text {short(ascii(error.object), 40)} has characters without a code; send it as bytes"
+        return f"the text {short(ascii(error.object), 40)} cannot be encoded as UTF-8; send it as bytes"
     if isinstance(error, RecursionError) or "recursion" in str(error):
         return _TOO_DEEP
     return str(error)

@@ -111,7 +111,7 @@ def checkpoint_app(core: Core, surroundings: ModuleVariables) -> list[Any]:
         calls = [dict(tasks.counts)] if tasks is not None and tasks.counts else []
         return [packer.of(core.app), surroundings.changed(packer), packer.rows, *calls]
     except RecursionError:
-        raise UncopyableState(f"what {type(core.app).__name__} holds is nested too deeply") from None
+        raise UncopyableState(f"the state of {type(core.app).__name__} is nested too deeply") from None
 
 
 class _Packer:

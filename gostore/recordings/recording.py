@@ -61,7 +61,7 @@ class RecordedStep(NamedTuple):
             case 4:
                 return f"{node}: save completed"
             case 5:
-                return f"{node}: the other nodes are {', '.join(what[0])}"
+                return f"{node}: its peers are now {', '.join(what[0])}"
             case 6:
                 return f"{node} has exceeded the limit on messages"
             case 8:
@@ -194,7 +194,7 @@ class Recording:
 
     def __repr__(self) -> str:
         size = sum(len(file.packed()) for file in self.notes)
-        missing = f", nothing of {', '.join(self.missing)}" if self.missing else ""
+        missing = f", no data from {', '.join(self.missing)}" if self.missing else ""
         return (
             f"<Recording of {self.protocol} on {len(self.nodes)} nodes: {self.until_s:.1f} s, "
             f"{len(self.asked)} requests, {size / 1e6:.1f} MB{missing}>"

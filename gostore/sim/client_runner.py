@@ -209,4 +209,4 @@ def _run_by_hand(coroutine: Coroutine[Any, Any, T]) -> T:
             raise
     if inspect.getcoroutinestate(coroutine) != inspect.CORO_CLOSED:
         coroutine.close()
-    raise Unavailable("this simulated cluster was stopped; simulate another one")
+    raise Unavailable("this simulated cluster was stopped; start a new one with gs.simulate")

@@ -128,7 +128,11 @@ class ProtocolControl:
             violation = single.violation(cluster.running_instances(), messages)
         except Exception as error:  # the simulation raises it at its next callback
             return name, f"{type(error).__name__}: {error}", False
-        return (name, f"it reads {skipped[0].node}, which is down", False) if skipped else (name, str(violation), True)
+        return (
+            (name, f"the invariant reads {skipped[0].node}, which is down", False)
+            if skipped
+            else (name, str(violation), True)
+        )
 
     def content_of(self, message: InFlight) -> str:
         """Return the text of a message, or of a request's arguments."""

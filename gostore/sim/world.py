@@ -403,7 +403,7 @@ class World:
         if scheduler.count - before >= callbacks_max:
             reason = f"waited for {what}: callbacks_max = {callbacks_max:,} callbacks were not enough"
         elif scheduler.head_time() == math.inf:
-            reason = f"waited for {what}: nothing is left to do, so it can never happen"
+            reason = f"waited for {what}: no events are left, so it can never happen"
         else:
             reason = f"waited for {what}: timeout_s = {timeout_s:g} s of virtual time were not enough"
         raise LimitError(reason + self.trouble(), seed=self.seed, time_s=self.now)

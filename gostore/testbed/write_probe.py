@@ -37,7 +37,7 @@ def describe_failed_write(node: str, error: GoStoreError, seen: Mapping[str, Any
     """
     voters = len(seen["nodes"])
     reached = voters - sum(link["blocked"] for link in seen["links"] if link["from"] == node)
-    outcome = "Nothing was written" if error.definite else "It cannot say whether the file was written"
+    outcome = "Nothing was written" if error.definite else "It is unknown whether the file was written"
     return WriteOutcome(
         False if error.definite else None,
         f"{node} refuses: it reaches {reached} of {voters} voters, itself included. {outcome}.",

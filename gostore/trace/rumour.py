@@ -61,9 +61,13 @@ class Rumour:
         """One sentence on how far the news has spread, and how fast."""
         informed, took = len(self.arrivals), format_duration(self.arrivals[-1].time_s)
         if not self.uninformed:
-            return f"All {informed} members knew it after {took}." if informed > 1 else "The master is the only member."
+            return (
+                f"All {informed} members had the update after {took}."
+                if informed > 1
+                else "The master is the only member."
+            )
         return (
-            f"{informed} of {informed + len(self.uninformed)} members knew it after {took}; "
+            f"{informed} of {informed + len(self.uninformed)} members had the update after {took}; "
             f"no report from {', '.join(self.uninformed)}."
         )
 
@@ -88,7 +92,7 @@ class Rumour:
         """Describe one of the :attr:`arrivals` in a sentence."""
         if arrival is self.arrivals[0]:
             return f"{arrival.node}, the master, decides that {self.news}."
-        return f"{arrival.node} hears it from {arrival.source or 'the log of the masters'}."
+        return f"{arrival.node} learns it from {arrival.source or 'the log of the masters'}."
 
     def __repr__(self) -> str:
         lines = [f"{format_duration(arrival.time_s):>8}  {self.caption(arrival)}" for arrival in self.arrivals]

@@ -351,7 +351,7 @@ class _Narrator:
             caption += f"{', but no' if confirmed else 'No'} confirmation comes from {self._named(lacking)}"
         arrows = [Arrow(name, node, "reply") for name in confirmed]
         if not enough:
-            caption += ": this is no majority."
+            caption += ": this is not a majority."
         else:
             caption += ". A majority is enough; repair makes the missing copies." if lacking else "."
         yield self._hop("stored" if enough else "no majority", caption, arrows, roles, end)

@@ -189,4 +189,8 @@ class KafkaChecker:
                 text = f"{node} listed offset {offset} of key {key}, which no client had committed"
                 self._wrong("invented-commit", text, listing)
             elif key in due:
-                self._wrong("lost-commit", f"{node} acknowledged a commit of key {key}, and then listed none", listing)
+                self._wrong(
+                    "lost-commit",
+                    f"{node} acknowledged a commit of key {key}, and then listed no committed offset for it",
+                    listing,
+                )

@@ -78,7 +78,7 @@ class ListAppendWorkload(Workload):
 
     def next(self, worker: int, process: int) -> Request:
         steps = [self._step() for _ in range(self.rng.randint(1, self.options["max_txn_length"]))]
-        answer = Kind("the same steps, with what was read", lambda value: self._answers(steps, value))
+        answer = Kind("the request's steps, with the values that were read", lambda value: self._answers(steps, value))
         return Request("txn", {"txn": steps}, {"txn": answer}, lambda body: body["txn"], argument=steps)
 
     def _step(self) -> list[Any]:
@@ -141,7 +141,7 @@ class RwRegisterWorkload(ListAppendWorkload):
                 result = check_registers(history, strict=strict)
                 judgement.unknown += result.doubts
                 return result.anomalies
-            judgement.unknown.append(f"a serial order is searched for at most {SEARCHED_MAX:,} transactions")
+            judgement.unknown.append(f"the search for a serial order is limited to {SEARCHED_MAX:,} transactions")
         if self._model == "read-committed":
             return check_isolation(history, self._model).anomalies
         txns = [txn_of(operation) for operation in history]

@@ -67,7 +67,13 @@ def other_lists(ring, rng):
         f"all of {light}",
         "One node has a very small weight. Does it still get a token on the ring?",
     )
-    enough(ring(names(12), 11, 1), sample[:50], 11, "11 of 12 nodes", "Each node has one token, and 11 are owners.")
+    enough(
+        ring(names(12), 11, 1),
+        sample[:50],
+        11,
+        "11 of 12 nodes",
+        "Each of the 12 nodes has one token, and every key needs 11 distinct owners.",
+    )
     hint = "Names are any strings, and keys any bytes. What does your class assume about them?"
     odd_keys = [b"", b"\0", b"db-1", b"db-1/0", bytes(range(256)) * 20]
     enough(ring(dict.fromkeys(HOSTS, 1.0), 3, 32), [*odd_keys, *sample[:50]], 3, f"3 of {HOSTS}", hint)
@@ -231,7 +237,9 @@ def every_node_owns_something(ring, rng):
 def virtual_nodes_even_the_load(ring, rng):
     """Metric: the standard deviation of the shares over their mean, in theory about 1 / sqrt(tokens) = 0.09."""
     load = Counter(owners[0] for owners in lists(ring(names(8), 1, 128), keys(rng, 4000)))
-    assert max(load.values()) < 2 * 500, f"the fullest node owns {max(load.values())} of 4000 keys; even is 500"
+    assert max(load.values()) < 2 * 500, (
+        f"the fullest node owns {max(load.values())} of 4000 keys; an even share is 500"
+    )
     return (sum((count / 500 - 1) ** 2 for count in load.values()) / 8) ** 0.5
 
 

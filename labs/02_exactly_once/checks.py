@@ -364,7 +364,7 @@ def no_text_comes_twice(post, rng):
         await cluster.faults.heal(lost)
 
     run(post, rng, equal).judge(
-        lost="Two equal texts are two texts. Detect duplicates by sequence number, not by content."
+        lost="Equal texts must both be delivered. Detect duplicates by sequence number, not by content."
     )
     run(post, rng, deaf).judge()
     run(post, rng, copies).judge()

@@ -94,7 +94,7 @@ MISTAKES = [
     ),
     Mistake(
         "knows texts by their words", "no_text_comes_twice",
-        'Two equal texts are two texts. Detect duplicates by sequence number, not by content.',
+        'Equal texts must both be delivered. Detect duplicates by sequence number, not by content.',
         ("            self.me.deliver(self.early[sender].pop(self.next[sender]))\n",
          "            text = self.early[sender].pop(self.next[sender])\n"
          "            if (sender, text) not in self.early:\n                self.me.deliver(text)\n"

@@ -44,7 +44,7 @@ async def tell(cluster, node, text, patience_s=5.0, hint="Who calls request.repl
     try:
         await cluster.ask(node, "tell", text, timeout_s=patience_s)
     except GoStoreError:
-        raise Wrong(f"{node} was told {text!r} and did not answer", hint=hint,
+        raise Wrong(f"{node} did not reply to the request to broadcast {text!r}", hint=hint,
                     about=[cluster.history.latest]) from None  # fmt: skip
 
 
@@ -54,17 +54,17 @@ async def compare(cluster, told, nodes, hint=""):
         heard = await cluster.ask(node, "heard", timeout_s=5.0)
         answer = cluster.history.latest
         if not isinstance(heard, list | tuple):
-            raise Wrong(f"heard at {node} is {heard!r:.80}, not a list", about=[answer],
+            raise Wrong(f"{node} replied {heard!r:.80} to 'heard'; expected a list", about=[answer],
                         hint='request.reply(["the text"]), for example.')  # fmt: skip
         counts = Counter(heard)
         missing = [text for text in told if text not in counts]
         if missing:
-            raise Wrong(f"{node} has not heard {missing[0]!r:.80} ({len(missing)} of {len(told)} are missing)",
+            raise Wrong(f"{node} has not received {missing[0]!r:.80} ({len(missing)} of {len(told)} are missing)",
                         time_s=cluster.sim.now, hint=hint,
                         about=[*request_events(cluster, asked(cluster, None, "tell", missing[0])), answer])  # fmt: skip
         invented = [text for text in counts if text not in told]
         if invented:
-            raise Wrong(f"{node} has heard {invented[0]!r}, which nobody told", about=[answer])
+            raise Wrong(f"{node} lists {invented[0]!r}, which no client broadcast", about=[answer])
         twice = [text for text, count in counts.items() if count > 1]
         if twice:
             raise Wrong(f"{node} lists {twice[0]!r} {counts[twice[0]]} times",
@@ -78,7 +78,7 @@ def calm(rumour, rng):
 
         async def play():
             await tell(cluster, "n1", "a text", 60.0)
-            await compare(cluster, ["a text"], ["n1"], "A node must also list the texts that its own clients told it.")
+            await compare(cluster, ["a text"], ["n1"], "A node must also list the texts that its own clients gave it.")
             await cluster.sleep(SOON_S)
             await compare(
                 cluster,
@@ -108,10 +108,10 @@ def no_text_twice_or_invented(lists):
     """No node lists a text twice, or one that nobody tells."""
     for node, heard in lists.items():
         if not isinstance(heard, list | tuple | None):
-            return f"heard at {node} is {heard!r:.80}, not a list"
+            return f"{node} replied {heard!r:.80} to 'heard'; expected a list"
         for text in heard or ():
             if not any(text in texts for texts in TOLD.values()):
-                return f"{node} has heard {text!r}, which nobody told"
+                return f"{node} lists {text!r}, which no client broadcast"
             if heard.count(text) > 1:
                 return f"{node} lists {text!r} {heard.count(text)} times"
     return None
@@ -125,7 +125,7 @@ SPECIFICATION = gs.Specification(
     always=no_text_twice_or_invented,
     peek="heard",
 )
-NOT_SPECIFIED = "whether every node hears every text in time (a liveness property), and how many messages that takes"
+NOT_SPECIFIED = "whether every node receives every text in time (a liveness property), and how many messages that takes"
 
 
 @check(
@@ -149,10 +149,10 @@ def a_rumour_ends(rumour, rng):
         try:
             sent = cluster.run(play())
         except LimitError as error:
-            raise Wrong("one text was told, and the number of messages keeps growing", time_s=error.time_s,
+            raise Wrong("one text was broadcast, and the number of messages keeps growing", time_s=error.time_s,
                         about=cluster.events.of_kind("send")[-1:]) from None  # fmt: skip
         if sent > 5 * 4 * 10:
-            raise Wrong(f"one text was told, and ten seconds later five nodes send {sent / 10:.0f} messages per second",
+            raise Wrong(f"ten seconds after one broadcast, five nodes still send {sent / 10:.0f} messages per second",
                         about=cluster.events.of_kind("send")[-1:])  # fmt: skip
 
         async def two():
@@ -445,7 +445,7 @@ def it_runs_in_real_processes(rumour, rng):
         for node in cluster.nodes:
             while "the text" not in await cluster.ask(node, "heard", timeout_s=60.0):
                 if loop.time() >= until:
-                    raise Wrong(f"n1 was told a text, and {node} has not heard it after a minute",
+                    raise Wrong(f"n1 broadcast a text, and {node} has not received it after a minute",
                                 about=[*request_events(cluster, asked(cluster, "n1", "tell")),
                                        cluster.history.latest])  # fmt: skip
                 await cluster.sleep(0.1)

@@ -44,11 +44,11 @@ async def compare(cluster, sides, what, hint=""):
     for side in sides:
         for node, found in (await lists(cluster, side)).items():
             if missing := sorted(set(side) - found):
-                raise Wrong(f"{what}: {missing[0]} runs, and is not on the list of {node}", time_s=cluster.sim.now,
-                            hint=ALARM if hint == NOTICE else hint,
+                raise Wrong(f"{what}: {missing[0]} is running, but {node} does not list it as alive",
+                            time_s=cluster.sim.now, hint=ALARM if hint == NOTICE else hint,
                             about=heard(cluster, node, missing[0]))  # fmt: skip
             if extra := sorted(found - set(side)):
-                raise Wrong(f"{what}: {extra[0]} is still on the list of {node}", time_s=cluster.sim.now,
+                raise Wrong(f"{what}: {node} still lists {extra[0]} as alive", time_s=cluster.sim.now,
                             hint=hint, about=gone(cluster, node, extra[0]))  # fmt: skip
 
 
@@ -58,7 +58,7 @@ async def stay(cluster, seconds, nodes, what, hint="", every_s=0.5):
     while cluster.sim.now < end:
         for node, found in (await lists(cluster, nodes)).items():
             if missing := sorted(set(nodes) - found):
-                raise Wrong(f"{what}: {missing[0]} runs, and {node} has taken it off its list", time_s=cluster.sim.now,
+                raise Wrong(f"{what}: {missing[0]} is running, but {node} has declared it dead", time_s=cluster.sim.now,
                             hint=hint, about=heard(cluster, node, missing[0]))  # fmt: skip
         await cluster.sleep(every_s)
 
@@ -77,7 +77,7 @@ async def calm(cluster, nodes):
         await compare(
             cluster,
             [nodes],
-            "nothing has happened",
+            "no fault has occurred",
             "All nodes are running, and there is no fault. Does each node start with all its peers on its list?",
         )
     await dies(cluster, nodes)
@@ -127,7 +127,7 @@ def every_node_detects_a_crash(watch, rng):
         await compare(
             cluster,
             [nodes],
-            "nothing has happened",
+            "no fault has occurred",
             "All nodes are running, and there is no fault. Does each node start with all its peers on its list?",
         )
         for dead in (["n1"], ["n3", "n4"]) if len(nodes) == NODES else (["n13"],):
@@ -211,7 +211,7 @@ def cut_link_causes_no_false_alarm(watch, rng):
 
     async def neighbours(cluster, nodes):
         await cluster.faults.partition(["n1"], ["n2"])
-        hint = "Any link may be cut, including the one to your helper. Do you always ask the same node for help?"
+        hint = "Any link may be cut, even that of an indirect probe. Do you always probe through the same node?"
         await stay(cluster, 7.0, nodes, "the link n1-n2 is cut", hint)
 
     play(watch, rng, script)
@@ -227,7 +227,7 @@ async def crashes_repeatedly(cluster, nodes):
         await cluster.faults.kill("n2")
         await cluster.sleep(SOON_S)
         hint = "Does your timeout grow with each outage of a node?" if count > 1 else NOTICE
-        await compare(cluster, [["n1"]], f"n2 died {SOON_S:g} s ago, in its crash number {count}", hint)
+        await compare(cluster, [["n1"]], f"n2 crashed {SOON_S:g} s ago, in its crash number {count}", hint)
         await cluster.faults.restart("n2")
 
 
@@ -254,11 +254,11 @@ async def long_outage(cluster, nodes):
     for node in nodes[2:]:
         await cluster.faults.restart(node)
     await cluster.sleep(SOON_S)
-    await compare(cluster, [nodes], f"three nodes were off for ten minutes and came back {SOON_S:g} s ago", hint)
+    await compare(cluster, [nodes], f"three nodes were down for ten minutes and came back {SOON_S:g} s ago", hint)
     await cluster.faults.kill("n3")
     await cluster.sleep(SOON_S)
     hint = "n3 was down for ten minutes before. Has that outage lengthened your timeout for it?"
-    await compare(cluster, [[node for node in nodes if node != "n3"]], f"n3 died again {SOON_S:g} s ago", hint)
+    await compare(cluster, [[node for node in nodes if node != "n3"]], f"n3 crashed again {SOON_S:g} s ago", hint)
 
 
 @check(
@@ -291,8 +291,8 @@ def returning_node_is_listed_again(watch, rng):
         await cluster.sleep(6.0)
         await cluster.faults.resume("n3")
         hint = "n3 was paused, so all its timeouts expired. Do the others believe its accusations without a check?"
-        await stay(cluster, SOON_S, others, "n3 slept for 6 s and woke up", hint, 0.05)
-        await compare(cluster, [nodes], f"n3 slept for 6 s and woke up {SOON_S:g} s ago")
+        await stay(cluster, SOON_S, others, "n3 was paused for 6 s and resumed", hint, 0.05)
+        await compare(cluster, [nodes], f"n3 was paused for 6 s and resumed {SOON_S:g} s ago")
 
     play(watch, rng, restarted)
     play(watch, rng, paused)
@@ -340,8 +340,8 @@ def each_side_of_a_partition_agrees(watch, rng):
         await cluster.sleep(SOON_S)
         await cluster.faults.heal(cut)
         await cluster.sleep(SOON_S)
-        await compare(cluster, [nodes], f"the cut healed {SOON_S:g} s ago", "Each side has declared the other dead. "
-                      "Do you still probe dead nodes?")  # fmt: skip
+        await compare(cluster, [nodes], f"the partition healed {SOON_S:g} s ago",
+                      "Each side has declared the other dead. Do you still probe dead nodes?")  # fmt: skip
 
     play(watch, rng, script)
 
@@ -357,7 +357,7 @@ def changes(watch, rng):
             if action == "cut" or cut is not None:
                 if cut is not None:
                     await cluster.faults.heal(cut)
-                    cut, side, what = None, [], "the cut healed"
+                    cut, side, what = None, [], "the partition healed"
                 else:
                     side = sorted(rng.sample(nodes, rng.choice([1, 2])))
                     cut = await cluster.faults.partition(side)

@@ -263,7 +263,7 @@ MISTAKES = [
     ),
     Mistake(
         "the helper is always the first other node", "cut_link_causes_no_false_alarm",
-        "Any link may be cut, including the one to your helper. Do you always ask the same node for help?",
+        "Any link may be cut, even that of an indirect probe. Do you always probe through the same node?",
         source=PROBES.replace(
             "self.me.random.sample(self.me.peers, min(3, len(self.me.peers)))",
             '["n1" if self.me.name == "n2" else "n2"]',

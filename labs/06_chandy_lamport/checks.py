@@ -59,12 +59,12 @@ class Books:
         total = sum(balances.values()) + sum(map(sum, channels.values()))
         there = FIRST * len(self.names)
         if total != there:
-            raise Wrong(f"the snapshot of {node} shows {total:,}, and there are {there:,}: {answer}",
+            raise Wrong(f"the snapshot of {node} sums to {total:,}, but the true total is {there:,}: {answer}",
                         hint=hint, about=self.facts(node))  # fmt: skip
         now = [range(first[name], len(self.paid[name]) + 1) for name in self.names]
         if not self.was(now, balances, channels):
             if self.was([range(span.stop) for span in now], balances, channels):
-                raise Wrong(f"{node} was asked for a snapshot now, and this one is older: {answer}", time_s=since,
+                raise Wrong(f"{node} returned a snapshot from before the request: {answer}", time_s=since,
                             hint="A snapshot must be taken after it was requested. Do you reuse an earlier one?",
                             about=self.facts(node))  # fmt: skip
             raise Wrong(f"the sum is right, but this is not a consistent global state: {answer}",
@@ -144,8 +144,8 @@ def payments_in_flight_are_listed(bank, rng):
         _, channels = books.read("n3", answer)
         found = {f"{source}>{target}": amounts for (source, target), amounts in channels.items() if amounts}
         if found != {"n1>n2": [10, 20]}:
-            raise Wrong(f"10 and 20 are on their way from n1 to n2, and the snapshot of n3 shows {found or 'nothing'} "
-                        f"on the way: {answer}", about=books.facts("n3"))  # fmt: skip
+            raise Wrong(f"payments of 10 and 20 are in flight from n1 to n2, but the snapshot of n3 shows "
+                        f"{found or 'nothing'} in flight: {answer}", about=books.facts("n3"))  # fmt: skip
 
     play(bank, rng, script, last=False)
 
@@ -172,7 +172,7 @@ def balances_form_a_consistent_cut(bank, rng):
         answer = await asking
         found, _ = books.read("n3", answer)
         if [found[node] for node in ("n1", "n2", "n3")] not in ([1000, 995, 1005], [990, 995, 1005], [990, 1005, 1005]):
-            raise Wrong(f"n2 paid 5 to n3 long ago, and n1 just pays 10 to n2; the snapshot of n3 shows {answer}",
+            raise Wrong(f"n2 paid 5 to n3 long ago, and n1 is now paying 10 to n2; the snapshot of n3 shows {answer}",
                         about=books.facts("n3"))  # fmt: skip
 
     async def at_rest(cluster, books):

@@ -18,15 +18,15 @@ CALLBACKS_MAX = 300_000  # for the long runs
 
 MUTUAL = "Deadlock: the lock is free, and several nodes want it. Do they wait for each other?"
 FIRST = "The lock is free, and no other node wants it. Which message does this node wait for?"
-LEFT = "A node has left. Does it answer every request that it deferred?"
-INSIDE = "A node that is inside must defer other requests until it leaves."
+LEFT = "A node has released the lock. Does it answer every request that it deferred?"
+INSIDE = "A node that holds the lock must defer other requests until it releases it."
 EQUAL = "Two requests can have the same timestamp. Do all nodes break the tie in the same way?"
 WRAP = "This run has hundreds of entries and very late messages. Do your numbers wrap around, or get reused?"
 BOTH = "Open the diagram. Which node granted both requests?"
 
 VISIT = ["enter", "leave"]
 SPECIFICATION = gs.Specification(nodes=3, ask={"n1": VISIT * 2, "n2": VISIT * 2, "n3": VISIT * 2}, check="lock")
-NOT_SPECIFIED = "how long a client waits, and how many messages per entry takes"
+NOT_SPECIFIED = "how long a client waits, and how many messages an entry takes"
 
 
 async def turn(cluster, node, inside_s=0.002, **options):
@@ -41,7 +41,7 @@ async def admitted(cluster, second):
     try:
         await second
     except GoStoreError:
-        raise Wrong("n1 has left, and n2, which asked while n1 was inside, does not get in",
+        raise Wrong("n1 has released the lock, but n2, which was waiting for it, does not get it",
                     time_s=cluster.history.operations[2].invoked_s, hint=LEFT,
                     about=[asked(cluster, "n1", "leave"), asked(cluster, "n2", "enter")]) from None  # fmt: skip
 
@@ -53,7 +53,7 @@ async def enter(cluster, node, hint=""):
     except GoStoreError:
         waits = cluster.history.latest
         why, others = reason(cluster, node, since)
-        raise Wrong(f"{node} has waited to enter since {since:.3f} s, and nobody lets it in", time_s=since + 0.1,
+        raise Wrong(f"{node} has waited to enter since {since:.3f} s, and never gets the lock", time_s=since + 0.1,
                     hint=hint or why, about=[waits, *others]) from None  # fmt: skip
 
 
@@ -93,7 +93,7 @@ def visits(turn_class, rng):
 
 @check(
     points=1,
-    title="A node inside excludes all others",
+    title="The lock holder excludes all others",
     hint="n2 entered without the permission of n1. Whose permissions does a node need?",
     once=True,
 )
@@ -108,8 +108,9 @@ def holder_excludes_others(turn_class, rng):
             await cluster.sleep(1.0)
             if second.done():
                 sent = (await cluster.totals())["sent"]
-                raise Wrong("n1 is inside and n2 got in, before any message from n1 can have reached it",
-                            hint="" if sent else "Whom has n2 asked?", about=both(cluster))  # fmt: skip
+                raise Wrong("n1 holds the lock, and n2 entered before any message from n1 could reach it",
+                            hint="" if sent else "Which nodes has n2 asked for permission?",
+                            about=both(cluster))  # fmt: skip
             await cluster.faults.heal(slow)
             await cluster.sleep(6.0)
             if second.done():
@@ -125,8 +126,8 @@ def holder_excludes_others(turn_class, rng):
             second = asyncio.create_task(cluster.ask("n2", "enter", timeout_s=LONG_S + PATIENCE_S))
             await cluster.sleep(LONG_S)
             if second.done():
-                raise Wrong("n1 is inside for minutes, and n2 got in",
-                            hint="A node may stay inside for minutes. Its silence does not mean that it has left.",
+                raise Wrong("n1 has held the lock for minutes, and n2 entered too",
+                            hint="A node may hold the lock for minutes. Its silence is not a release.",
                             about=both(cluster))  # fmt: skip
             await cluster.ask("n1", "leave")
             await admitted(cluster, second)
@@ -174,7 +175,7 @@ def longer_stay(turn_class, rng):
             await asyncio.gather(*waiting)
 
         cluster.run(play())
-    alone(cluster, "n3 stayed inside for ten minutes. No timeout may take the lock away from it.")
+    alone(cluster, "n3 held the lock for ten minutes. No timeout may take it away.")
 
 
 def at_once(turn_class, rng):
@@ -205,7 +206,12 @@ def in_turn(turn_class, rng, hint, **options):
     alone(cluster, hint)
 
 
-@check(points=1, title="Duplicated and late messages do no harm", hint="One answer came twice.", once=True)
+@check(
+    points=1,
+    title="Duplicated and late messages do no harm",
+    hint="A permission arrived twice. Is it counted twice?",
+    once=True,
+)
 def duplicates_do_no_harm(turn_class, rng):
     """Directed: every message comes twice, the second time perhaps much later; then a long run."""
     for scenario, hint in (

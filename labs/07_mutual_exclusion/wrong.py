@@ -91,11 +91,11 @@ MISTAKES = [
     ),
     Mistake(
         "always says yes", "holder_excludes_others",
-        "A node that is inside must defer other requests until it leaves.", (FIRST, "False"),
+        "A node that holds the lock must defer other requests until it releases it.", (FIRST, "False"),
     ),
     Mistake(
         "says yes while inside", "holder_excludes_others",
-        "A node that is inside must defer other requests until it leaves.",
+        "A node that holds the lock must defer other requests until it releases it.",
         (FIRST, FIRST + " and self.request is not None"),
     ),
     Mistake(
@@ -109,7 +109,7 @@ MISTAKES = [
         ("self.clock = max(self.clock, at[0])", "pass"),
     ),
     Mistake(
-        "counts answers, not names", "duplicates_do_no_harm", "One answer came twice.",
+        "counts answers, not names", "duplicates_do_no_harm", "A permission arrived twice. Is it counted twice?",
         ("self.granted = set()", "self.granted = []"), ("self.granted.add(sender)", "self.granted.append(sender)"),
         (ENOUGH, "len(self.granted) >= len(self.me.peers)"),
     ),
@@ -120,12 +120,12 @@ MISTAKES = [
     ),
     Mistake(
         "forgets who waits", "every_request_is_granted",
-        "A node has left. Does it answer every request that it deferred?",
+        "A node has released the lock. Does it answer every request that it deferred?",
         ("for peer, at in self.waiting:", "for peer, at in []:"),
     ),
     Mistake(
         "answers only the first who waits", "every_request_is_granted",
-        "A node has left. Does it answer every request that it deferred?",
+        "A node has released the lock. Does it answer every request that it deferred?",
         ("for peer, at in self.waiting:", "for peer, at in self.waiting[:1]:"),
     ),
     Mistake(
@@ -142,7 +142,7 @@ MISTAKES = [
     ),
     Mistake(
         "who is silent for long has left", "holder_excludes_others",
-        "A node may stay inside for minutes. Its silence does not mean that it has left.",
+        "A node may hold the lock for minutes. Its silence is not a release.",
         ("            self.request = request\n",
          "            self.request = request\n            self.me.timer(self.clock, 30.0)\n"),
         ("    def on_message(self, sender, message):\n",
@@ -169,12 +169,12 @@ MISTAKES = [
     ),
     Mistake(
         "four answers are all", "model_checking_finds_no_violation",
-        "Who should call request.reply(), and what does it wait for?",
+        "Which node should call request.reply(), and what is it waiting for?",
         (ENOUGH, "len(self.granted) == 4"),
     ),
     Mistake(
         "the coordinator revokes the lock of other nodes", "holder_excludes_others",
-        "n3 stayed inside for ten minutes. No timeout may take the lock away from it.",
+        "n3 held the lock for ten minutes. No timeout may take it away.",
         source=COORDINATOR + """        self.me.timer("lease", 60.0)
 
     def on_timer(self, name):

@@ -232,14 +232,14 @@ def merge_is_idempotent(cart, rng):
     wants(laptop, [], "the laptop merged the same state twice, then removed the milk")
     laptop.merge(laptop.state())
     phone.merge(laptop.state())
-    wants(phone, [], "the phone merged that the milk was removed", BACK)
+    wants(phone, [], "the phone merged the removal of the milk", BACK)
     phone.merge(laptop.state())
-    wants(phone, [], "the phone merged twice that the milk was removed")
+    wants(phone, [], "the phone merged the removal of the milk twice")
     phone.add("milk")
     phone.state()
     phone.add("tea")
     laptop.merge(phone.state())
-    wants(laptop, ["milk", "tea"], "the phone added milk, then tea, and the state between was lost",
+    wants(laptop, ["milk", "tea"], "the phone added milk, then tea, and the state sent in between was lost",
           "States can be lost, so each state must be complete.")  # fmt: skip
 
 
@@ -264,7 +264,7 @@ def a_state_is_a_copy(cart, rng):
     wants(laptop, ["milk"], "the laptop merged the state of the phone, which changed afterwards")
     laptop.remove("milk")
     phone.add("milk")
-    wants(laptop, [], "the laptop removed the milk, and the phone added it again and told nobody")
+    wants(laptop, [], "the laptop removed the milk, and the phone added it again without sending its state")
     laptop.add("bread")
     wants(phone, ["milk", "tea"], "the laptop merged the state of the phone, and changed afterwards")
     laptop.merge.kept(kept)

@@ -39,7 +39,7 @@ SPECIFICATION = gs.Specification(
     crashes=3,
     check="register",
 )
-NOT_SPECIFIED = "whether any majority answers in time, and how many messages per operation takes"
+NOT_SPECIFIED = "whether any majority answers in time, and how many messages an operation takes"
 
 
 def play(register, rng, script, **options):
@@ -336,7 +336,7 @@ def no_stale_reads(register, rng):
     async def two_clients(cluster):
         """Both write at n1."""
         await cluster.faults.delay(0.0, 0.05)
-        hint = "Two clients ask n1 at the same moment. Which of the two requests does it still have?"
+        hint = "Two clients ask n1 at the same moment. Does it keep both requests?"
         for number in range(12):
             writes = (ask(cluster, "n1", "write", "x", f"{client} {number}", hint=hint) for client in ("he", "she"))
             await asyncio.gather(*writes)
@@ -427,7 +427,7 @@ def no_stale_reads(register, rng):
         if value is not None:
             raise Wrong(f"nobody has written y, and n2 read {value!r}; expected None",
                         about=[cluster.history.latest],
-                        hint="This key was never written. What do you find there?")  # fmt: skip
+                        hint="This key was never written. What does a read of it return?")  # fmt: skip
         written = {"x": 0, "X": "", "": False, " x, y: 1": " Two\nlines "}
         for key, value in written.items():
             await ask(cluster, "n1", "write", key, value)
@@ -495,7 +495,7 @@ def a_power_cut_loses_nothing(register, rng):
             heard = cluster.events.of_kind(
                 "recv", node="n1", where=lambda e: e.data["from"] != "n1" and e.time_s <= writing.returned_s
             )
-            raise Wrong(f'n1 wrote "kept"; then all lost their power, and n1 stays off. n2 read {value!r}',
+            raise Wrong(f'n1 wrote "kept"; then all nodes crashed, and n1 stays down. n2 read {value!r}',
                         hint="" if heard else ALONE,
                         about=[writing, cluster.history.latest])  # fmt: skip
 

@@ -169,7 +169,7 @@ MISTAKES = [
     ),
     Mistake(
         "what was never written is 0", "no_stale_reads",
-        "This key was never written. What do you find there?",
+        "This key was never written. What does a read of it return?",
         ('NOTHING = [[0, ""], None]', 'NOTHING = [[0, ""], 0]'),
     ),
     Mistake(

@@ -47,16 +47,16 @@ def compare(tree, mine, theirs, hint="", place=None):
 def judge(found, mine, theirs, hint):
     """Fail unless ``found`` is exactly the set of the keys that differ."""
     wanted = {key for key in mine.keys() | theirs.keys() if mine.get(key) != theirs.get(key)}
-    about = f"{len(mine)} keys here, {len(theirs)} there, {len(wanted)} differ"
+    about = f"{len(mine)} local keys, {len(theirs)} remote keys, {len(wanted)} differ"
     for key in sorted(wanted - found):
         if key not in mine:
-            raise Wrong(f"{about}; only the other copy has {key!r}, and it was not found", hint=hint)
-        there = f"{theirs[key]!r} there" if key in theirs else "not there at all"
-        raise Wrong(f"{about}; {key!r} is {mine[key]!r} here and {there}, and was not found", hint=hint)
+            raise Wrong(f"{about}; only the other replica has {key!r}, but it was not reported", hint=hint)
+        there = f"{theirs[key]!r} remotely" if key in theirs else "missing remotely"
+        raise Wrong(f"{about}; {key!r} is {mine[key]!r} locally and {there}, but was not reported", hint=hint)
     for key in sorted(found - wanted, key=str):
         if key not in mine:
-            raise Wrong(f"{about}; {key!r} was reported, and nobody has such a key", hint=hint)
-        raise Wrong(f"{about}; {key!r} is the same in both, and was reported",
+            raise Wrong(f"{about}; {key!r} was reported, but neither replica has this key", hint=hint)
+        raise Wrong(f"{about}; {key!r} is equal in both replicas, but was reported",
                     hint=hint or "Several keys share a leaf. Report only those that differ.")  # fmt: skip
 
 
@@ -110,8 +110,8 @@ def small_differences_are_seen(tree, rng):
     one, other = sorted(mine)[:2]
     compare(tree, mine, mine, "The other replica is in another process, where Python's hash() differs. Use hashlib.")
     compare(tree, mine, mine | {"new": "1"}, "Do you also look at keys that only the other replica has?")
-    compare(tree, {}, {"new": "1"}, "Your copy is empty, and the other is not.")
-    compare(tree, mine, {}, "The other copy is empty, and yours is not.")
+    compare(tree, {}, {"new": "1"}, "Your replica is empty, and the other is not.")
+    compare(tree, mine, {}, "The other replica is empty, and yours is not.")
     compare(
         tree,
         mine,

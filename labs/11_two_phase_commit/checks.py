@@ -123,7 +123,7 @@ class Client:
         for node, found in times.items():
             if found is None:
                 told = ", ".join(map(str, self.transfers))
-                return self.wrong(f"{node} had {self.before[node]} and has {after[node]}; no choice of the transfers "
+                return self.wrong(f"{node} had {self.before[node]} and has {after[node]}; no subset of the transfers "
                                   f"{told} explains it", about=self.facts(self.transfers, [node]))  # fmt: skip
             for transfer, count in found.items():
                 if count > 1:
@@ -165,7 +165,7 @@ class Client:
         unknown = [one for one in self.cluster.history if one.kind == "transfer" and one.outcome is Outcome.INFO]
         undecided = [one for one in unknown if one.argument["args"][0].keys() & changes.keys()]
         raise self.wrong(
-            f"nothing prevents the transfer {self.transfers[-1]}; {node} was asked three times, in vain", hint,
+            f"the transfer {self.transfers[-1]} should commit, but three attempts at {node} failed", hint,
             about=request_events(self.cluster, *undecided[-1:], self.transfers[-1].operation),
         )  # fmt: skip
 
@@ -250,7 +250,7 @@ def no_money_is_created(balances):
         if type(balance) is not int or balance < 0:
             return f"{node} has a balance of {balance!r}"
         if applied(node, balance) is None:
-            return f"{node} had {START} and has {balance}; no choice of the transfers explains it"
+            return f"{node} had {START} and has {balance}; no subset of the transfers explains it"
     if not can_pay({index for node, balance in balances.items() for index in credited(node, balance)}):
         return f"n1 has {balances['n1']} and n3 has {balances['n3']}, but n2 had only {START} to pay them"
     return None
@@ -313,7 +313,7 @@ def transfers_end_in_time(bank, rng):
     async def off(cluster, client):
         await cluster.faults.kill("n5")
         if await client.transfer("n1", {"n2": -100, "n3": 50, "n5": 50}) is None:
-            raise client.wrong(f"n5 is off, and n1 has not answered for {PATIENCE_S:g} s", locked,
+            raise client.wrong(f"n5 is down, and n1 has not answered for {PATIENCE_S:g} s", locked,
                                about=[last_fault(cluster, "kill"), cluster.history.latest])  # fmt: skip
         await client.free("n2", hint=locked)
 
@@ -628,7 +628,7 @@ def adversary_attacks(bank, rng):
 @check(
     points=4,
     title="Transfers are atomic under random faults",
-    hint="Open the diagram at this moment. Who was told what about this transfer?",
+    hint="Open the diagram at this moment. Which votes and decisions had each node received?",
     directed=adversary_attacks,
 )
 def transfers_are_atomic(bank, rng):
@@ -707,7 +707,7 @@ def saves_per_transfer(bank, rng):
 
 @check(
     points=1,
-    title="Doubt ends soon after the coordinator restarts",
+    title="Participants unblock soon after the coordinator restarts",
     hint="The coordinator has restarted. How soon does n2 learn the outcome?",
     once=True,
     starter_passes=True,

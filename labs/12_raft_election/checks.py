@@ -28,16 +28,16 @@ VOTED = "Open the diagram at this moment. Who voted for each of the two?"
 TWO = "One term has two leaders, although no fault has occurred. Who voted for each of them?"
 NOBODY = "No fault has occurred, and there is no leader. Who requested votes, and who granted them?"
 UNKNOWN = "No fault has occurred, and some nodes do not know the leader. How do they learn of it?"
-BELIEVED = "That node does not claim to lead this term. Which message made the other node name it?"
+BELIEVED = "That node does not claim to lead this term. Which message made the other node report it as leader?"
 SAME_TERM = "Another node leads now, and every answer so far has had this term. When does a new term begin?"
 IN_VAIN = "A new term begins again and again, and nobody wins. Who votes in it, and how many votes are enough?"
 DEAF = "The old leader has heard from the new one. What does it do with a message of a higher term?"
-SILENT = "All name a leader that they cannot reach. Who notices that it is silent, and after how long?"
+SILENT = "All nodes report a leader that they cannot reach. Which node notices its silence, and after how long?"
 UNTOLD = "There is a leader, and not every node knows it. Who tells the others, and how often?"
 AHEAD = "A node without a leader is in a later term than the leader. What does each do with the other's messages?"
 ONE_VOTE = "n1 and n2 cannot reach each other, and both ask n3. For whom did n3 vote in this term?"
 FEW = "How many votes does this leader have, and how many of five nodes does it need?"
-SAVED_VOTE = "You voted, restarted, and are asked again in the same term. Did you save the vote?"
+SAVED_VOTE = "A node voted, restarted, and is asked again in the same term. Did it save its vote?"
 LATE_VOTE = "A vote arrives late. Does it belong to the present term and round of the election?"
 SUCCESSOR = "The leader is silent. Which node notices that, and who votes in the next term?"
 TWICE = "One reply was duplicated. Do you count messages, or distinct senders?"
@@ -215,7 +215,7 @@ def apart(answers):
     if len(names) == len(terms) == 1 and None not in names:
         return f"all nodes still report {names.pop()} as leader, which is not among them"
     told = ", ".join(f"{node}: {name or 'nobody'} in term {term}" for node, (term, name) in answers.items())
-    return f"they name no common leader ({told})"
+    return f"they do not agree on a leader ({told})"
 
 
 def play(leader, rng, script, nodes=NODES, hint="", **options):
@@ -409,7 +409,7 @@ def one_vote_per_term(leader, rng):
 
     for _ in range(3):
         play(leader, rng, asked_twice, 3, ONE_VOTE)
-        play(leader, rng, all_restart, 3, "Every node was restarted. Do they know which terms have been used?")
+        play(leader, rng, all_restart, 3, "Every node was restarted. Did they save their terms?")
         play(leader, rng, asked_twice, 3, SAVED_VOTE)
         rng.number += 1
     for _ in range(20):
@@ -440,8 +440,8 @@ def working_leader_is_not_replaced(leader, rng):
         await cluster.sleep(60.0)
         now = await observer.agreed(nodes)
         if now != first:
-            raise Wrong(f"{first[1]} led term {first[0]}; a minute later it is {now[1]} in term {now[0]}, and nothing "
-                        "had happened",
+            raise Wrong(f"{first[1]} led term {first[0]}; a minute later it is {now[1]} in term {now[0]}, and no fault "
+                        "had occurred",
                         hint="No fault has occurred. Can an election timeout expire between two heartbeats?",
                         about=observer.since(first, now))  # fmt: skip
         alone = next(node for node in nodes if node != now[1])
@@ -451,7 +451,7 @@ def working_leader_is_not_replaced(leader, rng):
         await observer.watch(3.0)
         after = await observer.agreed(nodes)
         if after != now:
-            raise Wrong(f"{alone} came back; {now[1]}, who led term {now[0]}, leads no longer: now it is {after[1]} "
+            raise Wrong(f"{alone} came back; {now[1]}, who led term {now[0]}, was replaced by {after[1]} "
                         f"in term {after[0]}", about=observer.since(now, after))  # fmt: skip
         for number in range(10):
             cut = await cluster.faults.partition([alone], [node for node in nodes if node != alone])
@@ -460,8 +460,8 @@ def working_leader_is_not_replaced(leader, rng):
             await cluster.sleep(1.0)
         after = await observer.agreed(nodes)
         if after != now:
-            raise Wrong(f"{alone} was alone for some seconds, ten times; {now[1]}, who led term {now[0]}, leads no "
-                        f"longer: now it is {after[1]} in term {after[0]}", about=observer.since(now, after),
+            raise Wrong(f"{alone} was alone for some seconds, ten times; {now[1]}, who led term {now[0]}, was "
+                        f"replaced by {after[1]} in term {after[0]}", about=observer.since(now, after),
                         hint="It returned and requested votes. Should a node that has a working leader grant one?"
                         )  # fmt: skip
 
@@ -477,7 +477,7 @@ def working_leader_is_not_replaced(leader, rng):
             now = await observer.agreed(nodes)
             if now != first:
                 raise Wrong(f"{follower} was down for {off_s:g} s and came back; {first[1]}, who led term {first[0]}, "
-                            f"leads no longer: now it is {now[1]} in term {now[0]}", about=observer.since(first, now),
+                            f"was replaced by {now[1]} in term {now[0]}", about=observer.since(first, now),
                             hint="It has just started and knows no leader. Does it wait for a heartbeat first?"
                             )  # fmt: skip
 
@@ -499,8 +499,8 @@ def working_leader_is_not_replaced(leader, rng):
         await cluster.sleep(2.0)
         now = await observer.agreed(nodes, observer.hint)
         if now[1] != first[1] or (len(absent) == 1 and now != first):  # two nodes may have raised each other's term
-            raise Wrong(f"{' and '.join(absent)} came back; {first[1]}, who led term {first[0]}, leads no longer: now "
-                        f"it is {now[1]} in term {now[0]}", about=observer.since(first, now),
+            raise Wrong(f"{' and '.join(absent)} came back; {first[1]}, who led term {first[0]}, was replaced by "
+                        f"{now[1]} in term {now[0]}", about=observer.since(first, now),
                         hint=observer.hint)  # fmt: skip
 
     async def two_return(cluster, observer, nodes):
@@ -575,7 +575,7 @@ SPECIFICATION = gs.Specification(
     always=one_name,
     peek="leader",
 )
-NOT_SPECIFIED = "whether a leader is elected in time, and stays while all is well"
+NOT_SPECIFIED = "whether a leader is elected in time, and stays leader without faults"
 
 
 def one_name_in_replies(history):

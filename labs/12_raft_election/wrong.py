@@ -42,12 +42,12 @@ MISTAKES = [
     ),
     Mistake(
         "the vote isn't saved", "one_vote_per_term",
-        "You voted, restarted, and are asked again in the same term. Did you save the vote?",
+        "A node voted, restarted, and is asked again in the same term. Did it save its vote?",
         ("self.me.save([term, voted])", "self.me.save([term, None])"),
     ),
     Mistake(
         "the term isn't saved", "one_vote_per_term",
-        "Every node was restarted. Do they know which terms have been used?",
+        "Every node was restarted. Did they save their terms?",
         ("self.term, self.voted = term, voted\n        self.me.save([term, voted])",
          "self.term = term\n        self.voted = voted"),
     ),
@@ -108,7 +108,7 @@ MISTAKES = [
     ),
     Mistake(
         "a leader is believed in for ever", "a_leader_within_three_seconds",
-        "All name a leader that they cannot reach. Who notices that it is silent, and after how long?",
+        "All nodes report a leader that they cannot reach. Which node notices its silence, and after how long?",
         ('            self.me.timer("leader silent", 0.5)\n            self.wait()\n',
          '            self.me.cancel("election")\n'),
     ),
@@ -147,7 +147,7 @@ MISTAKES = [
     ),
     Mistake(
         "the old leader is named in the new term", "one_leader_per_term",
-        "That node does not claim to lead this term. Which message made the other node name it?",
+        "That node does not claim to lead this term. Which message made the other node report it as leader?",
         ("                self.leader = None  # whoever led until now does not lead this term\n", ""),
         ("            self.leader = None\n            self.ask", "            self.ask"),
         ("                self.wait()\n            self.leader = None\n", "                self.wait()\n"),

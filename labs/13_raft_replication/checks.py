@@ -66,8 +66,8 @@ class Client:
                 if await self.try_once(node, command) is not None:
                     return node
             await self.cluster.sleep(0.05)
-        who = f"{nodes[0]} can reach most nodes" if len(nodes) == 1 else f"{', '.join(nodes)} can reach each other"
-        raise Wrong(f"{who}, and no node took {command!r} within {within_s:g} s",
+        who = f"{nodes[0]} can reach a majority" if len(nodes) == 1 else f"{', '.join(nodes)} can reach each other"
+        raise Wrong(f"{who}, but no node committed {command!r} within {within_s:g} s",
                     hint=hint,
                     about=[asked(self.cluster, node, "append", command) for node in nodes])  # fmt: skip
 
@@ -91,7 +91,7 @@ def judge(cluster, client, hint="", answers=True):
                         about=[delivery])  # fmt: skip
         first = at.setdefault(number, (command, delivery))
         if first[0] != command:
-            raise Wrong(f"number {number} is {first[0]!r} at {first[1].node} and {command!r} at {delivery.node}",
+            raise Wrong(f"position {number} holds {first[0]!r} at {first[1].node} and {command!r} at {delivery.node}",
                         hint=hint, about=[first[1], delivery])  # fmt: skip
         life = sum(node == delivery.node and when_s <= delivery.time_s for node, when_s in starts)
         line = lives.setdefault((delivery.node, life), [])
@@ -115,13 +115,13 @@ def judge(cluster, client, hint="", answers=True):
     for command, number in client.answered.items() if answers else ():
         if at.get(number, ("",))[0] != command:
             there = repr(at[number][0]) if number in at else "nothing"
-            raise Wrong(f"{command!r} was answered with number {number}, and {there} is there",
+            raise Wrong(f"{command!r} was answered with number {number}, but that position holds {there}",
                         hint=hint,
                         about=[client.answers[command], *([at[number][1]] if number in at else [])])  # fmt: skip
     places = {}
     for number, (command, delivery) in sorted(at.items(), key=lambda item: item[0]):
         if command in places:
-            raise Wrong(f"{command!r} is there twice, as number {places[command]} and number {number}",
+            raise Wrong(f"{command!r} is in the log twice, at positions {places[command]} and {number}",
                         hint="The client missed the reply and retries. Do you recognize the retry?",
                         about=[at[places[command]][1], delivery])  # fmt: skip
         places[command] = number
@@ -211,9 +211,9 @@ def one_log(delivered, is_wanted=lambda command: any(command in wanted for wante
                 return f"{node} delivered {command!r}, and no client has asked for that"
             first, other = commands.setdefault(number, (command, node))
             if first != command:
-                return f"number {number} is {first!r} at {other} and {command!r} at {node}"
+                return f"log position {number} holds {first!r} at {other} and {command!r} at {node}"
             if numbers.setdefault(command, number) != number:
-                return f"{command!r} is there twice, as number {numbers[command]} and number {number}"
+                return f"{command!r} is in the log twice, at positions {numbers[command]} and {number}"
     for node, entries in delivered.items():
         mine = {number for number, _ in entries}
         if skipped := [number for number in commands if number < max(mine) and number not in mine]:
@@ -621,7 +621,7 @@ def a_repeated_command_counts_once(log, rng):
 
     play(log, rng, script)
     play(log, rng, much_later, "This command was committed long ago. Where do you look up its number?", nodes=3)
-    play(log, rng, at_a_deposed_leader, "The entry of this command was replaced. What do you still remember of it?")
+    play(log, rng, at_a_deposed_leader, "The entry of this command was replaced. Does other state still refer to it?")
 
 
 class Appends(Target):
@@ -655,7 +655,7 @@ def adversary_attacks(log, rng):
 @check(
     points=4,
     title="All logs agree under random faults",
-    hint="Open the diagram at this moment. Who had which entry, and who led?",
+    hint="Open the diagram at this moment. Which node had which entry, and which was the leader?",
     directed=adversary_attacks,
 )
 def all_logs_agree(log, rng):

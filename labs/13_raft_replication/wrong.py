@@ -157,7 +157,7 @@ MISTAKES = [
     ),
     Mistake(
         "remembers a command whose entry was replaced", "a_repeated_command_counts_once",
-        "The entry of this command was replaced. What do you still remember of it?",
+        "The entry of this command was replaced. Does other state still refer to it?",
         ("        self.delivered = 0\n", "        self.delivered, self.appended = 0, set()\n"),
         (IS_NEW, f"{IS_NEW[:-1]} and command not in self.appended:\n            self.appended.add(command)"),
     ),

@@ -161,7 +161,7 @@ def play(say, rng, said, faces=(), hint="", jitter_s=0.0, slow=(), twice=0.0, of
 
 WAITS = "All nodes are honest. Which message are they still waiting for?"
 SILENT = "n4 is down. Does a node wait for messages from all four?"
-MIXED_UP = "Several nodes speak at once. Do you keep the messages of each speaker apart?"
+MIXED_UP = "Several nodes broadcast at once. Do you keep the messages of each speaker apart?"
 ANY_NODE = "Any of the four nodes may be the faulty one. Does your class rely on a particular node?"
 
 
@@ -200,7 +200,7 @@ def judge(cluster, said, honest, hint):
         for node, delivery in got:
             first, text = got[0][1].value[1], delivery.value[1]
             if text != first:
-                raise Wrong(f"of {speaker}, {got[0][0]} delivered {first!r}, and {node} {text!r}",
+                raise Wrong(f"{got[0][0]} delivered {first!r} from {speaker}, but {node} delivered {text!r}",
                             hint=hint, about=[got[0][1], delivery])  # fmt: skip
         if missing and got:
             raise Wrong(f"{got[0][0]} delivered a text of {speaker}; {', '.join(missing)} never did",
@@ -231,14 +231,14 @@ def honest_nodes_agree(delivered):
                 return f"{node} delivered {text!r} as a text of {speaker}, who did not say it"
             first, other = texts.setdefault(speaker, (text, node))
             if first != text:
-                return f"of {speaker}, {other} delivered {first!r}, and {node} {text!r}"
+                return f"{other} delivered {first!r} from {speaker}, but {node} delivered {text!r}"
     return None
 
 
 # n4 equivocates: it says two texts, and the network chooses who hears which of them.
 SAID = {LIAR: [("say", YES), ("say", NO)], "n1": [("say", "the river is high")]}
 SPECIFICATION = gs.Specification(nodes=4, ask=SAID, check=Delivered(honest_nodes_agree))
-NOT_SPECIFIED = "whether all deliver in the end (a liveness property), and other lies than n4's two texts"
+NOT_SPECIFIED = "whether all deliver in the end (a liveness property), and other attacks than n4's equivocation"
 
 
 @check(points=2, title="The text of an honest node is delivered", hint=WAITS, once=True)
@@ -249,7 +249,7 @@ def an_honest_text_arrives(say, rng):
         say,
         rng,
         {"n1": YES, "n2": NO, "n3": "hello", "n4": YES},
-        hint="Four nodes speak at once. Do you keep a separate state for each speaker?",
+        hint="Four nodes broadcast at once. Do you keep a separate state for each speaker?",
     )
     play(say, rng, {"n1": YES, "n3": NO}, hint=SILENT, off=True)
     play(say, rng, {"n1": "", "n2": "n1: two\nlines, n2", "n3": " Hello", "n4": YES},
@@ -260,7 +260,13 @@ def an_honest_text_arrives(say, rng):
         rng.number += 1
     for node in HONEST:
         play(say, rng, dict.fromkeys(HONEST, YES), hint=ANY_NODE, off=True, faulty=node)
-    play(say, rng, {"n3": YES, "n1": YES}, hint="n1 says what n3 said earlier. Is that a new broadcast?", in_turn=True)
+    play(
+        say,
+        rng,
+        {"n3": YES, "n1": YES},
+        hint="n1 broadcasts the text that n3 broadcast earlier. Is that a new broadcast?",
+        in_turn=True,
+    )
 
 
 @check(
@@ -339,7 +345,7 @@ def if_one_delivers_all_do(say, rng):
 
 @check(
     points=2,
-    title="No node can speak for another",
+    title="No node can impersonate another",
     hint="A name inside a message can be forged. Do you use `sender` instead?",
     once=True,
     starter_passes=True,
@@ -354,7 +360,7 @@ def nobody_speaks_for_another(say, rng):
 @check(
     points=4,
     title="Honest nodes agree under random attacks",
-    hint="Open the diagram at this moment. Who supported this text, and why?",
+    hint="Open the diagram at this moment. Which nodes echoed this text, and why?",
 )
 def agreement_under_random_attacks(say, rng):
     """Random: a liar with two or three faces; messages are late, at times by seconds, and some come twice."""

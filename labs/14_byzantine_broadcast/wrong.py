@@ -105,7 +105,7 @@ MISTAKES = [
     ),
     Mistake(
         "one vote for all speakers", "an_honest_text_arrives",
-        "Four nodes speak at once. Do you keep a separate state for each speaker?",
+        "Four nodes broadcast at once. Do you keep a separate state for each speaker?",
         (ONCE, ONCE.replace("(kind, speaker)", "kind")),
     ),
     Mistake(
@@ -123,7 +123,7 @@ MISTAKES = [
     ),
     Mistake(
         "one who is sure is enough", "agreement_under_random_attacks",
-        "Open the diagram at this moment. Who supported this text, and why?",
+        "Open the diagram at this moment. Which nodes echoed this text, and why?",
         ('if kind == "ready" and len(votes) > self.liars:', 'if kind == "ready":'),
         origin="Bracha (1987): of f + 1, one is honest",
     ),

@@ -45,7 +45,7 @@ LONGER = "The old leader has the longer log, and the others have the newer one. 
 OUTAGE = "Two of three nodes are connected after two minutes. Are they a majority, and how long do they wait?"
 TRUNCATED = "An old message of the leader arrives late. Does it remove newer entries from the log?"
 HELD = "The count includes the variables of coroutines that are suspended in an await."
-REPLACED = "The entry of this request was replaced. What do you still remember of it?"
+REPLACED = "The entry of this request was replaced. Does other state still refer to it?"
 
 
 class Clients:
@@ -185,12 +185,12 @@ class Clients:
                                 hint=self.hint, about=[answer])  # fmt: skip
             for (total, one, answer), (other_total, other, other_answer) in pairwise(answers):
                 if total == other_total:
-                    raise Wrong(f"{named(one)} and {named(other)} both made {key!r} {total}", hint=self.hint,
+                    raise Wrong(f"{named(one)} and {named(other)} both set {key!r} to {total}", hint=self.hint,
                                 about=[answer, other_answer])  # fmt: skip
             next_one = None  # the one with a higher total that was answered first
             for total, request, answer in reversed(answers):
                 if next_one and next_one[2].returned_s < self.begun[request]:
-                    raise Wrong(f"{key!r} was {next_one[0]} already, and {named(request)}, which came later, made it "
+                    raise Wrong(f"{key!r} was {next_one[0]} already, and {named(request)}, which came later, set it to "
                                 f"{total}", hint=self.hint, about=[next_one[2], answer])  # fmt: skip
                 if next_one is None or answer.returned_s < next_one[2].returned_s:
                     next_one = (total, request, answer)
@@ -306,7 +306,7 @@ def replies_agree(history):
         if (first := replies.setdefault(request, operation.result)) != operation.result:
             return f"{named(request)} was answered with {first}, and its retry with {operation.result}"
         if key not in not_rising and (other := requests.setdefault((key, repr(first)), request)) != request:
-            return f"{named(other)} and {named(request)} both made {key!r} {first}"
+            return f"{named(other)} and {named(request)} both set {key!r} to {first}"
     return None
 
 
@@ -783,7 +783,7 @@ def adversary_attacks(store, rng):
 @check(
     points=4,
     title="Each request is applied once under random faults",
-    hint="Open the diagram at this moment. Who had counted this request, and who led?",
+    hint="Open the diagram at this moment. Which nodes had applied this request, and which was the leader?",
     directed=adversary_attacks,
 )
 def exactly_once_under_random_faults(store, rng):

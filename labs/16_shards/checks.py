@@ -210,7 +210,7 @@ class Clients:
             first = None  # of those with a higher total, the one that was answered first
             for total, request, answer in reversed(answers):
                 if first and first[2].returned_s < self.begun[request]:
-                    raise Wrong(f"{key!r} was {first[0]} already, and {named(request)}, which came later, made it "
+                    raise Wrong(f"{key!r} was {first[0]} already, and {named(request)}, which came later, set it to "
                                 f"{total}", hint=self.hint, about=[first[2], answer])  # fmt: skip
                 if first is None or answer.returned_s < first[2].returned_s:
                     first = (total, request, answer)
@@ -247,7 +247,7 @@ async def calm(cluster, clients):
         await clients.add(client)
 
 
-THERE = "The shard has moved. Who answers for it now, and with which totals?"
+THERE = "The shard has moved. Which group serves it now, and with which totals?"
 
 
 async def moved(cluster, clients):

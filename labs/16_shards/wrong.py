@@ -21,7 +21,7 @@ MISTAKES = [
     ),
     Mistake(
         "the totals stay behind", "a_shard_moves",
-        "The shard has moved. Who answers for it now, and with which totals?",
+        "The shard has moved. Which group serves it now, and with which totals?",
         (GIVEN, "self.given[shard] = [number, group, [{}, content[1]]]"),
     ),
     Mistake(

@@ -91,7 +91,7 @@ class Controls:
     def follow_rumour(self) -> None:
         """Follow the news of n2's death, and then an earlier change."""
         self.click(".gs-follow-rumour")
-        self.expect(".gs-walk h3", "Who knows that n2 is offline?")
+        self.expect(".gs-walk h3", "Which nodes know that n2 is offline?")
         self.click(".gs-walk-steps li")
         assert len(self.find("[data-walk=informed]")) == 1
         self.click(".gs-walk-next")

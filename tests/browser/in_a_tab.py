@@ -209,7 +209,7 @@ def test_a_student_solves_lab_07(tools: ModuleType, chromium: Any, address: str,
     page = Notebook(tools, chromium, address, "07_mutual_exclusion/07_mutual_exclusion.ipynb")
     page.run(page.code("class Turn"))
     page.run(page.code("import gostore as gs"))
-    assert "hint: Whom has n2 asked?" in text(page.run(page.code("holder_excludes_others")))
+    assert "hint: Which nodes has n2 asked for permission?" in text(page.run(page.code("holder_excludes_others")))
     simulation = page.code("gs.simulate(5, protocol=Turn)")
     page.run(simulation)
     page.wait("the live view", lambda: chromium.find_elements("css selector", ".gs-clock-step"))

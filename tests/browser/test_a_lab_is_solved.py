@@ -53,7 +53,7 @@ def test_a_lab_is_solved_from_its_stub_to_full_marks(tools: ModuleType, lab: Any
         page.run_to_end(stub + 1)  # imports gostore, and shows two clients inside
         page.expect_output(stub + 1, "both hold the lock")
         page.run_to_end(check, 300)
-        page.expect_output(check, "hint: Whom has n2 asked?")
+        page.expect_output(check, "hint: Which nodes has n2 asked for permission?")
         page.run_to_end(marks, 300)
         chromium.set_window_size(1024, 700)
         tools.wait_for("the marks", lambda: page.click(page.find(".gs-graded button[title^='Choose']")[0]))
@@ -64,7 +64,7 @@ def test_a_lab_is_solved_from_its_stub_to_full_marks(tools: ModuleType, lab: Any
         page.run_to_end(stub)
         page.run_to_end(check, 300)
         page.expect_output(check, "Holds:")
-        assert page.output(check) == 'Holds: "A node inside excludes all others" (1 of 1 point).'
+        assert page.output(check) == 'Holds: "The lock holder excludes all others" (1 of 1 point).'
         page.run_to_end(marks, 300)
         page.expect_output(marks, "13 of 13")
         assert page.errors() == []

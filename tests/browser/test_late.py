@@ -58,7 +58,7 @@ def test_the_diagram_shows_when_it_was_too_late_and_a_button_makes_a_situation_h
         buttons = tools.wait_for("the table", lambda: page.find(".gs-passed button"))
         page.click(buttons[1])
         game = tools.wait_for("the game", lambda: page.find(".gs-passed .gd:has(.gd-note:not(:empty))"))
-        assert "a client asked while another one was inside" in game[0].get_property("textContent")
+        assert "a client requested the lock while another one held it" in game[0].get_property("textContent")
         assert page.errors() == []
     finally:
         lab.end_kernel(lab.kernel_of("late.ipynb"))

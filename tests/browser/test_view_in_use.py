@@ -55,7 +55,7 @@ def test_a_lecture_is_legible_from_the_back_row_and_needs_no_code(
     assert page.execute_script(WORDS_SMALLER_THAN, 28) == []
     assert query(page, ".gs-story b")[0].text.endswith("n5 is down.")  # "Disconnected. Last update: " on a slow machine
     click(page, "[data-node=n2]")
-    assert query(page, ".gs-why h3")[0].text == "How is n2?"
+    assert query(page, ".gs-why h3")[0].text == "What is the state of n2?"
     for what in ("kill", "restart", "cut", "heal"):
         query(page, f"[data-act={what}]")[0].click()
     assert page.execute_script(SENT) == [

@@ -68,7 +68,7 @@ def test_replace_validates_and_keeps_the_other_fields():
         ({"crashes": 1.0}, "between 0 and 50"),
         ({"always": "lock"}, "expected a function"),
         ({"check": anything_goes, "always": anything_goes}, "only one of them"),
-        ({"peek": "leader"}, "`always`, which is missing"),
+        ({"peek": "leader"}, "no predicate reads the replies"),
         ({"peek": 1, "always": anything_goes}, "name of a request"),
         ({"check": "lock", "kinds": ["grab"]}, "expected a mapping"),
         ({"check": "lock", "kinds": {"grab": 1}}, "expected a mapping"),

@@ -335,7 +335,7 @@ def test_what_cannot_be_backed_up_is_said(tmp_path: Path) -> None:
             with pytest.raises(ConfigError, match="cannot be read: No such file or directory"):
                 await cluster.db.restore(tmp_path / "x")
             (tmp_path / "y").write_bytes(b"something else entirely")
-            with pytest.raises(Corrupt, match="does not begin like one"):
+            with pytest.raises(Corrupt, match="belong to another file format"):
                 await cluster.db.restore(tmp_path / "y")
 
         cluster.run(scenario())

@@ -119,7 +119,7 @@ def test_a_file_that_is_cut_off_or_damaged_anywhere_is_no_backup(data: st.DataOb
     flipped[place] ^= 1 << data.draw(st.integers(0, 7))
     with pytest.raises((Corrupt, NotSupported)):
         read(bytes(flipped))
-    with pytest.raises(Corrupt, match="something follows its end"):
+    with pytest.raises(Corrupt, match="there is extra data after its trailer"):
         read(whole + b"x")
 
 
@@ -132,7 +132,7 @@ def test_a_record_that_is_missing_or_doubled_is_noticed() -> None:
         place += size
     begin, end = places[2]
     for wrong in (whole[:begin] + whole[end:], whole[:end] + whole[begin:]):
-        with pytest.raises(Corrupt, match="its end does not match"):
+        with pytest.raises(Corrupt, match="its trailer does not match"):
             read(wrong)
 
 

@@ -50,7 +50,7 @@ def test_a_wrong_secret_or_port_is_named_at_once(cluster: Testbed, monkeypatch: 
     monkeypatch.setattr("gostore.client.store_client.CONNECT_TIMEOUT_S", 1e6)
     with pytest.raises(Unauthorized, match="the secret is wrong"):
         gs.connect(address(cluster), SECRET).open_sync()
-    with pytest.raises(Unauthorized, match="a cluster of another name is there, not 'other'"):
+    with pytest.raises(Unauthorized, match="this address belongs to a cluster with another name than 'other'"):
         gs.connect(address(cluster), SECRET, cluster="other").open_sync()
     rest = cluster.rest_url_sync().removeprefix("http://")
     with pytest.raises(Unauthorized, match="this is a web server; give the node's RPC port"):

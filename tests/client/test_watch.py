@@ -68,7 +68,7 @@ def test_what_cannot_be_watched_is_refused_when_it_begins(
 
 def test_a_watch_begins_when_its_block_is_entered(world: Testbed) -> None:
     watch = world.db.watch("t", key="d/begin")
-    assert "not begun" in repr(watch)
+    assert "not started" in repr(watch)
     world.db.set_sync("t", "d/begin", "before")
     with watch:
         assert "at {" in repr(watch)
@@ -187,7 +187,7 @@ def test_what_a_new_leader_does_not_know_is_never_skipped() -> None:
         cluster.db.create_container_sync("t")
         with cluster.db.watch("t", key="k", timeout_s=3.0) as watch:
             watch._since[0] = (1_000_000, 0)
-            with pytest.raises(Compacted, match="knows nothing of 1000000: read again"):
+            with pytest.raises(Compacted, match="knows nothing of 1000000: open a new watch"):
                 next(watch)
 
 

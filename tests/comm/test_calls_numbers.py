@@ -151,7 +151,7 @@ def test_bounds_of_calls_are_what_the_constants_say() -> None:
     with pytest.raises(Unavailable, match=r"^16384 redirected requests"):
         core.start(conversation, 0.0, 5.0, passive=True)
     own = [core.start(conversation, 0.0, 5.0)[0] for _ in range(2)]
-    with pytest.raises(Unavailable, match="calls_in_flight_max = 2 allows no more"):
+    with pytest.raises(Unavailable, match="calls_in_flight_max = 2 was reached"):
         core.start(conversation, 0.0, 5.0)
     core.end(own[0])
     core.start(conversation, 0.0, 5.0)

@@ -58,7 +58,7 @@ def test_another_release_is_told_so(run_net: Run, monkeypatch: pytest.MonkeyPatc
         node = await net.node("a")
         monkeypatch.setattr(endpoint, "Codec", OtherRelease)
         late = await net.node("late")
-        with pytest.raises(Unauthorized, match="another release of GoStore is there"):
+        with pytest.raises(Unauthorized, match="an incompatible release of GoStore"):
             await late.endpoint.call(replace(node.endpoint.address, udp_port=0), "echo", "add", 1)
 
     run_net(scenario)

@@ -110,7 +110,7 @@ def test_a_queue_that_does_not_move_is_left_early(run_net: Run, monkeypatch: pyt
         stream = a.endpoint._directory.find("b").stream
         monkeypatch.setattr(type(stream), "congested", property(lambda self: True))
         monkeypatch.setattr(type(stream), "writable", lambda self: asyncio.sleep(3600.0))
-        with pytest.raises(Timeout, match="takes no more data"):
+        with pytest.raises(Timeout, match="is not accepting more data"):
             await a.endpoint.call("b", "echo", "echo", "x" * 100_000, timeout_s=3600.0, patience_s=0.1)
         assert b.echo.ran == {"x" * 100_000: 1}
 

@@ -115,6 +115,6 @@ def test_the_command_explains_lists_and_suggests() -> None:
     assert run("majority").startswith("quorum, majority: A quorum is a set")
     assert all(word in run() for word in MEANINGS)
     assert run("quorom") == (
-        "Error: the glossary has no word 'quorom'; did you mean 'quorum'? `gostore glossary` lists all words"
+        "Error: the glossary has no entry 'quorom'; did you mean 'quorum'? `gostore glossary` lists all entries"
     )
-    assert run("xyzzy") == "Error: the glossary has no word 'xyzzy'; `gostore glossary` lists all words"
+    assert run("xyzzy") == "Error: the glossary has no entry 'xyzzy'; `gostore glossary` lists all entries"

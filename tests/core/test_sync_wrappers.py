@@ -119,7 +119,7 @@ def test_a_twin_is_a_documented_attribute_with_a_signature() -> None:
 
 
 def test_a_coroutine_without_a_twin_is_refused_where_the_class_is_made() -> None:
-    with pytest.raises(TypeError, match="Wrong.lonely has no twin: add the line `lonely_sync = sync_twin"):
+    with pytest.raises(TypeError, match="Wrong.lonely has no blocking variant: add the line `lonely_sync = sync_twin"):
 
         class Wrong(SyncTwins):
             async def lonely(self) -> None: ...

@@ -130,7 +130,7 @@ def test_an_inconclusive_run_has_its_own_exit_status(monkeypatch: pytest.MonkeyP
 def test_options_that_do_not_fit() -> None:
     status, _, output = gostore("sim", "--at", "5")
     assert status == 2
-    assert "--at goes with --replay" in output
+    assert "--at requires --replay" in output
     status, _, output = gostore("sim", "--replication", "quorum", "--tally", "none.jsonl")
     assert status == 2
     assert "not with quorum: leave it out" in output
@@ -139,4 +139,4 @@ def test_options_that_do_not_fit() -> None:
     assert "damaged" in output
     status, _, output = gostore("bench", "sim", "--vs", "dask")
     assert status == 1
-    assert "no peer simulates this node" in output
+    assert "no other system to compare with" in output

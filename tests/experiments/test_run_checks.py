@@ -88,7 +88,7 @@ def test_a_write_with_two_commits_is_seen_although_another_call_did_nothing() ->
     ]  # fmt: skip
     assert list(committed_twice(writes[:2])) == []
     (wrong,) = committed_twice(writes)
-    assert wrong == "at most once: one write of /load/f1 (w) was committed at 10 and at 11"
+    assert wrong == "at most once: one write of /load/f1 (w) was committed twice, as versions 10 and 11"
 
 
 def attempt(

@@ -141,7 +141,7 @@ def test_errors_in_nodes_are_seen_though_clients_get_over_them(monkeypatch: pyte
     for seen in (
         "failed: KeyError: 'planted'",
         "n2: Exception in callback dict.pop: KeyError('planted')",
-        "n3 ended itself",
+        "n3 shut down after an error",
     ):
         assert any(seen in violation for violation in run.violations), run.violations
 

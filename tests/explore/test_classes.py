@@ -239,7 +239,7 @@ class Inner:
     [
         ("self.inner.count += 1", "`Grows.inner.count` keeps growing"),
         ("self.text += 'x'", "`Grows.text` keeps growing"),
-        ("message['n'] += 1", "its messages are always new ones, such as ping"),
+        ("message['n'] += 1", "keeps sending new messages, such as ping"),
     ],
 )
 def test_what_grows_is_named_wherever_it_is(work, named):

@@ -74,7 +74,7 @@ def test_an_invariant_in_place_of_a_predicate_is_noticed():
     for wrong in (lambda nodes: "no leader", lambda nodes: (node for node in nodes), asserts):
         with pytest.raises(ConfigError, match="must return True if its condition holds"):
             gs.explore(OneShot, 2, sometimes=wrong)
-    assert "only ever returned None" in gs.explore(Election, 2, sometimes=one_leader_per_term).summary
+    assert "always returned None" in gs.explore(Election, 2, sometimes=one_leader_per_term).summary
 
 
 def test_a_single_run_can_satisfy_a_predicate_but_not_violate_it():

@@ -28,7 +28,7 @@ def has_candidate(nodes):
     [
         ({"timers": {"n1": 2}, "partition": [["n1"]]}, "2 timeouts (2 at n1), the partition n1 | n2 n3",
          {"timers": {"n1": 2, "n2": 0, "n3": 0}, "partition": [["n1"], ["n2", "n3"]]}),
-        ({"prune": has_candidate}, "no step after has_candidate is true", {"prune": "has_candidate"}),
+        ({"prune": has_candidate}, "states are not expanded once has_candidate is true", {"prune": "has_candidate"}),
     ],
 )  # fmt: skip
 @pytest.mark.parametrize(("mode", "outcome"), [("exhaustive", "holds"), ("random", "inconclusive")])

@@ -95,7 +95,7 @@ def test_the_rest_token_can_be_changed(tmp_path: Path) -> None:
         former = token()
         assert status(cluster.rest_url_sync(), former) == 200
         refused = CliRunner().invoke(main, ["token", "--new", "--at", str(tmp_path / "c")])
-        assert "the cluster runs; stop it first" in refused.stderr
+        assert "the cluster is running; stop it first" in refused.stderr
     new = token("--new")
     assert new == token() != former
     with gs.launch(path=tmp_path / "c") as cluster:

@@ -25,12 +25,12 @@ def test_a_class_that_cannot_start_shows_its_line():
 
 
 def test_a_class_that_answers_nothing_does_not_pass():
-    with pytest.raises(AssertionError, match=r"`enter` of n1 can never be answered(.|\n)*hint: Who should call"):
+    with pytest.raises(AssertionError, match=r"`enter` of n1 can never be answered(.|\n)*hint: Which node should call"):
         gs.lab("07").model_checking_finds_no_violation(
             "class Turn:\n    def on_request(self, request):\n        pass\n"
         )
     # No timer may expire in this search, but none could bring the answer.
-    with pytest.raises(AssertionError, match=r"`write` of n1 can never be answered(.|\n)*hint: Who should call"):
+    with pytest.raises(AssertionError, match=r"`write` of n1 can never be answered(.|\n)*hint: Which node should call"):
         gs.lab("09").model_checking_finds_no_violation(
             "class Register:\n    def on_request(self, request):\n        self.me.timer('later', 1)\n"
         )

@@ -21,7 +21,7 @@ def test_this_python_exposes_suspended_frames():
 
 
 def test_an_async_solution_earns_the_points_of_model_checking():
-    assert "hides" not in repr([check.checked for check in grade_searches("09")])
+    assert "cannot be inspected" not in repr([check.checked for check in grade_searches("09")])
 
 
 def test_a_python_that_hides_frames_is_named_and_costs_no_points(monkeypatch):
@@ -30,4 +30,4 @@ def test_a_python_that_hides_frames_is_named_and_costs_no_points(monkeypatch):
     patch = "import gostore.explore.model.copying.frame_state as frames; frames.is_readable = lambda: False; main()"
     monkeypatch.setattr(connection, "_BOOT", connection._BOOT.removesuffix("main()") + patch)
     monkeypatch.setattr(frame_state, "is_readable", lambda: False)
-    assert f"Python {platform.python_version()} hides" in repr(grade_searches("07"))
+    assert f"cannot be inspected in Python {platform.python_version()}" in repr(grade_searches("07"))

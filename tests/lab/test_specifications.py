@@ -125,7 +125,7 @@ def test_the_game_shows_how_a_bank_creates_money() -> None:
 def test_the_game_does_not_acquit_a_class_that_is_wrong_in_what_it_does_not_check() -> None:
     player = gs.lab("04").play(KEEPS_IT_TO_ITSELF)
     player._handle_custom_msg({"type": "search"}, [])
-    assert "may still be wrong" in player.view["note"]
+    assert "may still violate properties" in player.view["note"]
     assert player.view["note"].startswith("Holds: invariant no_text_twice_or_invented,")
     assert "no violation so far" not in repr(player)
 

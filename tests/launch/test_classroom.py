@@ -154,13 +154,13 @@ def test_a_notebook_whose_kernel_is_restarted_joins_again() -> None:
                 return "".join(lines).strip()
 
             for name in kernels:
-                assert run(name) == run(name) == f"<{name} is a node of the class>"
+                assert run(name) == run(name) == f"<{name}: in the classroom>"
             until(lambda: all(state(room, name) == "online" for name in kernels), "three are online")
             manager, client = kernels["ben"]
             manager.restart_kernel(now=True)
             client.wait_for_ready(CONDITION_TIMEOUT_S)
             until(lambda: state(room, "ben") == "offline", "ben is offline")
-            assert run("ben") == "<ben is a node of the class>"
+            assert run("ben") == "<ben: in the classroom>"
             room.wait_state_sync("ben", "online", CONDITION_TIMEOUT_S)
         finally:
             for manager, client in kernels.values():

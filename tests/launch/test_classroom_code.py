@@ -30,7 +30,7 @@ def test_a_whole_class_gets_the_long_code_and_a_stranger_does_not() -> None:
         desk = CodeExchangeServer(LONG)
         code = opened(await desk.open("127.0.0.1"))
         assert await asyncio.gather(*(redeem_short_code(code) for _ in range(20))) == [LONG] * 20
-        with pytest.raises(Unauthorized, match="not the classroom's letters"):
+        with pytest.raises(Unauthorized, match="letters of this code are wrong"):
             await redeem_short_code(wrong(code))
         assert await redeem_short_code(code) == LONG
         desk.wrong = 2 * WRONG_MAX

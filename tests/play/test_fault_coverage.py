@@ -43,7 +43,7 @@ def calm():
 
 def test_a_calm_run_has_seen_nothing_that_a_mistake_needs(calm):
     assert calm.missing == tuple(one for one in SITUATIONS if one != UNSAVED)  # a class that saves nothing
-    assert "1. two clients asked at the same time: never" in repr(calm)
+    assert "1. two clients had concurrent requests: never" in repr(calm)
 
 
 @pytest.mark.parametrize("situation", seeds.a_third_of(one for one in SITUATIONS if one != UNSAVED))

@@ -162,7 +162,7 @@ def test_the_game_of_a_situation_has_the_properties_of_the_check() -> None:
     with gs.simulate(2, protocol=Stock) as cluster:
         cluster.ask_sync("n1", "look")
     situations = gs.check(cluster, "counter", initial=100, kinds=COUNTER["kinds"]).coverage()
-    player = situations.example("a node lost its power, and started again")
+    player = situations.example("a node crashed and restarted")
     act(player, 0, "request", "look")
     assert (player.view["wrong"], player.view["pending"]) == ("", [])
 

@@ -26,7 +26,7 @@ def answer_of(requests, limit_s, **options):
 
 def test_a_search_that_covers_the_game_holds():
     assert answer_of(2, 60).startswith("Holds: invariant small, in every execution of this game")
-    assert answer_of(2, 60, is_partial=True).endswith("may still be wrong in what the game does not check.")
+    assert answer_of(2, 60, is_partial=True).endswith("may still violate properties that the game does not check.")
 
 
 def test_a_search_that_runs_out_of_time_is_inconclusive_and_names_no_argument():
@@ -56,4 +56,9 @@ def test_the_released_names_of_results_keep_working():
     assert (again.parted, again.why, again.same, again.broken_at) == (None, "", True, 2)
     assert (again.turning_point().later, again.turning_point().undone) == (0, 0)
     coverage = cluster.situations()
-    assert (coverage.never, coverage.make) == (coverage.missing, coverage.example)
+    assert coverage.make == coverage.example
+    assert "two clients asked at the same time" in coverage.never
+    assert len(coverage.never) == len(coverage.missing)
+    restart = "a node lost its power, and started again"
+    assert (coverage.counts[restart], coverage.counts.get(restart), restart in coverage.counts) == (0, 0, True)
+    assert coverage.make(restart).view["note"].startswith("Now a node crashed and restarted.")

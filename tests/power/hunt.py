@@ -38,6 +38,7 @@ from schedules import more_faults
 
 from gostore.experiments import simulation
 from gostore.experiments.code_version import commit
+from gostore.experiments.run_checks import AFTER_RECOVERY
 from gostore.experiments.simulation import Run, minimise, run_seed
 from gostore.faults import Step
 
@@ -175,7 +176,7 @@ def refresh(found: dict[str, Found], names: Sequence[str]) -> None:
 KINDS = {
     "registers": "linearizability of registers",
     "files": "linearizability of files",
-    "cells": "serializability",
+    "transactions": "serializability",
     "counters": "value of a counter",
     "at most once": "at-most-once calls",
     "locks": "no leaked locks",
@@ -184,16 +185,16 @@ KINDS = {
     "membership": "membership convergence",
     "chunks": "chunk integrity",
     "liveness": "liveness",
-    "only the dead are declared offline": "accuracy of the failure detector",
+    "false failure detection": "accuracy of the failure detector",
 }
 """Maps the first words of a violation to the name of the check that reports it."""
 
 PHRASES = {
     "saw the balances": "constant sum of accounts",
-    " ended itself ": "no unexpected shutdown",
+    " shut down after an error ": "no unexpected shutdown",
     " ended with status ": "no unexpected shutdown",
     "cannot be applied": "no unexpected shutdown",
-    "does not come back": "every node restarts",
+    "did not restart": "every node restarts",
     "did not start": "every node restarts",
     " failed: ": "no internal error",
 }
@@ -208,7 +209,7 @@ def kinds_of(run: Run) -> str:
 def kind_of(violation: str) -> str:
     """Return the name of the check that has reported ``violation``."""
     head = violation.partition(":")[0]
-    if head == "files" and "after quiet" in violation:
+    if head == "files" and AFTER_RECOVERY in violation:
         return "consistency of files and chunks"
     if head in KINDS:
         return KINDS[head]

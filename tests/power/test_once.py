@@ -54,7 +54,7 @@ def test_a_repeated_write_whose_directory_was_made_again_is_found() -> None:
     for seed in range(SEEDS_MAX):
         with decided_where_the_path_leads():
             wrong = wrong_after(seed, **drawn(seed))
-        if any("committed at" in one for one in wrong) and not wrong_after(seed, **drawn(seed)):
+        if any("committed twice" in one for one in wrong) and not wrong_after(seed, **drawn(seed)):
             return
     pytest.fail(f"not found in {SEEDS_MAX} seeds")
 

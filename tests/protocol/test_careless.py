@@ -31,7 +31,7 @@ TABLE: Final = {
     "list(itertools.count())": "more memory than a node may have|does not end",
     "self.held = [str(number) * 100_000 for number in range(100_000)]": "more memory than a node may have",
     "sys.exit()": "called exit",
-    "input()": "a node has no keyboard",
+    "input()": "a node has no standard input",
     "import threading; threading.Thread(target=print).start()": "me.timer",
     "import time; time.sleep(1e6)": "me.timer",
     "import socket; socket.socket()": "me.send",
@@ -99,7 +99,7 @@ def test_nodes_that_answer_each_other_with_ever_more_messages(monkeypatch: pytes
     with gs.simulate(3, protocol=Storm, seed=1) as cluster:
         cluster.ask_sync("n1", "storm")
         cluster.sleep_sync(60)
-        assert "more than 500 messages and timers in a second" in cluster.failures[0].error
+        assert "more than 500 messages and timers in one second" in cluster.failures[0].error
         assert cluster.ask_sync("n3", "ask") == "well"
 
 
@@ -112,7 +112,7 @@ def test_long_work_inside_of_c_is_interrupted(monkeypatch: pytest.MonkeyPatch) -
             return 10**10 ** request.args[0] % 7
 
     with gs.simulate(1, protocol=Powers, seed=1) as cluster:
-        with pytest.raises(Unavailable, match=r"CPU time: does it end\?\n +line \d+: return 10"):
+        with pytest.raises(Unavailable, match=r"CPU time; check for an endless loop\n +line \d+: return 10"):
             cluster.ask_sync("n1", "power", 9)
         cluster.faults.restart_sync("n1")
         assert cluster.ask_sync("n1", "power", 1) == 4

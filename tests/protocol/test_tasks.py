@@ -278,7 +278,7 @@ FOREIGN = "class Foreign:\n    def __await__(self):\n        yield\n"
         ("self.helper()", HELPER, "helper(...) was never awaited"),
         ("wait = self.me.sleep(0); await wait; await wait", "", "was awaited before"),
         ("while True: await self.helper()", "async def helper(self): ...", "does not end"),
-        ("while True: await self.me.sleep(0)", "", "more than 20,000 messages and timers in a second"),
+        ("while True: await self.me.sleep(0)", "", "more than 20,000 messages and timers in one second"),
     ],
 )
 def test_a_mistake_fails_the_node_with_its_line_and_a_remedy(line: str, more: str, words: str) -> None:

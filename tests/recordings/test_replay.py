@@ -134,7 +134,7 @@ def test_what_is_no_recording_is_refused(tmp_path: Path) -> None:
     file = tmp_path / "x.gsrec"
     for data, error, match in [
         (b"", Corrupt, "ends early"),
-        (b"hello, world", Corrupt, "does not begin like one"),
+        (b"hello, world", Corrupt, "belong to another file format"),
         (whole[:-9], Corrupt, "ends early"),
         (whole[:200] + bytes([whole[200] ^ 1]) + whole[201:], Corrupt, "checksum"),
         (MAGIC + b"\2\0" + whole[10:], NotSupported, "a newer one"),
@@ -188,7 +188,7 @@ def test_a_node_without_notes_is_named_and_the_others_are_repeated(both_inside: 
     again = gs.replay(recording, Always)
     assert (again.violation, again.diverged_at) == ("n1 and n2 both hold the lock", None)
     assert list(again.cluster.instances()) == ["n1", "n2"]
-    assert "nothing of n3" in repr(recording)
+    assert "no data from n3" in repr(recording)
     with pytest.raises(BadRequest, match="not played, as the inputs of n3 are missing: its release takes no notes"):
         gs.play(recording, Always)
     with pytest.raises(ConfigError, match="n3 has not started"):

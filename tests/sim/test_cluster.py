@@ -229,10 +229,10 @@ def test_a_cluster_that_does_not_run_says_why():
         cluster.fs.read_sync("/a")
     with cluster:
         pass
-    with pytest.raises(Unavailable, match="it was stopped; make another one"):
+    with pytest.raises(Unavailable, match="it was stopped; start a new one"):
         cluster.fs.read_sync("/a")
     for wait in (cluster.sleep, asyncio.sleep):
-        with pytest.raises(Unavailable, match="simulate another one"):
+        with pytest.raises(Unavailable, match="start a new one with gs.simulate"):
             cluster.run(wait(1))
     assert "await" not in cluster._repr_html_()
     assert cluster.view().picture["story"]["head"] == "The cluster has stopped."

@@ -523,7 +523,7 @@ def test_limits_name_seed_and_virtual_time():
 
     with pytest.raises(LimitError, match=r"10,000 callbacks were not enough.*seed 'x'"), World("x") as world:
         world.run(busy(world), callbacks_max=10_000)
-    with pytest.raises(LimitError, match="nothing is left to do"), World(1) as world:
+    with pytest.raises(LimitError, match="no events are left"), World(1) as world:
         world.run(stuck(world))
     with pytest.raises(LimitError, match=r"3 s of .* time.*seed 1, virtual time 3\.0") as caught, World(1) as world:
         world.run(slow(world), timeout_s=3)

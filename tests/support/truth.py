@@ -133,7 +133,7 @@ def _number(word: str) -> int:
 def _wrong_answer(answer: list[str], states: dict[str, str], masters: list[str], *, cut: bool) -> list[str]:
     """An open answer about a node, against what the picture shows of that node."""
     title, text = answer
-    if not (match := re.match(r"(?:Why is|Why does|How is) (n\d+)(?: (.*))?\?", title)):
+    if not (match := re.match(r"(?:Why is|Why does|What is the state of) (n\d+)(?: (.*))?\?", title)):
         return []
     name, said = match[1], match[2] or "online"
     state = states[name]

@@ -92,7 +92,7 @@ def check_consistency(
     if len(operations) > SMALL_HISTORY:
         strongest = check_linearizable(history, model, initial=initial, steps_max=steps_max // 10)
         if strongest.fine:
-            return replace(result, initial=strongest.initial, remark="it is even linearizable")
+            return replace(result, initial=strongest.initial, remark="the history is also linearizable")
     if initial is FROM_HISTORY:
         tried = candidates_without_time(model, operations)
     else:
@@ -163,7 +163,7 @@ class _Check:
         with suppress(OutOfStepsError):
             steps = StepCounter(self.steps_max // 4)
             if self.consistency != SEQUENTIAL and SequentialSearch(self.model, self.operations, steps).run():
-                self.remark = "it is even sequential"
+                self.remark = "the history is also sequentially consistent"
                 return True
         return None
 

@@ -201,9 +201,9 @@ class _ListVersions:
             before = items[: len(items) - len(mine)]
             internal = ""
             if items[len(before) :] != mine or first_reads.setdefault(key, before) != before:
-                internal = f"{me} read {_show(items)} from {label}, which contradicts its own steps"
+                internal = f"{me} read {_show(items)} from {label}, which contradicts its own earlier operations"
             elif ahead := [item for item in before if self.writers.get((key, item)) is operation]:
-                internal = f"{me} read {ahead[0]!r} from {label} before it appended that itself"
+                internal = f"{me} read {ahead[0]!r} from {label} before its own append of that value"
             # Weak isolation levels allow an internal anomaly, so it must hide neither the others nor a dependency.
             impossible = self._faults(me, key, label, items)
             foreign = [item for item in items if self.writers.get((key, item)) is not operation]
@@ -225,10 +225,12 @@ class _ListVersions:
         end = versions[read[-1]] if read == mine else len(longest)
         between = [item for item in longest[versions[read[0]] : end] if item not in read]
         if read != mine[: len(read)] or read != sorted(read, key=versions.__getitem__):
-            return [["G0", f"the appends of {me} to {show_value(key)} are not in their own order"]]
+            return [["G0", f"the appends of {me} to {show_value(key)} appear in the wrong order"]]
         # Only a committed transaction makes a dirty write; with another, the list is at least an intermediate read.
         name = "G0" if any(self._outcome(key, item) is Outcome.OK for item in between) else "G1b"
-        return [[name, f"others appended between the appends of {me} to {show_value(key)}"]] if between else []
+        return (
+            [[name, f"other transactions appended between the appends of {me} to {show_value(key)}"]] if between else []
+        )
 
     def _faults(self, me: str, key: FrozenValue, label: str, items: list[FrozenValue]) -> list[list[str]]:
         faults: list[list[str]] = []
@@ -242,7 +244,7 @@ class _ListVersions:
                 "neither is a prefix of the other"
             )
             if _is_prefix(self._certain(key, items), self._certain(key, longest)):
-                faults.append(["G1a", f"{text}, so one has an append of unknown outcome that was rolled back"])
+                faults.append(["G1a", f"{text}, so one read saw an append that was later rolled back"])
             else:
                 faults.append(["incompatible order", text])
         unwritten = [item for item in items if (key, item) not in self.writers]

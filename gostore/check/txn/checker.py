@@ -71,7 +71,7 @@ _TITLES: Final = {
     "G1c": "circular information flow, G1c",
     "G-single": "lost update or read skew, G-single",
     "G2": "write skew, G2",
-    "internal": "a transaction contradicts its own steps",
+    "internal": "a transaction contradicts its own earlier operations",
     "no serial order": "no serial order of these transactions explains their reads",
     "no snapshots": "no snapshots explain the reads of these transactions",
 }

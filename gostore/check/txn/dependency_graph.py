@@ -217,7 +217,7 @@ class _Builder:
         key, version = read.key, read.version or 0
         if version == 0 and key in self.deleted:
             # The key was absent, either before its first write or after a deletion. The history does not show which.
-            self.result.doubts.append(f"{self.result.names[node]} found no {key}, which was also deleted")
+            self.result.doubts.append(f"{self.result.names[node]} read {key} as absent, perhaps after a deletion")
             return
         writer = self.writers.get(key, {}).get(version)
         if writer is None and (writer := self.aborted.get((key, version))) is not None:
@@ -227,7 +227,7 @@ class _Builder:
         order = self._order.get(key, [])
         if writer is None and (writer := self.passing.get((key, version))) not in (None, node):
             text = f"{self.result.names[node]} read version {version} of {key}, which {self.result.names[writer or 0]}"
-            self.result.anomalies.append(("G1b", f"{text} itself replaced before it committed"))
+            self.result.anomalies.append(("G1b", f"{text} overwrote before it committed"))
         if writer is not None:
             self.result.add(Edge(writer, node, "wr", key, version, version))
         next_index = bisect_right(order, version)

@@ -42,7 +42,7 @@ def reads_from_order(found: ReadsFrom) -> Order:
     for (key, writer), readers in found.readers.items():
         for reader in readers:
             if writer is not None:
-                after[writer][reader] = f"{found.txns[reader].name} read {show(key)} from it"
+                after[writer][reader] = f"{found.txns[reader].name} read its write of {show(key)}"
     return after
 
 

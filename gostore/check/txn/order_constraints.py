@@ -31,7 +31,7 @@ class OrderConstraints:
         self._spend = spend
         if strict:
             for source, target in real_time(found.txns):
-                self.after[source].setdefault(target, "it had returned before")
+                self.after[source].setdefault(target, "it returned before the next transaction was invoked")
         while self._close() and self._extend():
             pass
 
@@ -87,9 +87,9 @@ class OrderConstraints:
         new = 0
         while later:
             number = (later & -later).bit_length() - 1
-            why = f"{names[reader]} read the first value of {show(key)}, which {names[number]} replaced"
+            why = f"{names[reader]} read the initial value of {show(key)}, which {names[number]} overwrote"
             if writer is not None:
-                why = f"{names[reader]} read {show(key)} from {names[writer]}, and {names[number]} replaced that later"
+                why = f"{names[reader]} read {show(key)} from {names[writer]}, and {names[number]} overwrote it later"
             self.after[reader].setdefault(number, why)
             later &= ~(self._behind[number] | 1 << number)
             new += 1

@@ -60,7 +60,7 @@ def txn_of(operation: Operation) -> Txn:
         elif known:
             expected = txn.writes.get(key, txn.reads.get(key, value))
             if expected != value:
-                text = f"{txn.name} read {show_value(raw_value)} from {show(key)}, where it had {show(expected)} before"
+                text = f"{txn.name} read {show_value(raw_value)} from {show(key)}, but had just seen {show(expected)}"
                 txn.faults.append(("internal", text))
             elif key not in txn.writes:
                 txn.reads[key] = value
@@ -133,10 +133,10 @@ def read_anomaly(txn: Txn, key: FrozenValue, value: FrozenValue, writers: Sequen
     """Return (name, description) of the anomaly of a read whose value is not the final write of another transaction."""
     text = f"{txn.name} read {show(value)} from {show(key)}"
     if txn in writers:
-        return "internal", f"{text} before it wrote that itself"
+        return "internal", f"{text} before its own write of that value"
     for writer in writers:
         if writer.outcome is not Outcome.FAIL:
-            return "G1b", f"{text}, which {writer.name} itself replaced before it committed"
+            return "G1b", f"{text}, which {writer.name} overwrote before it committed"
     if writers:
         return "G1a", f"{text}, written by the aborted {writers[0].name}"
     return "garbage read", f"{text}, which was never written"

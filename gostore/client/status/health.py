@@ -188,13 +188,13 @@ def _copies(answers: Mapping[str, Status]) -> list[Problem]:
     )
     chunks = sum(status["repair"]["missing"] for status in answers.values())
     parts = [f"of {_shards(shards)}"] if shards else []
-    parts += [f"of {chunks} pieces of files"] if chunks else []
+    parts += [f"of {chunks} chunks"] if chunks else []
     if parts:
         return [Problem("copies", f"copies {' and '.join(parts)} are missing", UNTIL_COMPLETE, passing=True)]
     if any(entry.startswith(MOVES) for status in answers.values() for entry in status["unsettled"]):
         return [Problem("copies", "replicas of shards are being moved", UNTIL_COMPLETE, passing=True)]
     if busy := [name for name, status in answers.items() if status["repair"]["active"]]:
-        reason = f"{' and '.join(busy)} {'looks' if len(busy) == 1 else 'look'} for missing copies of files"
+        reason = f"{' and '.join(busy)} {'is' if len(busy) == 1 else 'are'} checking for missing replicas of files"
         return [Problem("copies", reason, UNTIL_COMPLETE, passing=True)]
     return []
 
@@ -204,10 +204,10 @@ def _capacity(answers: Mapping[str, Status]) -> list[Problem]:
     for name, status in answers.items():
         if refusal := status.get("disk", {}).get("refuses"):
             action = "delete files, give it more space, or add a node"
-            detected.append(Problem(f"disk {name}", f"{name} takes no more files, as {refusal}", action))
+            detected.append(Problem(f"disk {name}", f"{name} rejects new files, as {refusal}", action))
         if status.get("short_of_memory"):
             action = "delete objects, or give it more memory"
-            detected.append(Problem(f"memory {name}", f"{name} takes no more objects, as its memory is full", action))
+            detected.append(Problem(f"memory {name}", f"{name} rejects new objects, as its memory is full", action))
     return detected
 
 

@@ -158,7 +158,7 @@ def _range(
     enough.
     """
     if not values:
-        return math.nan, -math.inf, math.inf, "none has a value"
+        return math.nan, -math.inf, math.inf, "no run has a value"
     if statistic == "median":
         low, high = median_range(values, others, LEVEL)
         wide = (math.isinf(low) and low < 0) or (math.isinf(high) and math.inf not in values)

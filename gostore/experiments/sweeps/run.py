@@ -195,7 +195,7 @@ class _Plan:
         """Raise :class:`BadRequest` if a name in the swept function's result clashes with a column of the table."""
         taken = {*self._labels[0], "seed", *RESERVED, NODE_FAILURES}
         if clash := next((name for name in values if name in taken), ""):
-            raise BadRequest(f"the function returns {clash!r}, which is a column already; call it something else")
+            raise BadRequest(f"the function returns {clash!r}, which is already the name of a column; rename it")
 
     def row(self, number: int, outcome: Outcome) -> Row:
         index, seed = self._rows[number]

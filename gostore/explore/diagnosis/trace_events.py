@@ -42,7 +42,7 @@ class JournalContinuation(StepEvents):
         self, start: SimProtocolCluster, rules: Rules, failure: Failure, invariants: Invariants, peek: str | None
     ) -> None:
         self._earlier = list(start.events)
-        super().__init__(rules, "the search lost it", self._earlier)
+        super().__init__(rules, "the model checker dropped it", self._earlier)
         self.about: list[Event] = []
         self.now_s = self._begun_s = start.sim.now
         self._before = inherited_requests(start)

@@ -33,7 +33,7 @@ TOLERANCE_S: Final = 1e-7
 
 RANDOM_NUMBERS: Final = "callbacks drew the same random numbers each time"
 LATE_TIMERS: Final = "some timers were much later than others"
-STOPPED_CLOCK: Final = "no time passed while messages are in flight"
+STOPPED_CLOCK: Final = "no time passed while messages were in flight"
 
 
 def doubt_about(model: FairModel, first: FairState, cycle: Sequence[Step]) -> str:

@@ -151,8 +151,8 @@ class CycleSearch:
         changing = Counter(f"{name}.{attribute}" for name, attribute, _ in sorted(values)).most_common(1)
         cause = changing[0][0] if changing and changing[0][1] > SAMPLED_STATES // 2 else "a clock, timer or call number"
         return (
-            f"in one fair execution it is still false after {DEPTH_MAX:,} steps, but no state repeats, because {cause} "
-            "keeps changing"
+            f"in one fair execution the predicate is still false after {DEPTH_MAX:,} steps, but no state repeats, "
+            f"because {cause} keeps changing"
         )
 
     # cycles
@@ -170,7 +170,7 @@ class CycleSearch:
                 raise _Restart
         elif doubt := doubt_about(self.model, entry, cycle):
             self._doubts += 1
-            self._give_up(f"it would stay false in a cycle if {doubt}, which a real run need not repeat")
+            self._give_up(f"a cycle violates it only if {doubt}, which may be impossible in a real run")
         else:
             raise _Found(stem + cycle)
 

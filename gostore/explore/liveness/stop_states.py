@@ -76,7 +76,7 @@ class LivenessSearch:
     @property
     def undecided(self) -> str:
         """The reason why the search cannot prove the property, or ""."""
-        inexact = "" if self._model.is_exact else "too many messages circulate to tell when timers may expire"
+        inexact = "" if self._model.is_exact else "too many messages are in flight to determine when timers may expire"
         return self.cycles.undecided or inexact
 
     @property

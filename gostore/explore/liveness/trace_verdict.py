@@ -21,7 +21,7 @@ REPEATS_MAX: Final = 1_000
 
 CYCLE_LANDMARK: Final = "the steps from here on repeat for ever"
 """The label of the line that marks the beginning of a cycle in a diagram."""
-REACHED_LANDMARK: Final = "the state is reached"
+REACHED_LANDMARK: Final = "the target state is reached"
 """The label of the line that marks the end of a witness of ``sometimes``."""
 
 

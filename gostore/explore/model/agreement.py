@@ -44,7 +44,7 @@ class AgreementRules(Rules):
         """
         world = self._confirmed(Rules.first)
         if self._start is not None and (conflict := self._lasting_conflict(world)):
-            raise ConfigError(f"start: the deliveries of this simulation are wrong already: {conflict}")
+            raise ConfigError(f"start: the deliveries of this simulation already violate agreement: {conflict}")
         return world
 
     def after(self, world: GlobalState, step: Step) -> GlobalState:

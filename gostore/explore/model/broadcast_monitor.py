@@ -124,7 +124,7 @@ class BroadcastMonitor(DeliveryMonitor):
 
     def scope(self) -> str:
         if self.judges_end:
-            return "a missing delivery was looked for only where no message between running nodes is lost"
+            return "missing deliveries were checked only in executions that lose no message between running nodes"
         if self.observed.related:
             return ""
         return (

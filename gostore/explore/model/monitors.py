@@ -423,7 +423,7 @@ class AgreementMonitor(DeliveryMonitor):
         return self._at_end[known]
 
     def scope(self) -> str:
-        scope = "only executions without loss and crashes were checked for a node that misses a value"
+        scope = "missing deliveries were checked only in executions without message loss and crashes"
         silent = [name for node, name in enumerate(self._names) if node not in self.observed.learners]
         return f"nodes that never deliver are exempt ({', '.join(silent)}), and {scope}" if silent else scope
 
@@ -438,16 +438,16 @@ class AgreementMonitor(DeliveryMonitor):
             return f"only {self._names[min(observed.learners)]} ever delivers, so no two nodes were compared"
         if silent := self._unexcused_nodes():
             return (
-                f"{silent[0]} delivers in no execution, although other nodes do; if it need not deliver, "
+                f"{silent[0]} never delivers a value, although other nodes do; if that is intended, "
                 "use check='consensus' or your own check of deliveries"
             )
         if crashes and (difference := self._open_difference(())):
             return f"in some states {difference}; agreement is not checked in executions with a crash"
         if difference := self._open_difference(observed.quiescent):
-            return f"in some states {difference}, and no such execution has an end at which agreement can be evaluated"
+            return f"in some states {difference}, and no such execution terminates, so agreement cannot be evaluated"
         if not observed.quiescent:
             return (
-                "no execution ends without loss and crashes, so it was not evaluated whether every node delivers; "
+                "no fault-free execution terminates, so it was not checked whether every node delivers; "
                 "check='consensus' does not require that"
             )
         return ""

@@ -359,7 +359,9 @@ class LocalCallbacks:
         instance.compare()
         theirs.names.update(instance.names)  # the simulation has no such counter
         if instance.core.failed or instance.key() != theirs.key():
-            raise PolicyError(f"{refusal}, but they lead to another state. Was its object changed from outside?")
+            raise PolicyError(
+                f"{refusal}, but replaying them gives a different state. Was its object changed from outside?"
+            )
         return self._remember(instance, (before, past), [])
 
     def _replay_past(self, instance: NodeInstance, past: SimulatedPast) -> None:

@@ -45,7 +45,7 @@ SAMPLED: Final = (
 )
 TOO_MANY: Final = (
     "one callback has too many combinations of random draws to explore them all; draw from fewer values, and do not "
-    "repeat a draw until it fits"
+    "draw in a retry loop"
 )
 
 _FRACTIONS: Final = tuple(map(random.Random.random, [random.Random(2)] * 251))

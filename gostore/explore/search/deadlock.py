@@ -28,7 +28,7 @@ from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import Failure, Search
 
 CIRCULATES_UNTIL_LATER: Final = (
-    "a request waits while messages circulate, but the class reads its clock, so they may stop when time has passed; "
+    "possible livelock, which cannot be confirmed because the class reads its clock; "
     "pass deadlock=False to check safety alone"
 )
 

@@ -59,7 +59,7 @@ def growing_attribute(rules: Rules) -> str:
     ]
     if not candidates and messages and len(rules.nodes.messages) - messages >= SIZE:
         latest = text_of(unpack(rules.nodes.messages[-1].data))
-        return f"no attribute grows, but its messages are always new ones, such as {latest}"
+        return f"no attribute grows, but the class keeps sending new messages, such as {latest}"
     return max(candidates, default=(0.0, ""), key=lambda one: one[0])[1]
 
 

@@ -156,12 +156,12 @@ class Symmetry:
             self._match_states(swap, one.state, other.state)
         if one.cuts or other.cuts:
             if list(map(_crash_point, one.cuts)) != list(map(_crash_point, other.cuts)):
-                raise _Difference("they do not save at the same points")
+                raise _Difference("the two nodes call me.save at different points")
             for cut, image in zip(one.cuts, other.cuts, strict=True):
                 self._match(swap, cut, image)
         if one.others or other.others:
             if [branch.draws for branch in one.others] != [branch.draws for branch in other.others]:
-                raise _Difference("they do not draw the same random numbers")
+                raise _Difference("the two nodes draw different random numbers")
             for branch, image in zip(one.others, other.others, strict=True):
                 self._match(swap, branch, image)
 
@@ -173,7 +173,7 @@ class Symmetry:
             raise _Difference(self._attribute_difference(swap, one, other))
         if not _bind(swap.states, one, other):
             raise _Difference(
-                "only one of them reaches a state that it also reaches in another way, as when a list or dictionary "
+                "the two nodes differ in which of their states are equal, for example because a list or dictionary "
                 "is filled in the order of the names in one callback, and in the order of arrival in another"
             )
 
@@ -204,13 +204,13 @@ class Symmetry:
             return
         requests = [(swap.request(request), ok) for request, ok, _ in one.replies]
         if requests != [reply[:2] for reply in other.replies] or len(one.delivered) != len(other.delivered):
-            raise _Difference("they do not reply and deliver alike")
+            raise _Difference("the two nodes differ in their replies or deliveries")
         values = ([*(data for _, _, data in told.replies), *told.delivered] for told in (one, other))
         for value, image in zip(*values, strict=True):
             if not self._are_alike(swap, value, image):
-                raise _Difference(f"they reply or deliver {short(unpack(value))} and {short(unpack(image))}")
+                raise _Difference(f"one replies or delivers {short(unpack(value))}, the other {short(unpack(image))}")
         if not _bind(swap.effects, (node, one), (swap.node(node), other)):
-            raise _Difference("they do not reply and deliver alike")
+            raise _Difference("the two nodes differ in their replies or deliveries")
 
     @property
     def _is_random(self) -> bool:

@@ -21,7 +21,9 @@ from gostore.explore.search_config import Setup
 from gostore.explore.timing.ticks import MOMENT_S
 from gostore.explore.walk import TokenStep, Walk, encode_steps
 
-NEEDS_STOPPED_CLOCKS: Final = "the search ended at an execution that needs clocks that stand still"
+NEEDS_STOPPED_CLOCKS: Final = (
+    "the search stopped at a counterexample that is possible only if the clocks do not advance"
+)
 
 
 def needs_stopped_clocks(config: Setup, rules: Rules, failure: Failure) -> bool:

@@ -48,10 +48,10 @@ CONCURRENT: Final = (
     "between two steps of a request, or across an await?"
 )
 RESTARTED: Final = (
-    "Nodes restarted, and then others acted first. Did a node forget something, or did it go along with a node that "
-    "knew less than itself?"
+    "Nodes restarted, and then others acted first. Did a node lose state, or did it follow a node whose "
+    "state was older?"
 )
-LATE: Final = "A message was lost, late or duplicated. Does its receiver check what it belongs to?"
+LATE: Final = "A message was lost, late or duplicated. Does its receiver check its term, round or ID?"
 PARTITION: Final = (
     "Some nodes could not reach each other. What did each know when it went ahead, and "
     "which check should have stopped it?"

@@ -212,7 +212,7 @@ def game_of(lab: Lab) -> Game:
     file = lab.of_teacher(f"{FILE}.py")
     if not file.is_file():
         raise NotFound(
-            f"lab {lab.name} has no nodes to break: it has no {FILE}.py. "
+            f"lab {lab.name} has no planted bugs to expose: it has no {FILE}.py. "
             + ("Choose another lab" if lab.reference.is_file() else NO_SOLUTIONS)
         )
     module: Any = load_module(file.parent, FILE)

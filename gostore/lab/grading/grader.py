@@ -49,8 +49,8 @@ OWN_PART: Final = 5
 OWN_POINTS: Final = 1
 """The points deducted for a failure that appears only with a student's individual seeds."""
 
-GIVEN: Final = "the class you started from passes this check, too"
-GIVEN_HINT: Final = "It counts as soon as you pass one of the others."
+GIVEN: Final = "the starter code passes this check, too"
+GIVEN_HINT: Final = "It counts as soon as you pass one of the other checks."
 
 ERROR: Final = "Your class raised an error, or returned a value that cannot be used. Fix this first."
 
@@ -326,7 +326,7 @@ def _run_once(check: Check, subject: Subject, call: Callable[[Subject], Any]) ->
         wrong = Wrong(error.message, time_s=error.details.get("time_s"), about=_failed(subject, error))
     except LimitError as error:
         latest = [event for cluster in subject.clusters[-1:] for event in cluster.events.recent(1, kinds=["send"])]
-        wrong = Wrong("the nodes never come to rest", time_s=error.time_s, about=latest,
+        wrong = Wrong("the nodes never stop sending messages or setting timers", time_s=error.time_s, about=latest,
                       hint="Follow one message in the diagram. Does it ever stop?")  # fmt: skip
     except Exception as error:
         unexpected = error

@@ -63,7 +63,7 @@ ACTIONS_MAX: Final = 200_000
 ANSWERS_BYTES_MAX: Final = 512 << 20
 """The limit on the total size of these actions, in bytes."""
 
-FLOOD: Final = f"the nodes did more than {ACTIONS_MAX:,} things in one run, such as sending a message"
+FLOOD: Final = f"the nodes performed more than {ACTIONS_MAX:,} actions in one run, such as sending a message"
 
 ALONE: Final = "a submission is one file, so copy into it what it uses of your own modules"
 
@@ -168,7 +168,7 @@ class SandboxProcess:
 
     def _place(self, line: int) -> str:
         """Translate a line number of the extracted source to its location in the student's cell or file."""
-        return self.source.place(line) or "in what it uses"
+        return self.source.place(line) or "in code that the class uses"
 
     # the pipe
 

@@ -190,13 +190,15 @@ class SandboxConnection:
         elif used_s is None:
             self._inspect_real_time()
         elif used_s - self._call_began_cpu_s > limits.call_cpu_s:
-            raise StudentError(f"one call took more than {limits.call_cpu_s:.0f} s of CPU time: does it end?")
+            raise StudentError(
+                f"one call took more than {limits.call_cpu_s:.0f} s of CPU time; check for an endless loop"
+            )
         elif used_s - self._progress_cpu_s > limits.progress_cpu_s:
             self._progress_cpu_s, self._asleep_s = used_s, 0.0
         elif stat_of(pid)[:1] in (["S"], ["Z"], []):  # only Linux tells sleeping from waiting for a CPU
             self._asleep_s += elapsed_s
             if self._asleep_s > limits.asleep_s:
-                raise StudentError("it waits for something that never comes (a sleep, an input, a lock)")
+                raise StudentError("the class is blocked, for example by sleep(), input() or a lock")
 
     def _ended(self) -> StudentError:
         status = self._child.wait(EXIT_S_MAX)

@@ -1,7 +1,7 @@
 // The front end of the grade table in gostore/lab/ui/grade_table.py.
 // This file is concatenated with places.js and small.js of gostore/viz.
 
-const HIDE = "Hide it";
+const HIDE = "Hide";
 const INCONCLUSIVE = "inconclusive";
 
 // Return the elements of a check's first line of feedback. An inconclusive outcome becomes a label.

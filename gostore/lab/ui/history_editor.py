@@ -95,7 +95,9 @@ class Bars(FallbackWidget):
         return live_image(self.place, self.svg, about)
 
     def __repr__(self) -> str:
-        return f"<Bars: {'not linearizable: ' + self.answer.violation if self._is_violated else 'linearizable'}>"
+        return (
+            f"<History editor: {'not linearizable: ' + self.answer.violation if self._is_violated else 'linearizable'}>"
+        )
 
     @property
     def _is_violated(self) -> bool:
@@ -121,7 +123,7 @@ def bars(what: Iterable[Sequence[Any]] | History, key: Any = None) -> Bars:
     for index, bar in enumerate(operations):
         for other in operations[:index]:
             if bar.client == other.client and bar.begin < _end(other) and other.begin < _end(bar):
-                raise BadRequest(f"{bar.client} does two things at once: give one of them another name")
+                raise BadRequest(f"{bar.client} has two overlapping operations; give one of them to another client")
     return Bars(operations)
 
 
@@ -139,7 +141,7 @@ def _recorded(history: History, key: Any) -> list[Bar]:
     operations = [o for o in as_model(history, "register") if o.key == key and o.outcome is not Outcome.FAIL]
     if not operations and key is None:
         keys = sorted({str(operation.key) for operation in as_model(history, "register")})
-        raise BadRequest(f"say which register: key= one of {', '.join(keys)}")
+        raise BadRequest(f"choose a register with key=, one of {', '.join(keys)}")
     operations = [o for o in operations if o.kind == "write" or o.outcome is Outcome.OK]  # a pending read has no effect
     moments = sorted(o.invoked for o in operations)
     moments = sorted(moments + [o.returned or 0 for o in operations if _returned(o)])
@@ -193,9 +195,7 @@ def _svg(operations: Sequence[Bar], order: list[int] | None, sentence: str) -> s
     clients = list(dict.fromkeys(bar.client for bar in operations))
     width, height = LEFT + int(SPAN * UNIT) + 16, HEAD + ROW * len(clients) + 26
     color = OKABE_ITO[2] if order is not None else DROP
-    verdict = (
-        "linearizable: the dots are an order that explains every result" if order is not None else "not linearizable"
-    )
+    verdict = "linearizable: the dots mark a valid linearization" if order is not None else "not linearizable"
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" data-unit="{UNIT}" '
         f'font-family="system-ui, sans-serif" font-size="13" fill="{INK}">'

@@ -599,7 +599,7 @@ def _unserializable(name: str, value: object) -> str:
             "make it inside the class"
         )
     return (
-        f"{name}, a {type(value).__name__}, which cannot travel to the nodes; "
+        f"{name}, a {type(value).__name__}, which cannot be sent to the nodes; "
         "make it inside the class, or use a module, a function, a class or a plain constant"
     )
 

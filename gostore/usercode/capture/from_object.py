@@ -72,7 +72,7 @@ def _define_after(collector: Collector, cls: type, role: Mapping[str, Any] | Non
                 parameters.append(f"{name!r}: {collector.expression(value, cls, f'parameter_{len(parameters)}')}")
             except NotSerializable:
                 raise PolicyError(
-                    f"the parameter {name} of {cls.__name__} is a {type(value).__name__}, which cannot travel to the "
+                    f"the parameter {name} of {cls.__name__} is a {type(value).__name__}, which cannot be sent to the "
                     "nodes; make it inside the class"
                 ) from None
         roles = role.get("roles", ())

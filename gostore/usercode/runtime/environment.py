@@ -24,7 +24,7 @@ from gostore.usercode.runtime.virtual_time import Clock
 
 _REFUSED_NAMES: Final = {
     "open": "a node has no files: use me.save(value) and me.saved",
-    "input": "a node has no keyboard: use on_request(request)",
+    "input": "a node has no standard input: use on_request(request)",
     "breakpoint": "a node cannot wait for a debugger: print() what you want to see; it appears in the diagram",
     "help": "help() waits for the keyboard; call it in a cell",
 }
@@ -34,7 +34,7 @@ _REFUSED_MODULES: Final = {
     **dict.fromkeys(("threading", "_thread", "concurrent", "multiprocessing", "sched"),
                     "callbacks run one at a time and must return: use me.timer(name, seconds)"),
     **dict.fromkeys(("socket", "ssl", "select", "selectors", "socketserver", "http", "urllib", "requests", "aiohttp",
-                     "httpx", "xmlrpc", "smtplib", "ftplib"), "a node talks by me.send(to, message)"),
+                     "httpx", "xmlrpc", "smtplib", "ftplib"), "a node has no sockets: use me.send(to, message)"),
     **dict.fromkeys(("os", "pathlib", "shutil", "tempfile", "io", "sqlite3", "shelve", "dbm", "glob", "fileinput"),
                     "a node has no files: use me.save(value) and me.saved"),
     **dict.fromkeys(("subprocess", "signal", "ctypes", "resource", "pty"), _OUTSIDE),

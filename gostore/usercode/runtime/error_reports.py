@@ -121,7 +121,7 @@ def describe_failure(error: BaseException, source: PolicySource) -> str:
         return f"{source.name}: {describe_user_error(error, source.source)}"
     location = source.place(number)
     if not location:
-        return f"{source.name}, in what it uses: {describe_user_error(error, source.source)}\n    | {text}"
+        return f"{source.name}, in code that it uses: {describe_user_error(error, source.source)}\n    | {text}"
     description = describe_user_error(error, source.source)
     return f"{source.name}, {location}: {description}\n    {location.rpartition(' ')[2]} | {text}"
 

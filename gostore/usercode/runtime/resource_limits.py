@@ -147,7 +147,9 @@ class ResourceLimits:
             return
         self._ticks += 1
         if self._ticks * self._tick_s >= CALLBACK_CPU_S and _in_class(frame):
-            raise TakesTooLong(f"this callback took more than {CALLBACK_CPU_S:.0f} s of CPU time: does it end?")
+            raise TakesTooLong(
+                f"this callback took more than {CALLBACK_CPU_S:.0f} s of CPU time; check for an endless loop"
+            )
 
 
 def _in_class(frame: FrameType | None) -> bool:

@@ -72,7 +72,7 @@ def _node(name: str, moment: DisplayState) -> Words:
                     f"The network was healed at {past.at(healed)}. The members had declared {name} offline while "
                     "it was cut off; now it comes back and catches up."
                 )
-            return f"Why is {name} joining?", "It runs, and gets its part of the ring and the data that belong there."
+            return f"Why is {name} joining?", "It is running, and receives its ranges of the ring with their data."
         case "leaving":
             return f"Why is {name} leaving?", "It was asked to leave, and hands over its data first."
         case "suspected":
@@ -89,7 +89,7 @@ def _node(name: str, moment: DisplayState) -> Words:
         return _master(moment)
     ready = past.started(name)
     when = f", since {past.at(ready)}" if ready else ""
-    return f"How is {name}?", f"It runs{when}, answers the others, and every node counts it as a member."
+    return f"What is the state of {name}?", f"It runs{when}, answers the others, and every node counts it as a member."
 
 
 def _cut(name: str, moment: DisplayState) -> tuple[str, str]:
@@ -140,7 +140,7 @@ def _dead(name: str, moment: DisplayState) -> Words:
     if gone is not None:
         words += f" At {past.at(gone)} the members declared it offline (epoch {gone.data['epoch']})."
     elif node["state"] not in GONE:
-        words += " The others have not agreed yet that it is down."
+        words += " The failure has not been confirmed yet."
     return f"Why is {name} down?", words
 
 
@@ -151,7 +151,7 @@ def _end(name: str, life: str | None, events: Sequence[Event], past: RecentEvent
     """
     for event in reversed(events):
         if event.node == name and event.kind == "node_stopping":
-            return f"It gave up at {past.at(event)}: {event.data['reason']}.", event
+            return f"It shut down after an error at {past.at(event)}: {event.data['reason']}.", event
         if event.node == name and event.kind == "node_failed":
             return f"It failed at {past.at(event)} in {event.data['callback']}: {event.data['error']}.", event
         hit = event.kind == "fault" and name in affected_nodes(event.data.get("arguments") or {})
@@ -231,16 +231,16 @@ def _gauge(name: str, moment: DisplayState) -> Words:
     if name != "missing":
         counts = {node["name"]: int((node.get("counters") or {}).get(name, 0)) for node in nodes}
         first, count = max(counts.items(), key=lambda item: item[1], default=("", 0))
-        return "Who does most of it?", f"{first}, with {count:,} since its start." if count else "Nobody yet."
+        return "Which node does the most?", f"{first}, with {count:,} since its start." if count else "None so far."
     if not moment.missing:
         return "Are copies missing?", "No: every chunk has as many copies as it should."
     down = [f"{node['name']} ({node.get('chunks', 0):,})" for node in nodes if moment.states[node["name"]] == "down"]
     title = f"Why are {moment.missing:,} copies missing?" if moment.missing > 1 else "Why is one copy missing?"
     where = (
-        f"They were on nodes that are down: {', '.join(down)}." if down else "The nodes that hold them have changed."
+        f"They were on nodes that are down: {', '.join(down)}." if down else "Their owners on the ring have changed."
     )
     if replica_shortfall(moment.snapshot):
         return title, f"{where} Too few nodes are left to hold new ones."
     started = moment.past.last("repair_started")
-    now = f"Repair began at {moment.past.at(started)}." if started else "Repair begins when the members have agreed."
+    now = f"Repair began at {moment.past.at(started)}." if started else "Repair begins once the failure is confirmed."
     return title, f"{where} {now}"

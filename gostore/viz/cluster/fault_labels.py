@@ -91,7 +91,7 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "delay": _delay,
     **{kind: _some(happens) for kind, happens in CHANCES.items()},
     "kill": lambda a: f"{a['node']} is killed",
-    "restart": lambda a: f"{a['node']} starts again",
+    "restart": lambda a: f"{a['node']} restarts",
     "pause": lambda a: f"{a['node']} is paused",
     "resume": lambda a: f"{a['node']} is resumed",
     "power_cut": lambda a: f"{a['node']} loses power",

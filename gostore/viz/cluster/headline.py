@@ -88,15 +88,15 @@ def _what_next(moment: DisplayState) -> str:
 
     Only the first of these states that any node has is described.
     """
-    if names := moment.named("paused"):
-        return f"{_subject(names)} {_do(names, 'run')} no code; to the others {_it(names)} {_do(names, 'look')} dead."
+    if moment.named("paused"):
+        return "To the other nodes, a paused process looks the same as a crashed one."
     if names := moment.named("suspected"):
         has = "has" if len(names) == 1 else "have"
         return f"{_subject(names)} {has} not answered, and {has} a few seconds to refute the suspicion."
     if names := moment.named("starting"):
         return f"The others count {_them(names)} as a member again when {_it(names)} can answer."
     if names := moment.named("joining"):
-        return f"{_subject(names)} {_do(names, 'get')} {_its(names)} part of the ring, and the data that belong there."
+        return f"{_subject(names)} {_do(names, 'get')} {_its(names)} ranges of the ring, with their data."
     names = moment.named("leaving")
     return f"{_subject(names)} {_do(names, 'hand')} over {_its(names)} data first."
 

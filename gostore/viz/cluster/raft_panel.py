@@ -87,7 +87,7 @@ def _headline(groups: Sequence[Group]) -> str:
         words.append(f"{quiet} idle")
     snapshots = sum(_transfer(replica) is not None for group in groups for replica in group["replicas"].values())
     if snapshots:
-        words.append(f"{snapshots} snapshot{'s' if snapshots > 1 else ''} on the way")
+        words.append(f"{snapshots} snapshot{'s' if snapshots > 1 else ''} in transfer")
     if len(groups) > GROUPS_MAX:
         words.append(f"the first {GROUPS_MAX} are shown")
     return " · ".join(words)
@@ -214,9 +214,9 @@ def _transfer(replica: Mapping[str, Any]) -> float | None:
 _LOOKS: Final = {
     "leader": "leads",
     "follower": "follows",
-    "probe": "follows; the leader is still probing for the last matching log entry",
-    "stands": "stands for election",
-    "deposed": "still thinks that it leads",
+    "probe": "is a follower; the leader is still probing for the last matching log entry",
+    "stands": "is a candidate",
+    "deposed": "is a stale leader",
     "gone": "does not answer",
 }
 
@@ -228,7 +228,7 @@ def _about_cell(name: str, replica: Mapping[str, Any], look: str, lag: int | Non
     else:
         words = [f"{name} {_LOOKS[look]}"]
     if replica["last"] is not None:
-        behind = f", {lag:,} behind what is committed" if lag else ""
+        behind = f", {lag:,} behind the commit index" if lag else ""
         words.append(f"log up to {replica['last']:,}{behind}")
     for key, word in (("applied", "applied"), ("snapshot", "latest snapshot at"), ("term", "term")):
         if replica.get(key):

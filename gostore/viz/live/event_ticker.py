@@ -301,7 +301,7 @@ _WORDS: Final[dict[str, _Words]] = {
         f"{n} deleted {d['path']}" + (f" with {d['entries'] - 1:,} entries in it" if d["entries"] > 1 else "")
     ),
     "fs_move": lambda d, n, *_: f"{n} moved {d['path']} to {d['target']}",
-    "repair_started": lambda d, n, *_: f"{n} begins to make {copies(d['missing'])} of chunks that have too few",
+    "repair_started": lambda d, n, *_: f"{n} starts to re-replicate chunks: {copies(d['missing'])} missing",
     "repair_done": lambda d, n, *_: f"{n} has finished its repair, and copied {plural(d['copied'], 'chunk')}",
     "fault": lambda d, *_: fault_words(d),
     "policy_installed": lambda d, _, __, nodes: f"the class {d['name']} now decides the {d['slot']} on {_by(nodes)}",

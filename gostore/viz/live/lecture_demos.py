@@ -322,7 +322,7 @@ def _play_tokens(stage: DemoContext) -> Ending:
     stage.cluster.install_sync("placement", HundredTokens)
     with_hundred = stage.spread()
     return 0 if with_one < 2 else 1 if with_one <= 4 else 2, (
-        f"{with_one:.1f} times. Now each of the {number_of(len(stage.names))} nodes has a hundred tokens: "
+        f"{with_one:.1f} times as large. Now each of the {number_of(len(stage.names))} nodes has a hundred tokens: "
         f"{with_hundred:.1f} times."
     )
 

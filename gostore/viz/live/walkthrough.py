@@ -88,7 +88,7 @@ def rumour_walkthrough(rumour: Rumour, number: int, events: Iterable[Event], nod
     return {
         "id": number,
         "kind": "rumour",
-        "title": f"Who knows that {rumour.news}?",
+        "title": f"Which nodes know that {rumour.news}?",
         "steps": steps,
         "note": rumour.summary,
         **_tree_of(rumour, nodes),

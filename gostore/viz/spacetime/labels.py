@@ -140,7 +140,7 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "repair_started": lambda d: f"starts a repair: {plural(d['missing'], 'replica')} missing",
     "repair_done": lambda d: f"has repaired {plural(d['copied'], 'replica')} ({format_bytes(d['bytes'])})",
     "policy_installed": lambda d: f"installs {d['name']} as its {d['slot']}",
-    "policy_failed": lambda d: f"sees {d['name']} fail as its {d['slot']}: {d['error']}",
+    "policy_failed": lambda d: f"its {d['slot']} policy {d['name']} fails: {d['error']}",
     "task_failed": lambda d: f"has a failed task {d['task']}: {d['error']}",
     "altered": lambda d: f'has its message to {d["to"]} altered to "{d["text"]}"',
     "request": lambda d: f"receives request {d['name']}" + (f"({', '.join(d['args'])})" if d["args"] else ""),

@@ -137,7 +137,7 @@ def mistake(
     wall = _wall(events, near, far, read.invoked_s or 0.0)
     lines = [*_operation_lines(write, 3, 2, wrong=False), *_operation_lines(read, 0, 1, wrong=bool(guilty))]
     if wall and wall[0] <= (write.invoked_s or 0.0) <= wall[1]:
-        lines.append(Line(_end_time(write), 2, 1, f"{near} is not told", "lost"))
+        lines.append(Line(_end_time(write), 2, 1, f"{near} is not informed", "lost"))
     lines += _missed(events, near, far, write)
     lanes = ("client", near, far if far != near else "(no other node)", "client 2")
     return Panel(title, lanes, tuple(sorted(lines, key=lambda line: line.time_s)), wall, *_verdict(write, read, guilty))

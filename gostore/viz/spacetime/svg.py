@@ -46,7 +46,7 @@ WORDS: Final = {
     "fault": "task failed",
 }
 BANDS: Final = {
-    BOTH: "two hold the lock",
+    BOTH: "two nodes hold the lock",
     INSIDE: "holds the lock",
     DOWN: "node down",
     PAUSED: "paused",

@@ -275,7 +275,7 @@ def test_a_column_that_is_taken_is_refused_at_once(tmp_path):
         sum(range(300_000))  # without any work, the workers could finish many runs before the first row is looked at
         return {"token": seed}
 
-    with pytest.raises(BadRequest, match="'token', which is a column already"):
+    with pytest.raises(BadRequest, match="'token', which is already the name of a column"):
         sweep(taken, path=str(begun), seeds=500, file=file)
     assert len(begun.read_text()) < 100
     assert not file.read_text()

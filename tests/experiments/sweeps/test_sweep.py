@@ -526,7 +526,7 @@ def test_what_is_no_sweep_is_refused(arguments, says):
 def test_a_result_that_is_no_row_is_an_error_of_that_row():
     table = gs.sweep(lambda seed: {"found": {1, 2}} if seed == 1 else {"found": [1]}, seeds=2)
     assert "found = {1, 2} is a set" in table.loc[0, "error"]
-    with pytest.raises(BadRequest, match="'seed', which is a column already"):
+    with pytest.raises(BadRequest, match="'seed', which is already the name of a column"):
         gs.sweep(lambda seed: {"seed": 1}, seeds=1)
 
 

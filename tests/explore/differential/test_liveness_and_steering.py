@@ -134,7 +134,7 @@ def compare_eventually(case: Case) -> str:
             assert gs.replay(found.token, case.spec, eventually=is_good).violation == found.found
     if result.found:
         return "cycle" if "cycle" in result.found else "stuck"
-    if result.stopped or "not even" in result.reason:
+    if result.stopped or "fault-free executions had not" in result.reason:
         raise TooManyStates
     assert is_violated(duplicates_of(result)) == ("later than others" in result.reason), result
     assert result or "later than others" in result.reason or "true in every state" in result.reason

@@ -164,6 +164,6 @@ def test_all_properties_of_a_specification_are_checked_and_safety_comes_first():
 def test_an_invariant_in_place_of_a_predicate_is_noticed():
     with pytest.raises(ConfigError, match="returned 'n1 waits': it must return True"):
         gs.explore(OneShot, 2, eventually=lambda nodes: None if confirmed(nodes) else "n1 waits")
-    assert "only ever returned None" in gs.explore(OneShot, 2, eventually=lambda nodes: None).summary
+    assert "always returned None" in gs.explore(OneShot, 2, eventually=lambda nodes: None).summary
     with pytest.raises(ConfigError, match="expected a function"):
         gs.explore(OneShot, 2, eventually=True)

@@ -139,7 +139,7 @@ def test_a_learner_that_delivers_nothing_violates_agreement_but_not_consensus():
 def test_a_broadcast_may_pass_through_a_conflict(protocol, ask, channels):
     result = gs.explore(protocol, 2, ask=ask, check="agreement", channels=channels)
     assert result
-    assert "only executions without loss and crashes" in result.sentence
+    assert "only in executions without message loss and crashes" in result.sentence
 
 
 def search_from_a_conflict(protocol):
@@ -152,7 +152,7 @@ def search_from_a_conflict(protocol):
 
 def test_a_search_can_start_from_a_conflict_only_if_it_disappears():
     assert search_from_a_conflict(Broadcast)
-    with pytest.raises(ConfigError, match="wrong already"):
+    with pytest.raises(ConfigError, match="already violate agreement"):
         search_from_a_conflict(OneWayBroadcast)
 
 
@@ -232,4 +232,4 @@ class LeavesOut:
 def test_a_broadcast_that_never_reaches_a_node_does_not_hold(ask):
     assert gs.explore(LeavesOut, 2, ask=ask, check="agreement").outcome == "holds"
     result = gs.explore(LeavesOut, 3, ask=ask, check="agreement")
-    assert (result.outcome, result.reason[:27]) == ("inconclusive", "n3 delivers in no execution")
+    assert (result.outcome, result.reason[:25]) == ("inconclusive", "n3 never delivers a value")

@@ -80,7 +80,7 @@ WRITES = {"nodes": 1, "ask": {"n1": [("write", 1), ("write", 2), "read"]}, "chec
 def test_a_counterexample_that_needs_a_stopped_clock_is_not_reported(options):
     result = gs.explore(LastWriterWins, **WRITES, **options)
     assert result.outcome == "inconclusive"
-    assert "clocks that stand still" in result.reason
+    assert "clocks do not advance" in result.reason
 
 
 def test_successive_readings_increase_in_the_timed_model():

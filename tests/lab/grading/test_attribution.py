@@ -136,7 +136,7 @@ def test_a_class_that_stops_reading_cannot_block_the_grader(five: Lab, monkeypat
         cls(bytes(1 << 19))
 
     deaf = "import threading, gostore.system.pipe_framing as f; f.receive_only = lambda read: threading.Event().wait()"
-    assert "never comes" in grade(with_check(five, long_question), does(deaf)).checks[0].message
+    assert "is blocked" in grade(with_check(five, long_question), does(deaf)).checks[0].message
 
 
 def test_an_exception_in_gostore_is_the_grader_s_if_the_reference_solution_meets_it_too(five: Lab) -> None:

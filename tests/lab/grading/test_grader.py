@@ -119,7 +119,7 @@ def test_a_submission_that_waits_for_ever_is_ended(small: Lab, monkeypatch: pyte
     monkeypatch.setattr(client, "ASLEEP_S_MAX", 0.5)
     result = grade(small, does(waits), seed=7)
     assert result.points == 0
-    assert "never comes" in result.checks[0].message
+    assert "is blocked" in result.checks[0].message
 
 
 def test_a_forged_answer_is_no_verdict(small: Lab) -> None:
@@ -173,7 +173,10 @@ class Mine:
         request.reply("hello")
 """
     result = grade(load_lab(small.folder.parent, "09"), source, seeds=1, trusted=True)
-    assert [(check.points, check.message) for check in result.checks] == [(0, "the nodes never come to rest"), (2, "")]
+    assert [(check.points, check.message) for check in result.checks] == [
+        (0, "the nodes never stop sending messages or setting timers"),
+        (2, ""),
+    ]
 
 
 def test_the_simplest_run_that_fails_has_the_hint() -> None:

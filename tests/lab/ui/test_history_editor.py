@@ -23,7 +23,11 @@ def test_an_order_is_found_where_the_judge_says_so(drawn: list[tuple[str, int, i
     ]
     drawing = bars(operations)
     order = order_of(operations)
-    assert (order is not None) == (drawing.answer.outcome != "violated") == (repr(drawing) == "<Bars: linearizable>")
+    assert (
+        (order is not None)
+        == (drawing.answer.outcome != "violated")
+        == (repr(drawing) == "<History editor: linearizable>")
+    )
     assert ('data-verdict="yes"' in drawing.svg) == (order is not None)
 
 
@@ -46,7 +50,7 @@ def test_a_recorded_history_is_drawn_in_its_own_order() -> None:
     drawing = bars(history, "x")
     assert [(bar.client, bar.end is None) for bar in drawing.operations] == [("n1", True), ("n2", False), ("n2", False)]
     assert bool(drawing.answer) == bool(check(history)) is False
-    with pytest.raises(BadRequest, match="key= one of x"):
+    with pytest.raises(BadRequest, match="key=, one of x"):
         bars(history)
 
 
@@ -56,7 +60,7 @@ def test_a_recorded_history_is_drawn_in_its_own_order() -> None:
         ([], "1 to 12"),
         ([("Ann", "cas", 1, 0, 2)], "expected"),
         ([("Ann", "write", 1, 3, 2)], "expected"),
-        ([("Ann", "write", 1, 0, 2), ("Ann", "write", 2, 1, 4)], "two things at once"),
+        ([("Ann", "write", 1, 0, 2), ("Ann", "write", 2, 1, 4)], "two overlapping operations"),
     ],
 )
 def test_what_cannot_be_drawn_is_refused(operations: list[tuple[str, str, int, int, int]], message: str) -> None:

@@ -32,7 +32,7 @@ def test_the_failure_of_a_search_is_played_and_that_of_a_long_run_is_shown() -> 
     assert any(wrong for _, _, wrong in found.view["tree"])
     run = gs.lab("12").play(planted("the returning node deposes the leader"), "working_leader_is_not_replaced")
     assert isinstance(run, Steps)
-    assert "leads no longer" in run.title
+    assert "was replaced by" in run.title
 
 
 @pytest.mark.slow

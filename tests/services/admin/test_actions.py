@@ -64,7 +64,7 @@ def start(*names: str) -> Step:
         (kill("n1", "n2", "n3"), "shards? .* no leader: start n1 and n2 and n3 again", start("n1", "n2", "n3")),
         (
             lambda c: c.faults.full_disk_sync("n3", 0),
-            "n3 takes no more files, as the disk of n3 is full: .*give it more space",
+            "n3 rejects new files, as the disk of n3 is full: .*give it more space",
             lambda c: c.faults.full_disk_sync("n3", -1),
         ),
         (damage, "/f is damaged on .*: restore it from a backup", lambda c: c.fs.write_sync("/f", b"x" * LARGE)),
@@ -100,7 +100,7 @@ def test_a_full_disk_gets_room(action: str) -> None:
         cluster.wait_settled_sync()
         cluster.faults.full_disk_sync("n3", 50 * LARGE)
         told_so = until(cluster, lambda: told(cluster))
-        assert re.search(f"n3 takes no more files, as the disk of n3 is full, .*{action}", told_so[0])
+        assert re.search(f"n3 rejects new files, as the disk of n3 is full, .*{action}", told_so[0])
         if action == "add a node":
             cluster.add_node_sync()
         else:

@@ -46,7 +46,7 @@ def test_variables_and_several_results(machine_store: Any, interleave: Any) -> N
         ([["jump", 1]], "operation 0 of the block"),
         (
             [["let", "a", ["value", 1]], ["let", "b", ["var", "c", []]]],
-            "operation 1 .*'c' was not set before; set are a",
+            "operation 1 .*'c' is not defined; defined variables: a",
         ),
         ([["get", "a", "t", ["value", 7], []]], "a key is a string"),
         ([["let", "a", 7]], "neither"),

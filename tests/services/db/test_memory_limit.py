@@ -54,7 +54,7 @@ def test_a_node_without_memory_stops_writes_everywhere_and_deleting_goes_on() ->
         for number in range(20):
             cluster.db.delete_sync("c", f"k{number}")
         (note,) = [line for line in _problems(cluster) if "memory" in line]
-        assert note == "n2 takes no more objects, as its memory is full: delete objects, or give it more memory"
+        assert note == "n2 rejects new objects, as its memory is full: delete objects, or give it more memory"
         free(cluster, "n2", 500 * MIB)  # as it says
         cluster.sleep_sync(2 * LOOK_S)
         cluster.db.set_sync("c", "k0", 0)

@@ -462,13 +462,13 @@ def test_whoever_does_not_keep_up_is_told(monkeypatch: pytest.MonkeyPatch) -> No
         for number in range(3, 40):
             cluster.db.set_sync("t", "k", number)
         received: list[Any] = []
-        with pytest.raises(Compacted, match="read again, and begin a new watch"):
+        with pytest.raises(Compacted, match="open a new watch, and then read"):
             received.extend(change.value for change in watch)
         assert received == list(range(1, 1 + len(received))), "what was received is delivered before the end"
         assert len(received) < 20
         with pytest.raises(Compacted):
             next(watch)
-        with pytest.raises(Compacted, match="keeps what came after"):
+        with pytest.raises(Compacted, match="retains only the changes after"):
             cluster.db.watch("t", prefix="", since=watch.position).open_sync()
         with cluster.db.watch("t", prefix="") as again:
             cluster.db.set_sync("t", "k", "new")

@@ -146,7 +146,7 @@ def test_what_cannot_travel_is_named_with_its_type() -> None:
         def owners(self) -> Any:
             return HANDLE
 
-    with pytest.raises(PolicyError, match="Wrong uses 'HANDLE', a lock, which cannot travel"):
+    with pytest.raises(PolicyError, match="Wrong uses 'HANDLE', a lock, which cannot be sent"):
         policy_source(Wrong)
 
 
@@ -236,7 +236,7 @@ def test_an_error_in_a_helper_shows_its_text(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setitem(SLOTS, "tested", Slot("tested", object, (), lambda cls: cls().owners(1), ""))
     with pytest.raises(PolicyError) as caught:
         elsewhere(policy_source(cls))
-    assert "in what it uses: TypeError" in caught.value.message
+    assert "in code that it uses: TypeError" in caught.value.message
     assert "|     return hashlib.sha256(key).hexdigest()" in caught.value.message
 
 

@@ -108,7 +108,7 @@ def test_a_shard_that_is_handed_back_was_not_lost_by_a_failure(feed: ModuleType)
             "node_stopping",
             {"reason": "the disk is full"},
             "down",
-            "It gave up at 02:14.0: the disk is full.",
+            "It shut down after an error at 02:14.0: the disk is full.",
         ),
         ("crashed", "node_ready", {"epoch": 1}, "down", "Its process has ended."),
         ("", "node_ready", {"epoch": 1}, "down", "It does not answer any more."),

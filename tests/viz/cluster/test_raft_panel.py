@@ -43,7 +43,7 @@ def test_when_all_is_well_every_bar_is_full(feed: ModuleType) -> None:
 def test_every_trouble_has_its_look(feed: ModuleType) -> None:
     found = panel(feed.troubled())
     rows = {row["id"]: row for row in found["rows"]}
-    assert found["words"] == "17 groups · 3 idle · 1 snapshot on the way"
+    assert found["words"] == "17 groups · 3 idle · 1 snapshot in transfer"
     assert found["trouble"] == "no quorum: shard 4 · election: shard 0 · no leader: shards 9, 14"
     assert [rows[f"shard {i}"]["word"] for i in (0, 4, 9)] == ["election", "no quorum", "no leader"]
     assert cells(rows["shard 0"])["n1"] == ("stands", "voter", "stands")

@@ -40,7 +40,7 @@ def test_all_controls_work_without_starting_a_thread(cluster: Any, view: Any, mo
     view.receive({"type": "clock", "do": "step"})
     assert cluster.sim.now - before_s == pytest.approx(5, abs=0.01)
     view.receive({"type": "follow", "what": "rumour", "node": "n2"})
-    assert view.walkthrough["title"] == "Who knows that n2 is offline?"
+    assert view.walkthrough["title"] == "Which nodes know that n2 is offline?"
     view.receive({"type": "follow", "what": "write", "text": ""})
     assert view.walkthrough["steps"][-1]["label"] == "Acknowledgement"
     view.receive({"type": "follow", "what": "nothing"})

@@ -59,7 +59,7 @@ def test_a_saved_journal_plays_as_well_and_an_empty_one_says_why_not(feed: Modul
     journal.save(tmp_path / "run.jsonl")
     view = Journal.load(tmp_path / "run.jsonl").play(title="Yesterday")
     assert view.picture["title"] == "Yesterday"
-    assert view.picture["answers"]["node:n1"][0] == "How is n1?"
+    assert view.picture["answers"]["node:n1"][0] == "What is the state of n1?"
     view.close()
 
 

@@ -248,8 +248,8 @@ def test_every_picture_brings_its_answers(view: ClusterView, cluster: Cluster, f
     watch.until(lambda: state_of(view, "n4") == "down")
     assert view.picture["answers"]["node:n4"][1].startswith("Its process was killed at 02:19.0")
     cluster.found = feed.snapshot(5, running=False, time_s=150.0)
-    watch.until(lambda: titles[-1] == "How is n4?")
-    assert list(dict.fromkeys(titles)) == ["Why is n4 down?", "How is n4?"]
+    watch.until(lambda: titles[-1] == "What is the state of n4?")
+    assert list(dict.fromkeys(titles)) == ["Why is n4 down?", "What is the state of n4?"]
 
 
 def test_a_member_that_is_missed_elsewhere_did_not_say_goodbye(cluster: Cluster, feed: ModuleType) -> None:

@@ -39,7 +39,7 @@ def test_the_diagram_shows_both_operations_the_partition_and_the_missed_view_cha
     panel = mistake("primary_backup", history, cut, history[1:])
     assert panel.wall == (1.0, float("inf"))
     assert [line.words for line in panel.lines] == [
-        "new view: n1 is offline", "write x = 78", "done", "n1 is not told", "read x", "x = 27",
+        "new view: n1 is offline", "write x = 78", "done", "n1 is not informed", "read x", "x = 27",
     ]  # fmt: skip
     assert panel.verdict == "Stale read: 78 was acknowledged before this read began."
     refused = [history[1], operation(3, "n1", "read", None, 3.1, Outcome.INFO)]

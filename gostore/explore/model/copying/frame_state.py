@@ -45,7 +45,7 @@ class UnreadableFrame(Exception):
     """Raised if this Python does not expose the whole state of a frame."""
 
     def __str__(self) -> str:
-        return f"has state that Python {sys.version.split()[0]} hides"
+        return f"has state that cannot be inspected in Python {sys.version.split()[0]}"
 
 
 class FrameState(NamedTuple):

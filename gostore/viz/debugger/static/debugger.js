@@ -3,12 +3,12 @@
 const PLAY_MS = 450;
 const CHIPS_MAX = 24; // of nodes, and of message types
 const KEYS = [
-  ["← → ↑ ↓", "previous or next step"], ["Shift ← →", "previous or next step of the same node"], ["Page ↑ ↓, Home, End", "move further"],
+  ["← → ↑ ↓", "previous or next step"], ["Shift ← →", "previous or next step of the same node"], ["Page ↑ ↓, Home, End", "jump several steps, or to the first or last"],
   ["Space", "play or pause"], ["G", "go to a step by its number"], ["S", "go to the step that sent this message"],
   ["V, T", "go to the violation, or the turning point"], ["/", "search; Enter or N finds the next match, with Shift the previous"],
-  ["C", "only the causes of this step"], ["E", "only the explanation or selection"], ["+ −", "zoom, also with Ctrl and the wheel"],
-  ["X", "state or code"], ["O", "take over from here"], ["B, U", "in a game: next branch, one step back"], ["F", "full screen"],
-  ["Esc", "clear the search and all filters"], ["Tab, Enter", "reach and press any button"],
+  ["C", "show only the causes of this step"], ["E", "show only the steps that explain the failure, or the selected ones"], ["+ −", "zoom, also with Ctrl and the wheel"],
+  ["X", "switch between state and code"], ["O", "continue interactively from this step"], ["B, U", "in a game: next branch, one step back"], ["F", "full screen"],
+  ["Esc", "clear the search and all filters"], ["Tab, Enter", "focus and press a button"],
 ];
 
 class Debugger {
@@ -326,10 +326,10 @@ class Debugger {
     }).filter((chip) => !["fact", "origin"].includes(chip.dataset.kind));
     const count = (remark) => [...trace.remarks.values()].filter((other) => other === remark).length;
     const clues = [
-      [count("late"), "late", "receives late", "Messages that a later one of the same sender has overtaken"],
-      [count("duplicate"), "duplicate", "receives duplicate", "Messages that arrive once more"],
+      [count("late"), "late", "receives late", "Messages that arrived out of order"],
+      [count("duplicate"), "duplicate", "receives duplicate", "Duplicated messages"],
       [count("altered"), "altered", "receives altered", "Messages that a fault has changed"],
-      [trace.removals, "shrinking", "removes", "Steps in which a list loses entries"],
+      [trace.removals, "shrinking", "removes", "Steps that remove entries from a list"],
     ].filter(([number]) => number).map(([number, label, query, title]) => this.button(label, `${number.toLocaleString("en")} ${label}`, `${title}: go to the previous one`, () => {
       const isNew = this.query.value !== query;
       this.query.value = query;

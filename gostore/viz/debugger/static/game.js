@@ -2,9 +2,9 @@
 
 const VARIANTS = {
   double: ["2×", "deliver, and keep a copy in flight"],
-  lose: ["✕", "lose it"],
-  cut: ["⚡", "let it happen, but cut the power before this is saved"],
-  cut_copy: ["2×⚡", "deliver, keep a copy in flight, and cut the power before this is saved"],
+  lose: ["✕", "drop the message"],
+  cut: ["⚡", "take this step, but crash the node before its state is saved"],
+  cut_copy: ["2×⚡", "deliver, keep a copy in flight, and crash the node before its state is saved"],
 };
 
 class Moves {

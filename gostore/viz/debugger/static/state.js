@@ -84,7 +84,7 @@ class Inspector {
 
   jump(key, words, row) {
     const { trace } = this.app;
-    return this.link(key, `${words} ${trace.rows.step[row] < 0 ? "earlier" : `step ${trace.rows.step[row]}`}`, "Go there", () => this.app.go(row));
+    return this.link(key, `${words} ${trace.rows.step[row] < 0 ? "earlier" : `step ${trace.rows.step[row]}`}`, "Go to that step", () => this.app.go(row));
   }
 
   messageTree(heading, message, asArrived) {
@@ -253,7 +253,7 @@ class Inspector {
     const notice = (text) => make("p", { class: "gd-notice" }, text);
     if (!source || !ran.size) {
       const isSave = trace.texts[trace.rows.kind[row]] === "saved";
-      return this.body.replaceChildren(notice(isSave ? "The completion of a save runs no code. It releases what the node's earlier steps have sent since me.save." : "No lines are known for this step."));
+      return this.body.replaceChildren(notice(isSave ? "The completion of a save runs no code. It releases the messages that were held back since me.save." : "No lines are known for this step."));
     }
     const name = this.traced?.name;
     const lines = source.lines.map((text, index) => {

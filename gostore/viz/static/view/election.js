@@ -1,7 +1,7 @@
 // -- a large view of one Raft group: its leader, term, votes, election timers and committed entries
 
 const ENTRIES_SHOWN = 6;
-const ROLES = { leader: "leader", follower: "follower", probe: "follower", stands: "candidate", deposed: "former leader", gone: "no reply", snapshot: "gets a snapshot" };
+const ROLES = { leader: "leader", follower: "follower", probe: "follower", stands: "candidate", deposed: "former leader", gone: "no reply", snapshot: "receives a snapshot" };
 
 class Election {
   constructor(colorOf, onPick) {

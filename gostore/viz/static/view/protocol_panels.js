@@ -26,7 +26,7 @@ class ProtocolPanels {
     this.heading = html("h3", {});
     this.content = html("code", {});
     this.arrival = html("span", {});
-    this.drop = html("button", { class: "gs-button gs-drop", title: "Lose this message" }, "Drop");
+    this.drop = html("button", { class: "gs-button gs-drop", title: "Drop this message" }, "Drop");
     this.drop.addEventListener("click", () => this.view.request("dropping…", { type: "drop", id: this.view.stage.selectedFlight }));
     const close = html("button", { class: "gs-button gs-close", "aria-label": "Close the message" }, "×");
     close.addEventListener("click", () => this.selectMessage(null));

@@ -82,7 +82,7 @@ class TimeBar {
     this.caption = html("output", { class: "gs-caption", "aria-live": "polite" });
     this.clock = html("span", { class: "gs-clock" });
     this.news = html("span", { class: "gs-news-now", role: "status" });
-    this.newsButton = html("button", { class: "gs-button gs-show-now", hidden: "" }, "Show it");
+    this.newsButton = html("button", { class: "gs-button gs-show-now", hidden: "" }, "Go to live");
     this.newsButton.addEventListener("click", () => this.live());
     this.words = html("div", { class: "gs-time-words" }, this.caption, this.news, this.newsButton);
     this.labels = html("div", { class: "gs-labels", "aria-hidden": "true" });

@@ -82,7 +82,7 @@ class View {
 
   away() {
     const note = html("p", { class: "gs-away" }, "The view is shown elsewhere on the screen. ");
-    const back = html("button", {}, "Bring it back");
+    const back = html("button", {}, "Show the view here");
     back.addEventListener("click", () => this.setLayout("page"));
     note.append(back);
     return note;
@@ -100,9 +100,9 @@ class View {
     };
     this.pause = button("pause", "Freeze", "Freeze the view; the cluster keeps running", () => this.setPaused(!this.paused));
     this.beside = button("to-beside", "Dock", "Keep the view on the screen, beside the notebook", () => this.toggleLayout("beside"));
-    this.lecture = button("to-lecture", "Lecture", "Fill the screen, legible from the back row", () => this.toggleLayout("lecture"));
-    this.toScenes = button("to-scenes", "Scenes", "Scenes that need no code (key s)", () => this.inLecture(() => this.scenes.toggle()));
-    this.toElection = button("to-election", "Consensus", "The ring, or one consensus group in large letters (key e)", () => this.inLecture(() => this.setElection(!this.root.dataset.election)));
+    this.lecture = button("to-lecture", "Lecture", "Full screen with large text, for a projector", () => this.toggleLayout("lecture"));
+    this.toScenes = button("to-scenes", "Scenes", "Ready-made demonstrations (key s)", () => this.inLecture(() => this.scenes.toggle()));
+    this.toElection = button("to-election", "Consensus", "Switch between the ring and a large view of one consensus group (key e)", () => this.inLecture(() => this.setElection(!this.root.dataset.election)));
     const name = html("div", { class: "gs-title" }, html("div", { class: "gs-title-line" }, this.title, this.status), this.facts);
     this.head = html("header", { class: "gs-head" }, name, this.chips, this.pause, this.beside, this.lecture);
     this.bar.words.append(html("div", { class: "gs-modes" }, this.toElection, this.toScenes));

@@ -105,7 +105,7 @@ class WalkthroughPlayer {
     this.list.scrollTop = item.offsetTop - Math.max(0, this.list.clientHeight - item.offsetHeight) / 2;
     const last = this.index === steps.length - 1;
     say(this.toggle, this.timer ? "Pause" : last ? "Replay" : "Play");
-    say(this.count, this.data.curve ? `${this.index + 1} of ${this.data.members} know it` : `step ${this.index + 1} of ${steps.length}`);
+    say(this.count, this.data.curve ? `${this.index + 1} of ${this.data.members} nodes informed` : `step ${this.index + 1} of ${steps.length}`);
     say(this.spoken, steps[this.index].caption);
     // A disabled button would lose the keyboard's focus.
     put(this.back, { "aria-disabled": this.index === 0 });
