@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 # Advice for the fault kinds that real processes do not support. An entry for a new kind is optional.
 _INSTEAD: Final = {
-    "power_cut": "the kernel keeps what a killed process has written; kill() loses nothing that was written",
+    "power_cut": "the kernel keeps the unsynced writes of a killed process, so kill() loses none",
     "skew": "processes share this machine's clock",
     "slow_disk": "processes share this machine's disk",
     "busy": "run other programs at the same time",

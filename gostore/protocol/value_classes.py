@@ -359,7 +359,7 @@ def _shown_value(member: enum.Enum) -> Any:
 def _decoder(code: int, header: Header, cls: Any) -> Decoder:
     """Return the function that builds an instance of ``cls`` from the values that follow ``header``."""
     if code_of(cls) != code:
-        raise _changed(header, "is another kind of class")
+        raise _changed(header, "is a different kind of class")
     if code in (ENUM, MIXED_ENUM):
         if issubclass(cls, enum.Flag):
             return lambda values: cls(*values[:1])

@@ -22,7 +22,7 @@ class GrowOnlyCounter(Workload):
     """The ``g-counter`` workload: half of the requests add a small non-negative number, and the others read the sum."""
 
     name = "g-counter"
-    title = "a counter that only grows"
+    title = "a grow-only counter"
     final = True
     kinds = ("add", "read")
     requirements = ("final-sum", "convergence")
@@ -72,5 +72,5 @@ class UpDownCounter(GrowOnlyCounter):
     """The ``pn-counter`` workload: like ``g-counter``, but additions may be negative."""
 
     name = "pn-counter"
-    title = "a counter that grows and shrinks"
+    title = "a counter with increments and decrements"
     deltas = (-5, 4)

@@ -14,7 +14,7 @@ class Echo(Workload):
     """The ``echo`` workload: a running node must answer every request, with the text of that request."""
 
     name = "echo"
-    title = "send back what a client sends"
+    title = "echo each client's request"
     kinds = ("echo",)
     requirements = ("same-payload", AVAILABILITY)
 

@@ -37,7 +37,7 @@ class Registers(Workload):
     """
 
     name = "lin-kv"
-    title = "a store that is linearizable"
+    title = "a linearizable key-value store"
     model = "register"
     new_client = False
     clients = 2

@@ -57,7 +57,7 @@ class Broadcast(Sets):
     """The ``broadcast`` workload: every message must reach all nodes. Each node first receives a suggested topology."""
 
     name = "broadcast"
-    title = "spread every message to all nodes"
+    title = "broadcast every message to all nodes"
     add, value, values = "broadcast", "message", "messages"
     kinds = ("broadcast", "read")
     requirements = ("topology", *Sets.requirements)
@@ -72,7 +72,7 @@ class GrowOnlySet(Sets):
     """The ``g-set`` workload: a grow-only set whose elements must eventually be visible on all nodes."""
 
     name = "g-set"
-    title = "a set that only grows"
+    title = "a grow-only set"
     add, value, values = "add", "element", "value"
     kinds = ("add", "read")
 

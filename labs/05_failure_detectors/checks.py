@@ -302,7 +302,7 @@ def returning_node_is_listed_again(watch, rng):
 
 @check(
     points=1,
-    title="Clock skew causes no wrong list",
+    title="Clock skew causes no false alarm",
     hint="The clocks differ. Do you compare a time from another node with your own clock?",
     once=True,
     starter_passes=True,
@@ -324,7 +324,7 @@ def clocks_may_differ(watch, rng):
 
 @check(
     points=2,
-    title="Each side of a partition lists itself",
+    title="Each side of a partition detects the other's absence",
     hint="Each side of a partition must remove the other side, even if it is a minority.",
     once=True,
     starter_passes=True,
@@ -381,7 +381,7 @@ def changes(watch, rng):
 
 @check(
     points=3,
-    title="Every list is right under random faults",
+    title="Detection is right under random faults",
     hint="Open the diagram. When did this node last get news of the other one, and from which node?",
     starter_passes=True,
 )

@@ -425,7 +425,7 @@ def no_stale_reads(register, rng):
         await ask(cluster, "n1", "write", "x", "something")
         value = await ask(cluster, "n2", "read", "y")
         if value is not None:
-            raise Wrong(f"nobody has written y, and n2 read {value!r}; expected None",
+            raise Wrong(f"the key y was never written, but n2 read {value!r}; expected None",
                         about=[cluster.history.latest],
                         hint="This key was never written. What does a read of it return?")  # fmt: skip
         written = {"x": 0, "X": "", "": False, " x, y: 1": " Two\nlines "}
@@ -451,7 +451,7 @@ def no_stale_reads(register, rng):
         (last_answer_is_old, "Three nodes have replied with different versions. Do you use the highest?"),
         (late_messages, late),
         (two_writers, "Two concurrent writes chose the same counter. Do all nodes break the tie in the same way?"),
-        (two_clients, "Two clients write at n1 at the same moment. Whose version is higher?"),
+        (two_clients, "Two clients write at n1 at the same moment. Which version is higher?"),
         (old_answers, "n1 has restarted. Can it mistake a reply from before the restart for a new one?"),
         (mixed_types, TYPES),
         (first_value_again, EQUAL),
@@ -467,7 +467,7 @@ def no_stale_reads(register, rng):
                 play(register, rng, one_write),
                 "One client wrote at n1, and another reads at n5. How does n5 learn of the write?",
             ),
-            lambda: in_order(play(register, rng, two_writes), "n2 wrote, and then n1. Whose version is higher?"),
+            lambda: in_order(play(register, rng, two_writes), "n2 wrote, and then n1. Which version is higher?"),
             lambda: play(register, rng, cut_in_two),
         )
     in_order(play(register, rng, one_after_the_other, clocks_differ=True),

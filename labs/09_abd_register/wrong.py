@@ -109,7 +109,7 @@ MISTAKES = [
     ),
     Mistake(
         "equal versions of two clients at one node", "no_stale_reads",
-        "Two clients write at n1 at the same moment. Whose version is higher?",
+        "Two clients write at n1 at the same moment. Which version is higher?",
         ("copy = [[copy[0][0] + 1, id]", "copy = [[copy[0][0] + 1, self.me.name]"),
         origin="Lynch and Shvartsman: Robust Emulation of Shared Memory (FTCS 1997): a writer does one thing at a time",
     ),

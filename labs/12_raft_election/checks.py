@@ -563,7 +563,7 @@ def one_name(answers):
         term, name = answer or (None, None)
         if name is not None and names.setdefault(term, name) != name:
             itself = next(filter(None, (not_itself(one, term, answers.get(one)) for one in (name, names[term]))), "")
-            return f"for term {term}, some say that {names[term]} leads, and {node} says that {name} does{itself}"
+            return f"for term {term}, some nodes report {names[term]} as leader, but {node} reports {name}{itself}"
     return None
 
 

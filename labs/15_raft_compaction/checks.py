@@ -459,7 +459,12 @@ def lagging_node_catches_up(store, rng):
 
     play(store, rng, off, "A follower needs entries that the leader has discarded. What does the leader send?")
     play(store, rng, overtaken, "An old snapshot arrives late. Does it replace a newer state?")
-    play(store, rng, falling, "The totals fell while it was cut off. Does a snapshot replace its whole state?")
+    play(
+        store,
+        rng,
+        falling,
+        "The totals fell during its partition. Does a snapshot replace its whole state?",
+    )
 
 
 @check(

@@ -160,7 +160,7 @@ MISTAKES = [
     ),
     Mistake(
         "a snapshot never lowers a total", "lagging_node_catches_up",
-        "The totals fell while it was cut off. Does a snapshot replace its whole state?",
+        "The totals fell during its partition. Does a snapshot replace its whole state?",
         ('self.totals, self.last = message["totals"], message["last"]',
          'self.totals = {key: max(total, self.totals.get(key, total)) for key, total in message["totals"].items()}\n'
          '            self.last = message["last"]'),

@@ -73,7 +73,7 @@ def _model_of(entries: list[HistoryLine], steps: list[list[Step]], name: str, re
     writes = [(entry, kind) for entry, (kind, _, _) in flat if kind != "read"]
     for entry, kind in writes:
         if kind != writes[0][1]:
-            raise line_error(name, entry.line, "either appends to lists or writes of registers", entry.text)
+            raise line_error(name, entry.line, "only list appends or only register writes in one history", entry.text)
     scalar_reads = [
         entry for entry, (kind, _, value) in flat
         if kind == "read" and entry.type == "ok" and not isinstance(value, list | None)

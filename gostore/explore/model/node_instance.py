@@ -128,7 +128,7 @@ class NodeInstance:
     def _track(self, namespace: Namespace, name: str) -> None:
         if namespace.is_shared:
             raise PolicyError(
-                f"{namespace.label}.{name} can change, and all nodes share its module, which cannot be loaded twice; "
+                f"{namespace.label}.{name} is mutable, and all nodes share its module, which cannot be loaded twice; "
                 "the search must copy a node's state, so keep this value in an attribute of the node"
             )
         self._changing[namespace.label, name] = namespace

@@ -305,7 +305,7 @@ class RemoteMethod:
             _, index, data = call
             return pack_with_sets(functions[index](unpack_with_sets(data, Members)))
         except BaseException:  # includes interrupts: the caller continues, but the process would wait for ever
-            self._student._fail("it was ended while it waited for an answer")
+            self._student._fail("the process was stopped while it waited for a reply")
             raise
 
 

@@ -84,7 +84,7 @@ class _StandInFinder:
 
     def __init__(self) -> None:
         self.stand_ins: dict[str, _Unavailable] = {
-            name: _Inert(f"{name} does nothing where your class is graded; keep drawing out of what it computes")
+            name: _Inert(f"{name} does nothing where your class is graded; do not let your class depend on plotting")
             for name in DRAWING_LIBRARIES
         }
         """Maps the name of a module to the object that stands for all its content, including its submodules."""

@@ -184,7 +184,7 @@ def _group(group: Mapping[str, Any], moment: DisplayState) -> Words:
             away = [f"{voter} ({moment.states.get(voter, 'removed')})" for voter in voters
                     if moment.states.get(voter) not in ("online", "suspected")]  # fmt: skip
             return f"Why does {name} have no quorum?", (
-                f"Of its voters {', '.join(voters)} these are missing: {', '.join(away)}. "
+                f"Of its voters {', '.join(voters)} these are unreachable: {', '.join(away)}. "
                 f"The others are not a majority, and must wait.{alone}"
             )
         if moment.sides and not any(majority(side.nodes, voters) for side in moment.sides):

@@ -206,7 +206,7 @@ def test_locks_queues_sets_and_counters() -> None:
         ("{:process 0, :type :invoke, :f :enqueue, :value 1}\n{:process 1, :type :invoke, :f :peek}", 2,
          ":enqueue :dequeue :drain"),
         ("{:process 0, :type :invoke, :f :drain}\n{:process 0, :type :ok, :f :drain, :value 3}", 2, "the list of"),
-        (appends("[:append :x 1]", "[:w :x 2]"), 3, "either appends to lists or writes"),
+        (appends("[:append :x 1]", "[:w :x 2]"), 3, "only list appends or only register writes"),
         (appends("[:pop :x 1]"), 1, "a transaction [[:append KEY VALUE]"),
     ],
 )  # fmt: skip
