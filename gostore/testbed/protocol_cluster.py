@@ -10,7 +10,7 @@ import sys
 import weakref
 from abc import abstractmethod
 from collections import deque
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from functools import partial
@@ -145,7 +145,6 @@ class ProtocolCluster(Cluster):
         self.history.run = self
         self.events.cluster = weakref.ref(self)
         self._failures: list[Failure] = []
-        self._exits_seen: list[str] = []
         self.late_nodes: set[str] = set()
         """The nodes that have restarted, or that joined after the first request or delivery."""
         # Kept outside the journal, where other events would evict them: checks need every delivery.
@@ -416,19 +415,22 @@ class ProtocolCluster(Cluster):
     async def stop(self) -> None:
         """Stop all nodes. Calling it again has no effect."""
         if self._running:
-            for report in self._unreported_failures():
-                if report not in self._exits_seen:
+            for report in self._unreported_failures().values():
+                if not self._unseen_failures.receipt(report).is_read:
                     self._unseen_failures.add(report)
         await super().stop()
 
     def _failure_reports(self) -> list[str]:
         """Describe each exception of which a node died, and each process that died without reporting one."""
-        self._exits_seen = self._unreported_failures()
-        return [*map(str, self._failures), *self._exits_seen, *super()._failure_reports()]
+        exits = self._unreported_failures().values()
+        for report in exits:
+            self._unseen_failures.receipt(report).is_read = True
+        return [*map(str, self._failures), *exits, *super()._failure_reports()]
 
-    def _unreported_failures(self) -> list[str]:
+    def _unreported_failures(self) -> dict[str, str]:
+        """Map each node whose process died without reporting an exception to a description of its end."""
         crashed = (name for name in self.nodes if self.process_state(name) is ProcessState.CRASHED)
-        return [f"{name} {self.why_ended(name)}" for name in crashed if not self._failure_of(name)]
+        return {name: f"{name} {self.why_ended(name)}" for name in crashed if not self._failure_of(name)}
 
     def _trouble(self) -> str:
         return str(self._failures[0]) if self._failures else ""
@@ -436,8 +438,12 @@ class ProtocolCluster(Cluster):
     def _track_report(self, error: GoStoreError, *, is_seen: bool) -> None:
         """Count the failure that ``error`` quotes, if any, as seen: now, or when the caller reads the message."""
         quoted = next((failure for failure in reversed(self._failures) if str(failure) in error.message), None)
-        if quoted is not None:
-            error.receipt = self._unseen_failures.receipt(_cause_of(quoted))
+        causes: list[Hashable] = [] if quoted is None else [_cause_of(quoted)]
+        for name, report in self._unreported_failures().items():
+            if report in error.message or f"{name} does not run: it {self.why_ended(name)}" in error.message:
+                causes.append(report)
+        if causes:
+            error.receipt = self._unseen_failures.receipt(causes[0])
             error.receipt.is_read |= is_seen
 
     def _start_error(self, node: str) -> PolicyError:

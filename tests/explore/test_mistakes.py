@@ -127,6 +127,7 @@ REASONS = {
     "07": {
         "the first in the alphabet goes first": UNFAIR,
         "tells everybody when it leaves": COSTS,
+        "the time of day decides who was first": CLOCKS,
         "timestamps have eight bits": LARGER,
         "only the first three names take turns": UNFAIR,
     },

@@ -5,6 +5,7 @@ import io
 import sys
 from contextlib import suppress
 
+import psutil
 import pytest
 
 import gostore as gs
@@ -128,6 +129,21 @@ def test_an_error_of_an_observer_of_real_nodes_loses_no_event_and_warns():
     with pytest.warns(NodeFailureWarning, match="a subscriber of the journal .* in the observer"):
         cluster.stop_sync()
     assert (cluster.delivered("n2"), len(cluster.events.of_kind("recv"))) == (["hello"], 1)
+
+
+@pytest.mark.processes
+def test_the_end_of_a_process_warns_unless_an_error_has_reported_it():
+    def still_running(statuses):
+        return ", ".join(node for node in cluster.nodes if cluster.process_state(node).alive) or None
+
+    cluster = gs.launch(2, protocol=Fragile).start_sync()
+    for node in cluster.nodes.values():
+        psutil.Process(node.pid).kill()
+    cluster.run(cluster.wait_until(still_running, "both processes to end", 120))
+    with pytest.raises(Unavailable, match="n1 does not run"):
+        cluster.ask_sync("n1", "hello")
+    with pytest.warns(NodeFailureWarning, match=r"^n2 [^\n]*\nIf you expect this"):
+        cluster.stop_sync()
 
 
 def test_an_exception_in_a_task_that_nobody_awaits_warns():
