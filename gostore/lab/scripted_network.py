@@ -6,6 +6,7 @@ knows the timeouts of the student's class. A script that delivers each message i
 
 from __future__ import annotations
 
+from collections import defaultdict, deque
 from collections.abc import Collection, Iterable
 from typing import Any, Final, NamedTuple, cast
 
@@ -102,3 +103,23 @@ class ScriptedNetwork:
         source, target, packet = self._manual.sent[message.sender][message.number]
         self._manual.consumed.add((message.sender, message.number))
         self._cluster.sim.net.dropped(reason, source.index, target.index, packet)
+
+
+class FifoNetwork(ScriptedNetwork):
+    """A scripted network for FIFO channels: to deliver a message means to deliver the oldest one on its link.
+
+    A check can therefore shuffle messages as it likes, but must neither lose nor duplicate one.
+    """
+
+    def __init__(self, cluster: Any) -> None:
+        super().__init__(cluster)
+        self._links: defaultdict[tuple[str, str], deque[Message]] = defaultdict(deque)
+
+    def take(self, senders: Collection[str] | None = None, receivers: Collection[str] | None = None) -> list[Message]:
+        messages = super().take(senders, receivers)
+        for message in messages:
+            self._links[message.sender, message.receiver].append(message)
+        return messages
+
+    def deliver(self, messages: Iterable[Message]) -> None:
+        super().deliver(self._links[message.sender, message.receiver].popleft() for message in messages)

@@ -8,7 +8,7 @@ from gostore.check import Outcome
 from gostore.check.deliveries import Delivered
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_message, request_events, simplest
-from gostore.lab.adversary import Adversary, FaultModel
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack
 from gostore.protocol.values import pack
 from gostore.sim.links import Link
 from gostore.sim.net import NetConfig
@@ -415,10 +415,37 @@ def model_checking_finds_no_violation(post, rng):
     post.explore(SPECIFICATION, timers=2, max_states=40_000, answers=False)
 
 
+class Texts(Target):
+    """The clients during the adversary's attacks. Each request sends a new text to a random node."""
+
+    faults, timeout_s, has_quorums, phases, requests_max = TROUBLE, 1.0, False, 4, 12
+
+    def __init__(self, cluster, rng):
+        super().__init__(cluster, rng)
+        self.letters = Letters(cluster)
+
+    async def request(self, node):
+        receiver = self.rng.choice([other for other in self.nodes if other != node])
+        await self.letters.send(node, receiver, f"text {len(self.letters.asking)}")
+        return True
+
+    async def finish(self):
+        await self.cluster.sleep(QUIET_S)
+        self.letters.judge()
+
+    def judge(self):
+        """The deliveries are judged only when all texts have arrived."""
+
+
+def adversary_attacks(post, rng):
+    attack(post, rng, Texts, nodes=(2, 2, 3), budget=1_500, net=STEADY)
+
+
 @check(
     points=2,
     title="Delivery is exactly once under random faults",
     hint="Open the diagram, and follow this text from its sender to its receiver.",
+    directed=adversary_attacks,
 )
 def exactly_once_in_order(post, rng):
     """Random: messages are lost, duplicated and seconds late; links are cut and heal; clocks differ."""

@@ -8,7 +8,7 @@ from contextlib import suppress
 import gostore as gs
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, request_events, simplest
-from gostore.lab.adversary import Adversary, FaultModel
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack
 from gostore.sim.errors import LimitError
 from gostore.sim.links import Link
 from gostore.sim.net import NetConfig
@@ -303,11 +303,42 @@ def bursts(rumour, rng):
         cluster.run(play())
 
 
+class Texts(Target):
+    """The clients during the adversary's attacks. Each request tells a new text."""
+
+    faults, latency_s, has_quorums, phases, requests_max = TROUBLE, 0.1, False, 3, 8
+
+    def __init__(self, cluster, rng):
+        super().__init__(cluster, rng)
+        self.told = []
+
+    async def request(self, node):
+        self.told.append(text := f"text {len(self.told)}")
+        await tell(self.cluster, node, text, 2.0, CUT)
+        return True
+
+    async def finish(self):
+        await self.cluster.sleep(SOON_S)
+        await compare(self.cluster, self.told, self.nodes)
+
+    def judge(self):
+        """The lists are judged only when all texts have spread."""
+
+
+def adversary_attacks(rumour, rng):
+    attack(rumour, rng, Texts, nodes=[5], budget=2_000)
+
+
+def bursts_and_attacks(rumour, rng):
+    bursts(rumour, rng)
+    adversary_attacks(rumour, rng)
+
+
 @check(
     points=2,
     title="Every node gets every text under random faults",
     hint="Some node still has this text. Can your anti-entropy overlook a gap in the texts of a node?",
-    directed=bursts,
+    directed=bursts_and_attacks,
 )
 def everybody_hears_everything(rumour, rng):
     """Random: loss, duplication, late messages, partitions and clock skew, while texts are told everywhere."""

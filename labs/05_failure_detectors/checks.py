@@ -6,6 +6,7 @@ from contextlib import suppress
 import gostore as gs
 from gostore.core.errors import Timeout
 from gostore.lab import Wrong, asked, check, last_fault, simplest
+from gostore.lab.adversary import FaultModel, Target, attack
 
 NODES = 5
 SOON_S = 5.0  # so long after a change, every list is right
@@ -379,11 +380,37 @@ def changes(watch, rng):
     once(watch, rng, script, clocks_differ=True)
 
 
+class Outages(Target):
+    """The adversary's attacks, during which a list may be wrong. Five seconds after them, all lists are complete."""
+
+    faults, pauses, latency_s = FaultModel(loss=[0.1], max_down=NODES), True, 0.0
+    timeout_s, has_quorums, phases = 3.0, False, 2
+
+    def __init__(self, cluster, rng):
+        super().__init__(cluster, rng)
+        self.diskless = self.nodes
+
+    async def request(self, node):
+        return False
+
+    async def finish(self):
+        await self.cluster.sleep(SOON_S)
+        await compare(self.cluster, [self.nodes], f"all faults ended {SOON_S:g} s ago")
+
+    def judge(self):
+        """No list is wrong while faults last, because silence and a crash look the same."""
+
+
+def adversary_attacks(watch, rng):
+    attack(watch, rng, Outages, nodes=[NODES], budget=3_000)
+
+
 @check(
     points=3,
     title="Detection is right under random faults",
     hint="Open the diagram. When did this node last get news of the other one, and from which node?",
     starter_passes=True,
+    directed=adversary_attacks,
 )
 def every_list_is_right(watch, rng):
     """Random: four changes, one after the other."""

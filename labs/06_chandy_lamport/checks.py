@@ -7,6 +7,7 @@ import gostore as gs
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, simplest
+from gostore.lab.adversary import Target, attack
 from gostore.sim.links import Link
 from gostore.sim.net import NetConfig
 
@@ -428,10 +429,39 @@ def model_checking_finds_no_violation(bank, rng):
     bank.explore(SPECIFICATION, ask=one_payer, max_states=20_000)
 
 
+class PaymentsAndAudits(Target):
+    """The clients during the adversary's attacks. A request is a payment or, less often, a snapshot."""
+
+    timeout_s, has_quorums, phases, requests_max, awaits_requests = 0.3, False, 4, 12, True
+
+    def __init__(self, cluster, rng):
+        super().__init__(cluster, rng)
+        self.books = Books(cluster)
+
+    async def request(self, node):
+        if self.rng.random() < 0.3:
+            await self.books.picture(node)
+        else:
+            payee = self.rng.choice([other for other in self.nodes if other != node])
+            await self.books.pay(node, payee, self.rng.randrange(1, 30))
+        return True
+
+    async def finish(self):
+        await self.books.picture(self.rng.choice(self.nodes))
+
+    def judge(self):
+        """Each snapshot is judged when it arrives."""
+
+
+def adversary_attacks(bank, rng):
+    attack(bank, rng, PaymentsAndAudits, nodes=[3], budget=1_000, channels="fifo", net=STEADY)
+
+
 @check(
     points=3,
     title="Every snapshot is right in random runs",
     hint="Open the diagram. Which payment is counted twice, or not at all?",
+    directed=adversary_attacks,
 )
 def every_snapshot_is_right(bank, rng):
     """Random: every snapshot has the right sum and is a consistent cut."""

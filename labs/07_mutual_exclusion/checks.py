@@ -5,7 +5,7 @@ import asyncio
 import gostore as gs
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, require, simplest
-from gostore.lab.adversary import Adversary, FaultModel
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack
 
 NODES = 5
 TROUBLE = FaultModel(duplicate=[0.0, 0.1, 0.5], delay_s=[0.0, 0.002, 0.01], outlier_delay_s=[0.0, 0.0, 3.0])
@@ -288,7 +288,36 @@ def model_checking_finds_no_violation(turn_class, rng):
     turn_class.explore(SPECIFICATION, ask={"n1": VISIT, "n2": VISIT, "n3": VISIT}, max_states=100_000)
 
 
-@check(points=2, title="Mutual exclusion holds in random runs", hint=BOTH)
+class Visits(Target):
+    """The clients during the adversary's attacks. A request enters and leaves, unless its node has a visitor."""
+
+    faults, timeout_s, has_quorums, phases, awaits_requests = TROUBLE, 0.3, False, 6, True
+
+    def __init__(self, cluster, rng):
+        super().__init__(cluster, rng)
+        self.visited = set()
+
+    async def request(self, node):
+        if node in self.visited:
+            return False
+        self.visited.add(node)
+        await turn(self.cluster, node, self.rng.choice([0.002, 0.02, 0.2]))
+        self.visited.remove(node)
+        return True
+
+    async def finish(self):
+        await asyncio.gather(*(turn(self.cluster, node) for node in self.nodes))
+
+    def judge(self):
+        if any(operation.known for operation in self.cluster.history):
+            alone(self.cluster)
+
+
+def adversary_attacks(turn_class, rng):
+    attack(turn_class, rng, Visits, nodes=(3, 3, 3, NODES), budget=2_000)
+
+
+@check(points=2, title="Mutual exclusion holds in random runs", hint=BOTH, directed=adversary_attacks)
 def mutual_exclusion_holds(turn_class, rng):
     alone(turn_class.run(visits, rng))
 

@@ -596,15 +596,13 @@ def a_transfer_counts_once(bank, rng):
 class Transfers(Target):
     """The clients during the adversary's attacks. Each balance shows which of their six transfers it includes."""
 
-    faults, timeout_s, phases = TROUBLE, 3.0, 4
+    faults, timeout_s, has_quorums, phases, requests_max = TROUBLE, 3.0, False, 3, 6
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
         self.client = Client(cluster)
 
     async def request(self, node):
-        if len(self.client.transfers) == 6:
-            return True
         amount = 3 ** len(self.client.transfers)
         payer, payee = self.rng.sample(self.entry_nodes, 2)
         if payer == "n1":

@@ -386,16 +386,6 @@ def one_vote_per_term(leader, rng):
             for node in nodes:
                 await cluster.faults.restart(node)
 
-    async def flickering(cluster, observer, nodes):
-        """Requests are under way while n3 is off: it is asked for a term for which it has voted."""
-        n1, n2, n3 = nodes
-        await cluster.faults.partition([n1], [n2])
-        await cluster.faults.delay(0.0, 0.4, target=n3)
-        for _ in range(12):
-            await observer.watch(0.1 + 0.2 * rng.random(), [n1, n2])
-            await cluster.faults.power_cut(n3)
-            await cluster.faults.restart(n3)
-
     async def late_votes(cluster, observer, nodes):
         """What n3 says arrives a second late, when other votes are under way."""
         n1, n2, n3 = nodes
@@ -411,9 +401,6 @@ def one_vote_per_term(leader, rng):
         play(leader, rng, asked_twice, 3, ONE_VOTE)
         play(leader, rng, all_restart, 3, "Every node was restarted. Did they save their terms?")
         play(leader, rng, asked_twice, 3, SAVED_VOTE)
-        rng.number += 1
-    for _ in range(20):
-        play(leader, rng, flickering, 3, SAVED_VOTE)
         rng.number += 1
     for _ in range(8):
         play(leader, rng, late_votes, 3, LATE_VOTE)
@@ -621,7 +608,7 @@ def any_order_of_a_later_election(leader, rng):
 class Elections(Target):
     """The observer during the adversary's attacks. A request succeeds at a node that names itself as the leader."""
 
-    faults = TROUBLE
+    faults, pauses = TROUBLE, True
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)

@@ -9,7 +9,7 @@ import gostore as gs
 from gostore.check.deliveries import Delivered
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates, crash_after_vote
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates
 
 NODES = 5
 IMPATIENT_S = 0.4
@@ -390,16 +390,6 @@ def committed_commands_are_never_lost(log, rng):
         await client.append("later", [one, two, *rest])
         await calm_end(cluster, client, nodes)
 
-    def forgotten(messages):
-        async def script(cluster, client, nodes):
-            old = await client.append("first", nodes)
-            nodes = await crash_after_vote(cluster, old, messages)
-            await client.try_once(old, "kept", 0.5)
-            await cluster.faults.heal()
-            await client.append("later", nodes)
-
-        return script
-
     async def old_answers(cluster, client, nodes):
         """All have the first command, and their answers are slow. The second one reaches nobody."""
         leader = await client.append("first", nodes)
@@ -445,13 +435,6 @@ def committed_commands_are_never_lost(log, rng):
     play(log, rng, longer, "One log is longer, and the other ends in a later term. Which is more up to date?")
     play(log, rng, overtaken, "An old message of the leader arrives late. Does it remove newer entries from the log?")
     play(log, rng, old_answers, "An acknowledgement arrives late. Which entries had you sent when it was given?")
-    for messages in range(1, 5):
-        play(
-            log,
-            rng,
-            forgotten(messages),
-            "A node voted in a new term and then crashed. Did it save the term and the vote?",
-        )
 
 
 @check(
@@ -627,7 +610,7 @@ def a_repeated_command_counts_once(log, rng):
 class Appends(Target):
     """The clients during the adversary's attacks. They append new commands, and retry some earlier ones."""
 
-    faults = TROUBLE
+    faults, pauses = TROUBLE, True
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
@@ -639,6 +622,9 @@ class Appends(Target):
         self.commands.append(command := f"c{len(self.commands)}")
         return await self.client.try_once(node, command, PATIENT_S) is not None
 
+    async def fail_over(self, nodes):
+        await self.client.append("after the failover", nodes, within_s=PATIENT_S)
+
     async def finish(self):
         await self.client.append("the end", self.entry_nodes, within_s=PATIENT_S)
         for node in self.entry_nodes:
@@ -649,7 +635,7 @@ class Appends(Target):
 
 
 def adversary_attacks(log, rng):
-    attack(log, rng, Appends, nodes=(3, 3, 3, 3, 5), budget=18_000)
+    attack(log, rng, Appends, nodes=(3, 3, 3, 3, 5), budget=14_000)
 
 
 @check(

@@ -41,8 +41,7 @@ MISTAKES = [
          "        self.log.append([self.term, command])\n        self.me.timer('later', 0.2)\n"),
     ),
     Mistake(
-        "saves neither its term nor its vote", "committed_commands_are_never_lost",
-        "A node voted in a new term and then crashed. Did it save the term and the vote?",
+        "saves neither its term nor its vote", "all_logs_agree", FORGOTTEN,
         ("        self.term, self.voted = term, voted\n        self.save()\n",
          "        self.term, self.voted = term, voted\n"),
     ),

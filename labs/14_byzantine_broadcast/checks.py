@@ -14,6 +14,7 @@ import gostore as gs
 from gostore.check.deliveries import Delivered
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, request_events, simplest
+from gostore.lab.adversary import FaultModel, Target, attack
 from gostore.lab.sandbox.client import RemoteProgram
 from gostore.protocol.node import CancelTimer, Reply, Send, SetTimer, Write
 from gostore.protocol.values import map_scalars
@@ -357,21 +358,60 @@ def nobody_speaks_for_another(say, rng):
     lied(say, rng, {"n1": YES}, signed)
 
 
-@check(
-    points=4,
-    title="Honest nodes agree under random attacks",
-    hint="Open the diagram at this moment. Which nodes echoed this text, and why?",
-)
-def agreement_under_random_attacks(say, rng):
-    """Random: a liar with two or three faces; messages are late, at times by seconds, and some come twice."""
+def random_faces(rng):
+    """Return two faces with different texts, and sometimes a third that signs as an honest node."""
 
     def some():
         return rng.sample(HONEST, rng.choice([1, 2, 3]))
 
+    faces = [Face(text, some(), some()) for text in (YES, NO)]
+    if rng.random() < 0.3:
+        faces.append(Face(NO, some(), some(), name=rng.choice(HONEST)))
+    return faces
+
+
+class Speakers(Target):
+    """The clients during the adversary's attacks. The liar speaks first, and then a few honest nodes do."""
+
+    faults = FaultModel(duplicate=[0.3], outlier_delay_s=[LATE_S])
+    timeout_s, has_quorums, phases, requests_max = 0.3, False, 4, 2
+
+    def __init__(self, cluster, rng):
+        super().__init__(cluster, rng)
+        self.said = {}
+
+    async def request(self, node):
+        speaker = node if self.said else LIAR
+        if speaker not in self.said:
+            self.said[speaker] = self.rng.choice([YES, NO])
+            with suppress(GoStoreError):
+                await self.cluster.ask(speaker, "say", self.said[speaker], timeout_s=QUIET_S)
+        return True
+
+    async def finish(self):
+        await self.cluster.sleep(QUIET_S)
+        judge(self.cluster, self.said, HONEST, "")
+
+    def judge(self):
+        """The deliveries are judged only when all messages have arrived."""
+
+
+def adversary_attacks(say, rng):
+    for _ in range(6):
+        others = {LIAR: Liar(say, random_faces(rng))}
+        attack(say, rng, Speakers, nodes=[4], budget=250, others=others, callbacks_max=CALLBACKS_MAX)
+
+
+@check(
+    points=4,
+    title="Honest nodes agree under random attacks",
+    hint="Open the diagram at this moment. Which nodes echoed this text, and why?",
+    directed=adversary_attacks,
+)
+def agreement_under_random_attacks(say, rng):
+    """Random: a liar with two or three faces; messages are late, at times by seconds, and some come twice."""
     for faulty in (LIAR, *NODES):
-        faces = [Face(text, some(), some()) for text in (YES, NO)]
-        if rng.random() < 0.3:
-            faces.append(Face(NO, some(), some(), name=rng.choice(HONEST)))
+        faces = random_faces(rng)
         said = {LIAR: YES} | {node: rng.choice([YES, NO]) for node in rng.sample(HONEST, rng.choice([0, 0, 1, 2]))}
         play(say, rng, said, faces, jitter_s=rng.choice([0.0, 0.01, 0.1, LATE_S]), twice=rng.choice([0.0, 0.3]),
              faulty=faulty)  # fmt: skip

@@ -12,7 +12,7 @@ from gostore.check import Outcome
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates, crash_after_vote
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates
 
 NODES = 5
 IMPATIENT_S = 0.25
@@ -636,16 +636,6 @@ def new_leader_continues(store, rng):
 
         await asyncio.gather(*map(client, nodes[:2]))
 
-    def forgotten(messages):
-        async def script(cluster, clients, nodes):
-            old = await clients.add("ann", nodes)
-            nodes = await crash_after_vote(cluster, old, messages)
-            await clients.try_once(old, clients.request("ann"), 0.5)
-            await cluster.faults.heal()
-            await clients.add("bob", nodes)
-
-        return script
-
     async def retry_at_a_deposed_leader(cluster, clients, nodes):
         """Its entries are replaced while clients wait for them. They retry there when it leads again."""
         old = await clients.add("ann", nodes)
@@ -711,13 +701,6 @@ def new_leader_continues(store, rng):
             "Only one of two logs was compacted. Do you compare their last indexes, or their lengths?",
         )
     play(store, rng, snapshot, "The new leader caught up from a snapshot. Did that contain the client sessions?")
-    for messages in range(1, 5):
-        play(
-            store,
-            rng,
-            forgotten(messages),
-            "A node voted in a new term and then crashed. Did it save the term and the vote?",
-        )
     play(store, rng, replaced, "A follower has uncommitted entries of an old leader. Do you detect and replace them?")
     for _ in range(12):
         play(store, rng, crowded, "A vote arrives late. Does it belong to the present term and round of the election?")
@@ -749,7 +732,7 @@ async def only(cluster, center, others, spared=()):
 class Adds(Target):
     """The clients during the adversary's attacks. Each adds 1 to one key once, and some retry later."""
 
-    faults, backlog = TROUBLE, 90
+    faults, pauses, backlog = TROUBLE, True, 90
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
@@ -761,10 +744,15 @@ class Adds(Target):
             await clients.try_once(node, self.rng.choice(list(clients.begun)), PATIENT_S)
         return await clients.try_once(node, clients.request(f"c{len(clients.begun)}"), PATIENT_S) is not None
 
+    async def fail_over(self, nodes):
+        await self.clients.repeat(self.clients.request("the last client"), nodes, within_s=PATIENT_S)
+
     async def finish(self):
-        """A snapshot may bring a node the first of two more requests. Retrying older ones could cause another one."""
+        """A snapshot may bring a node the first of two more requests. Only then the oldest request is retried."""
         for _ in range(2):
             await self.add_everywhere()
+        if oldest := next((request for request in self.clients.answers if request[0] != "the last client"), None):
+            await self.clients.repeat(oldest, self.clients.nodes, within_s=PATIENT_S)
 
     async def add_everywhere(self):
         clients, last = self.clients, self.clients.request("the last client")
@@ -782,7 +770,7 @@ class Adds(Target):
 
 
 def adversary_attacks(store, rng):
-    attack(store, rng, Adds, nodes=(3, 3, 3, 3, 5), budget=18_000)
+    attack(store, rng, Adds, nodes=(3, 3, 3, 3, 5), budget=14_000)
 
 
 @check(

@@ -13,8 +13,7 @@ ENTRIES = '"new": self.log[after - self.first + 1 :], "known": self.known,'
 
 MISTAKES = [
     Mistake(
-        "saves neither its term nor its vote", "new_leader_continues",
-        "A node voted in a new term and then crashed. Did it save the term and the vote?",
+        "saves neither its term nor its vote", "exactly_once_under_random_faults", FORGOTTEN,
         ("        self.term, self.voted = term, voted\n        self.save()\n",
          "        self.term, self.voted = term, voted\n"),
     ),

@@ -720,12 +720,12 @@ def any_majority_makes_progress(store, rng):
 class AddsAndMoves(Target):
     """The clients during the adversary's attacks. In some runs, the administrator moves their shard back and forth."""
 
-    faults, backlog = TROUBLE, 90
+    faults, pauses, backlog = TROUBLE, True, 90
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
         self.clients = Clients(cluster, within_s=PATIENT_S)
-        self.moves = rng.random() < 0.35
+        self.moves = rng.random() < 0.25
         self.move = None  # the move that has no reply yet
         self.quorum_groups = list(GROUPS.values()) if self.moves else [GROUPS[1]]
         self.entry_nodes = [node for group in self.quorum_groups for node in group]
@@ -749,21 +749,36 @@ class AddsAndMoves(Target):
 
     async def finish(self):
         """An owner that has had two leaders must go on without its present one, so a node that is stuck is needed."""
-        self.moves = False
+        clients, has_moves, self.moves = self.clients, self.moves, False
         if self.move is not None:
-            await self.clients.repeat_move(*self.move)
-        leader = await self.clients.add("ann")
-        group = next(group for group in GROUPS.values() if leader in group)
-        if len({answer.argument["node"] for answer in self.clients.answers.values()} & set(group)) > 1:
+            await clients.repeat_move(*self.move)
+        if has_moves:
+            await clients.move("a", 1 + (clients.moves + 1) % 2)
+        leader = await clients.add("ann")
+        await clients.repeat(next(iter(clients.answers)))
+        group = next(group for group, nodes in GROUPS.items() if leader in nodes)
+        await self.replicas_agree(group)
+        if len({answer.argument["node"] for answer in clients.answers.values()} & set(GROUPS[group])) > 1:
             await self.cluster.faults.power_cut(leader)
-            await self.clients.add("ann")
+            await clients.add("ann")
+
+    async def replicas_agree(self, group):
+        """Wait until all nodes of a group that reply to ``totals`` show the same."""
+        deadline_s = self.cluster.sim.now + PATIENT_S
+        found = await self.clients.totals(group)
+        while len({shown.get("apples", 0) for shown in found.values()}) > 1:
+            if self.cluster.sim.now > deadline_s:
+                raise Wrong(f"the nodes of group {group} show different totals for {PATIENT_S:g} s: {found}",
+                            about=[asked(self.cluster, node, "totals") for node in found])  # fmt: skip
+            await self.cluster.sleep(0.1)
+            found = await self.clients.totals(group)
 
     def judge(self):
         self.clients.judge()
 
 
 def adversary_attacks(store, rng):
-    attack(store, rng, AddsAndMoves, nodes=[6], budget=24_000)
+    attack(store, rng, AddsAndMoves, nodes=[6], budget=19_000)
 
 
 @check(

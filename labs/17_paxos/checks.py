@@ -897,7 +897,7 @@ class Proposals(Target):
 
 
 def adversary_attacks(paxos, rng):
-    attack(paxos, rng, Proposals, nodes=(3, 3, 3, 4, 5), budget=8_000)
+    attack(paxos, rng, Proposals, nodes=(3, 3, 3, 4, 5), budget=6_000)
 
 
 def basics_and_attacks(paxos, rng):

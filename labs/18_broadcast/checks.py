@@ -479,15 +479,14 @@ def attack_stage(cls, rng, stage):
     """Let the adversary hold back and duplicate the messages of a few broadcasts."""
 
     class Broadcasts(Target):
-        faults = NETWORK
+        faults, timeout_s, has_quorums, phases, requests_max = NETWORK, 0.3, False, 3, 8
 
         def __init__(self, cluster, rng):
             super().__init__(cluster, rng)
             self.run = Run(cluster, stage, missing=STUCK if stage is STAGE_4 else UNBLOCKED)
 
         async def request(self, node):
-            if len(self.run.requests) < 8:
-                await self.run.broadcast(node, f"m{len(self.run.requests) + 1}", 0.02)
+            await self.run.broadcast(node, f"m{len(self.run.requests) + 1}", 0.02)
             return True
 
         async def finish(self):

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 import gostore as gs
 from gostore.core.errors import GoStoreError, Timeout
 from gostore.lab import Wrong, asked, check, simplest
+from gostore.lab.adversary import FaultModel, Target, attack
 from gostore.protocol import prepare
 
 COORDINATOR, APP = "coordinator", "app"
@@ -744,8 +745,42 @@ def random_run(solution, rng):
     simulate(solution, rng, script, rng.randint(1, 5), options={"clocks_differ": True}, seconds=0.5, plan=plan)
 
 
+class Jobs(Target):
+    """The clients during the adversary's attacks. Each request is a random job, and only workers crash."""
+
+    faults = FaultModel(loss=[0.3], duplicate=[0.5], outlier_delay_s=[8.0], max_down=7)
+    timeout_s, has_quorums, phases, requests_max = 6.0, False, 3, 3
+
+    def __init__(self, cluster, rng):
+        super().__init__(cluster, rng)
+        self.entry_nodes, self.crashing = [COORDINATOR], workers_of(cluster)
+        self.nodes = [COORDINATOR, *self.crashing]
+        self.jobs = []
+
+    async def request(self, node):
+        self.jobs.append(job := Submitted(self.cluster, random_job(self.rng, "abc"[len(self.jobs)])))
+        await asyncio.wait([job.task])
+        return True
+
+    async def finish(self):
+        for job in self.jobs:
+            await job.finish("")
+
+    def judge(self):
+        judge_calls(self.cluster)
+
+
+def adversary_attacks(solution, rng):
+    attack(solution, rng, Jobs, nodes=[roles(workers, seconds=0.5) for workers in (2, 3)], budget=1_500)
+
+
+def losses_and_attacks(solution, rng):
+    messages_are_lost(solution, rng)
+    adversary_attacks(solution, rng)
+
+
 @check(
-    points=2, title="Jobs finish despite network faults and crashes", directed=messages_are_lost,
+    points=2, title="Jobs finish despite network faults and crashes", directed=losses_and_attacks,
     hint="The faults have ended. Find the last attempt at the unfinished task in the diagram: why is there no other?",
 )  # fmt: skip
 def jobs_finish_despite_faults(solution, rng):

@@ -903,9 +903,9 @@ MESSAGE_FAULTS = FaultModel(loss=[0.0, 0.1], duplicate=[0.0, 0.2], delay_s=[0.0,
 
 
 class Operations(Target):
-    """The clients during the adversary's attacks. Each request is an append and a get, in either order."""
+    """The clients during the adversary's attacks. A request is an append and a get, or at a reader only a get."""
 
-    faults = replace(MESSAGE_FAULTS, max_down=1)
+    faults, pauses = replace(MESSAGE_FAULTS, max_down=1), True
     timeout_s, has_quorums, phases = SILENCE_S, False, 3
 
     def __init__(self, cluster, rng):
@@ -913,13 +913,15 @@ class Operations(Target):
         self.run = Run(cluster)
         self.entry_nodes, self.diskless = self.run.clients, [*self.run.servers, *self.run.clients]
         self.waiting = 0
+        self.readers = rng.sample(self.run.clients, rng.choice([0, 1, 1]))
 
     async def request(self, node):
         if self.waiting >= 4:  # many concurrent appends have too many orders to check
             return False
         self.waiting += 1
         try:
-            for request in self.rng.sample([GET, ("append", "k", f" {len(self.cluster.history)}")], 2):
+            append = ("append", "k", f" {len(self.cluster.history)}")
+            for request in [GET] if node in self.readers else self.rng.sample([GET, append], 2):
                 await self.cluster.ask(node, *request, timeout_s=1000.0)
         except GoStoreError:
             return False
@@ -944,7 +946,7 @@ class Operations(Target):
 
 
 def adversary_attacks(cls, rng):
-    attack(cls, rng, Operations, nodes=(roles(2), roles(3), roles(3), roles(4)), budget=14_000)
+    attack(cls, rng, Operations, nodes=(roles(2), roles(3), roles(3), roles(4)), budget=12_000)
 
 
 @check(points=2, title="Histories under random faults are linearizable", hint=WHICH_VIEW, directed=adversary_attacks)

@@ -1,12 +1,168 @@
-"""An algorithm that follows a lab's text rule by rule earns full marks, and needs each of the rules."""
+"""An algorithm that follows a lab's text rule by rule earns full marks, and needs each of the rules.
+
+For every lab, ``RULES`` pairs each rule of the text with the line of one solution that implements it. All that this
+solution adds is announced in the text, after "You have to work out". If a text or a solution changes, read
+them side by side again.
+"""
 
 from pathlib import Path
 
 import pytest
 
-from gostore.lab import grade, load_lab
+from gostore.lab import find_labs, grade, load_lab
 
 LABS = Path(__file__).parents[2] / "labs"
+
+RULES = {
+    "01": {
+        "Each node has many positions": "for number in range(max(1, round(weight * tokens_per_node)))",
+        "the first node clockwise from its position": "bisect.bisect_right(self.points",
+        "It skips the token of a node that is already in the list": "if name not in found:",
+    },
+    "02": {
+        "the sender retransmits until it gets an **acknowledgement**": "for number, text in self.open[to].items():",
+        "recognize a text that it already has": "if number >= self.next[sender]:",
+        "hold back a text that has arrived too early": "while self.next[sender] in self.early[sender]:",
+    },
+    "03": {"keeps one counter per node": "self.known = [0] * len(names)"},
+    "04": {
+        "pushes a new text to a few peers": "for peer in self.me.random.sample(self.me.peers, 2):",
+        "for a few rounds, and then stops": "for key, left in self.hot.items() if left > 1",
+        "compares its texts with those of one peer": 'self.me.random.choice(self.me.peers), {"type": "have"',
+        "several texts can share one message": "self.news(self.hot)",
+    },
+    "05": {
+        "pings one other node at a time": "target = self.turn.pop(0)",
+        "asks a few other nodes to ping the target": "await self.me.quorum(Ping(target,",
+        "it *suspects* the target": "self.learn({target: (number, SUSPECT)})",
+        "spreads the suspicion by gossip": "(number, state), GOSSIP_ROUNDS",
+        "has time to refute the suspicion": "await self.me.sleep(REFUTE_S)",
+    },
+    "06": {
+        "sends a **marker** on each of its outgoing channels": 'self.me.send(peer, {"type": "marker"',
+        "receives its first marker does the same": "if picture not in self.open: self.record(picture)",
+        "but before that channel's marker, was in flight": "if sender in channels:",
+    },
+    "07": {
+        "enters when all have agreed": "len(self.granted) == len(self.me.peers)",
+        "while it is inside, or while it waits with an earlier request": "self.want is not None and self.want < at",
+        "a larger number than any that it has seen": "self.clock = max(self.clock, at[0])",
+    },
+    "08": {"a remove cancels only the additions that its replica has observed": 'number > state["seen"].get(cart, 0)'},
+    "09": {
+        "queries a majority for the newest version": "max(answers.values(), key=lambda copy: copy[0])",
+        "then stores a value on a majority": 'self.ask(id + "!", request, {"type": "put"',
+        "the value with the highest version is the newest": "if copy[0] > self.copies.get(key, NOTHING)[0]:",
+    },
+    "10": {
+        "each leaf gets a **digest**": "{place: digest(leaf) for place, leaf in self.leaves.items()}",
+        "a digest of its children's digests": "{place: digest(children) for place, children in above.items()}",
+        "descend only where the digests differ": "if other != self.digests.get(place)",
+    },
+    "11": {
+        "reserves the money and saves that": "held[id] = change self.me.save(self.book)",
+        "it saves its decision to commit": 'self.book["agreed"].append(id) self.me.save(self.book)',
+        "If one votes no": 'if not message["yes"] or',
+        "or does not answer, it aborts": "self.decide(name, False)",
+    },
+    "12": {
+        "The leader sends periodic *heartbeats*": 'self.me.timer("heartbeat", 0.15)',
+        "the votes of a majority of *all* nodes": "len(self.yes) > (len(self.me.peers) + 1) // 2",
+        "each node votes once per term": "self.voted in (None, sender)",
+        "the higher term prevails": "if term > self.term: self.enter(term, None)",
+        "a node first asks whether it could win": 'self.ask("PreVote", self.term + 1)',
+    },
+    "13": {
+        "appends each command to its log": "self.log.append([self.term, command])",
+        "An entry of the leader's own term is *committed*": "self.log[reached - 1][0] == self.term",
+        "at least as up to date as its own": 'message["last"] >= self.last()',
+        "may be overwritten by a later leader": "self.log = self.log[:after] + new",
+    },
+    "14": {
+        "*Echo*:": 'if kind == "say": self.vote("echo", sender, text)',
+        "*Ready*:": 'kind == "echo" and len(votes) > (len(self.all) + self.liars) / 2',
+        "*Amplification*:": 'kind == "ready" and len(votes) > self.liars',
+        "*Delivery*:": 'kind == "ready" and len(votes) > 2 * self.liars',
+        "at most once for each speaker": "if (kind, speaker) not in self.done:",
+    },
+    "15": {
+        "saves the state as a *snapshot*": "self.upto, self.totals, self.last])",
+        "discards these entries": "del self.log[: self.upto - KEPT - self.first]",
+        "the leader sends it the snapshot instead": "if after < self.first:",
+        "the latest request number of each client, and the reply": "self.last[client] = [number, self.totals[key]]",
+        "they belong in the snapshot": '"totals": self.totals, "last": self.last',
+    },
+    "16": {
+        "an entry in its log by which it gives up the shard": "content = self.shards.pop(shard, [{}, {}])",
+        "Requests that follow this entry are not applied there": "if self.has(key[0]):",
+        "sends the shard's content until": "for shard, (number, group, content) in self.given.items():",
+        "in its own log, that it takes the shard": 'self.propose(["take", number, shard, content])',
+        "each move has a number": "if number > self.moved.get(shard, 0):",
+    },
+    "17": {
+        "a pair of a counter and the node's name": "self.ballot = (self.round, self.me.name)",
+        "reports the value that it accepted last": "Promise(ballot, *self.accepted)",
+        "the reported value of the highest ballot": "key=lambda promise: promise.accepted_ballot",
+        "Only if no value was reported": "self.requests[0].args[0] if is_free else",
+        "unless it has promised a higher ballot": "Accept(ballot) if ballot < self.promised",
+        "accepting a ballot also promises it": "self.promised, self.accepted = ballot, (ballot, value)",
+        "counts only replies to its current ballot": "case Promise(ballot) if ballot == self.ballot",
+        "and each acceptor only once": "self.votes.add(sender)",
+        "in *stable storage*, and proposers their counters": "self.me.save((self.round, self.promised, self.accepted))",
+        "waits for a random time before it tries again": "self.timeout_s * self.me.random.uniform(1.0, 2.0)",
+        "says which ballot it has promised": "Reject(self.promised)",
+    },
+    "18": {
+        "*relays* a message to its peers when it first receives it": "self.seen.add(key) for peer in self.me.peers:",
+        "when the previous message of its origin has been delivered": "self.delivered[message.origin] + 1",
+        "One delivery can release several messages": "while ready := next(",
+        "one count for each origin": "message.clock[node] <= self.delivered[node]",
+        "sends its payload to one fixed node": "self.me.send(self.me.nodes()[0], Submit(",
+    },
+    "19": {
+        "the keys are divided into R *partitions*": "keys[first::partitions]",
+        "no reduce task can start before all map tasks": "if any(id[0] == job for id in self.pending): return",
+        "run an overdue task again on another worker": "self.queue.append(self.release(worker))",
+        "count exactly one result of each task": "if id in self.pending: del self.pending[id]",
+    },
+    "20": {
+        "replaces a failed primary by the backup": "self.change(backup, idle)",
+        "a failed or missing backup by an idle server": "self.change(primary, idle)",
+        "first sends its complete state to the backup": "Transfer(self.view, self.store)",
+        "Only now does the view service know": "if self.acknowledged and backup in alive:",
+        "forwards one at a time": "Forward(number, self.queue[0])",
+        "has installed that view's state": "if number == self.view.number == self.ready:",
+        "a confirmation counts only in that view": "case Executed(number, client, id) if number == self.view.number:",
+        "In a view without a backup, the primary works alone": "if backup is None: self.ready = number",
+        "asks the view service again and retries": 'self.me.send("view", GetView()) self.send()',
+        "record which IDs they have executed, with the results": "self.latest[operation.client] = Result(",
+        "by its name and its *incarnation number*": "Member(sender, message.life)",
+    },
+}
+
+SOLUTION = {"05": "with_calls"}
+"""The solution that follows the text, unless it is the reference. That of lab 05 pings two nodes at a time."""
+
+COMPLETE = ("01", "17")
+"""The labs whose texts leave no rule to the student."""
+
+
+@pytest.mark.parametrize("lab", find_labs(LABS), ids=lambda lab: lab.name)
+def test_a_solution_implements_each_rule_of_the_text(lab):
+    problem = (lab.folder / "README.md").read_text(encoding="utf-8").partition("\n## System model")[0]
+    code = " ".join((lab.folder / f"{SOLUTION.get(lab.number, 'reference')}.py").read_text(encoding="utf-8").split())
+    assert [rule for rule in RULES[lab.number] if rule not in problem] == []
+    assert [line for line in RULES[lab.number].values() if line not in code] == []
+    assert ("have to work out" in problem) is (lab.number not in COMPLETE)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("number", SOLUTION)
+def test_a_solution_that_follows_the_text_gets_full_marks(number):
+    """``test_labs.py`` grades the references."""
+    lab = load_lab(LABS, number)
+    assert grade(lab, lab.folder / f"{SOLUTION[number]}.py", seeds=1, trusted=True).points == lab.points_max
+
 
 BRACHA = """
 class Say:

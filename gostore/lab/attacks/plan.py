@@ -16,11 +16,11 @@ class Shape(Enum):
 
     ALL = auto()
     ISOLATE = auto()
-    """One node, often the one that acted last, is cut off, perhaps together with another one."""
+    """One node, often the one that acted last, is cut off, perhaps with another one. A bridge may reach both sides."""
     QUORUM = auto()
     """One node, the actor, reaches a bare majority. The other nodes of its group reach nobody."""
     DUEL = auto()
-    """Two actors reach majorities that share one node. Their first messages are held until both have sent some."""
+    """Two actors reach majorities that share one node, and perhaps each other. Their first messages leave together."""
 
 
 class Restart(Enum):
@@ -62,6 +62,10 @@ class Phase:
     """Whether the node that both majorities share crashes at the instant of each new kind of response."""
     crashes_unsaved: bool = False
     """Whether a node crashes if it sends or replies while it is still saving."""
+    pauses: bool = False
+    """Whether the actors, or else one node, are paused for a timeout, so that their timers expire together."""
+    replays: bool = False
+    """Whether a node that sends a new kind of message first gets its receiver's messages of earlier phases."""
     hold: float = 0.0
     """The probability that a message on a working link is held back, or that a crash precedes its sending."""
     release: float = 0.0
@@ -81,7 +85,7 @@ def draw_phase(rng: Random, target: type[Target], *, is_first: bool) -> Phase:
     shape = rng.choice(_WITH_QUORUMS if target.has_quorums else _WITHOUT_QUORUMS)
     if is_first and target.has_quorums and rng.random() < 0.4:
         # The nodes are still equal, so both actors can win if the node between them forgets something.
-        crashes = bool(target.faults.max_down) and rng.random() < 0.8
+        crashes = bool(target.faults.max_down) and rng.random() < 0.7
         return Phase(rng.getrandbits(32), Shape.DUEL, concurrency=rng.choice((1, 2)), crashes_members=crashes)
     has_actors = shape in (Shape.QUORUM, Shape.DUEL)
     phase = Phase(
@@ -93,8 +97,10 @@ def draw_phase(rng: Random, target: type[Target], *, is_first: bool) -> Phase:
         duration=0.0 if target.has_quorums else rng.choice((1.0, 1.0, 1.0, 0.2)) if shape is Shape.ISOLATE else 0.2,
         is_patient=not has_actors or rng.random() < (0.7 if shape is Shape.QUORUM else 0.3),
         stale_requests=rng.choice((0, 1, 2, 4)) if target.has_quorums else 0,
-        hold=rng.choice((0.0, 0.0, 0.0, 0.25)),
-        release=rng.choice((0.0, 0.0, 0.4)),
+        pauses=target.pauses and rng.random() < (0.5 if shape is Shape.DUEL else 0.2 * (shape is Shape.ALL)),
+        replays=not is_first and rng.random() < 0.3,
+        hold=0.25 if rng.random() < (0.25 if target.faults.max_down else 0.7) else 0.0,
+        release=0.4 if rng.random() < (0.3 if target.faults.max_down else 0.7) else 0.0,
     )
     if not target.faults.max_down:
         return phase
@@ -126,7 +132,7 @@ def simpler_phases(phase: Phase) -> Iterator[dict[str, Any]]:
     """Yield changes to a phase, as values of its fields, each of which removes one kind of fault."""
     harmless = Phase(phase.seed)
     crashes = "crashes_unsaved", "crashes_members", "restart", "keeps_down"
-    for name in (*crashes, "concurrency", "stale_requests", "hold", "release"):
+    for name in (*crashes, "concurrency", "stale_requests", "pauses", "replays", "hold", "release"):
         if getattr(phase, name) != getattr(harmless, name):
             yield {name: getattr(harmless, name)}
 
@@ -143,27 +149,19 @@ class Topology:
     """The links that carry no message, as pairs of a sender and a receiver."""
 
 
-def draw_topology(phase: Phase, rng: Random, target: Target, latest: str) -> Topology:
+def draw_topology(phase: Phase, rng: Random, target: Target, latest: str, previous: Topology) -> Topology:
     """Assign the nodes to the parts of a phase. ``latest`` is the node that acted last."""
-    nodes = list(target.cluster.nodes)
-    with_disk = [node for node in nodes if node not in target.diskless]
     if phase.shape is Shape.ALL:
-        return Topology(members=[rng.choice(with_disk or nodes)])
+        return Topology(members=[_draw_member(rng, target)])
     if phase.shape is Shape.ISOLATE:
-        servers = [node for node in nodes if node not in target.entry_nodes] or nodes
-        first = (
-            latest if phase.backlog or (latest in servers and rng.random() < 0.4) else rng.choice(servers + with_disk)
-        )
-        others = [node for node in target.entry_nodes if node != first]
-        side = [first, rng.choice(others)] if len(nodes) > 3 and not phase.backlog and rng.random() < 0.5 else [first]
-        rest = [node for node in nodes if node not in side]
-        directions = [(side, rest), (rest, side)]
-        if not phase.backlog and rng.random() < 0.2:
-            directions.remove(rng.choice(directions))
-        blocked = {(one, other) for senders, receivers in directions for one in senders for other in receivers}
-        return Topology(members=[rng.choice(with_disk or rest)], cut_off=side, blocked=blocked)
+        return _draw_partition(phase, rng, target, latest)
     group = list(rng.choice(target.quorum_groups))
     rng.shuffle(group)
+    if phase.shape is Shape.QUORUM:  # Most often, the node that knows most is left out, and one that knows least acts.
+        if rng.random() < 0.5:
+            group.sort(key=lambda node: node == latest)
+        if rng.random() < 0.3:
+            group.sort(key=lambda node: node not in previous.cut_off)
     half = len(group) // 2
     first, shared, *rest = group
     majorities = {first: [shared, *rest[: half - 1]]}
@@ -171,5 +169,31 @@ def draw_topology(phase: Phase, rng: Random, target: Target, latest: str) -> Top
         majorities[rest[-1]] = [shared, *rest[-half:-1]]
     members = list(dict.fromkeys(node for majority in majorities.values() for node in majority))
     links = {frozenset((actor, node)) for actor, majority in majorities.items() for node in majority}
+    if phase.shape is Shape.DUEL and not phase.crashes_members and rng.random() < 0.6:
+        links.add(frozenset(majorities))
     blocked = {(one, other) for one in group for other in group if one != other and {one, other} not in links}
     return Topology(list(majorities), members, [node for node in rest if node not in (*majorities, *members)], blocked)
+
+
+def _draw_member(rng: Random, target: Target) -> str:
+    """Return the node that a phase without actors may crash, if possible one that has something to save."""
+    return rng.choice([node for node in target.crashing if node not in target.diskless] or target.crashing)
+
+
+def _draw_partition(phase: Phase, rng: Random, target: Target, latest: str) -> Topology:
+    servers = [node for node in target.nodes if node not in target.entry_nodes] or list(target.nodes)
+    with_disk = [node for node in target.nodes if node not in target.diskless]
+    is_latest = phase.backlog or (latest in servers and rng.random() < 0.5)
+    side = [latest if is_latest else rng.choice(servers + with_disk)]
+    companions = [node for node in target.entry_nodes if node not in side]
+    if len(target.nodes) > 3 and companions and not phase.backlog and rng.random() < 0.6:
+        side.append(rng.choice(companions))
+    rest = [node for node in target.nodes if node not in side]
+    bridges = [node for node in servers if node in rest]
+    if len(rest) > 1 and bridges and not phase.backlog and rng.random() < 0.25:
+        rest.remove(rng.choice(bridges))
+    directions = [(side, rest), (rest, side)]
+    if not phase.backlog and rng.random() < 0.2:
+        directions.remove(rng.choice(directions))
+    blocked = {(one, other) for senders, receivers in directions for one in senders for other in receivers}
+    return Topology(members=[_draw_member(rng, target)], cut_off=side, blocked=blocked)

@@ -52,6 +52,7 @@ RESTARTED: Final = (
     "state was older?"
 )
 LATE: Final = "A message was lost, late or duplicated. Does its receiver check its term, round or ID?"
+PAUSED: Final = "Several timers expired at the same instant, after a pause. Does each check whether it still applies?"
 PARTITION: Final = (
     "Some nodes could not reach each other. What did each know when it went ahead, and "
     "which check should have stopped it?"
@@ -64,27 +65,31 @@ class _Case(NamedTuple):
     nodes: Nodes
     seed: int
     plan: Plan
+    options: Mapping[str, Any]
 
     def with_phases(self, index: int, *phases: Phase) -> _Case:
         """Return this case with ``phases`` in place of the phase ``index``."""
         return self._replace(plan=(*self.plan[:index], *phases, *self.plan[index + 1 :]))
 
 
-def attack(protocol: ProtocolSubject, rng: Draws, target: type[Target], nodes: Sequence[Nodes], *, budget: int) -> None:
+def attack(
+    protocol: ProtocolSubject, rng: Draws, target: type[Target], nodes: Sequence[Nodes], *, budget: int, **options: Any
+) -> None:
     """Let the adversary attack the student's class, and raise :class:`~gostore.lab.Wrong` for the first failure.
 
     Each episode runs on one of ``nodes``, which are numbers of nodes or mappings of roles. Episodes begin until the
     nodes have run ``budget`` callbacks, so a grade does not depend on the machine. The failure is shrunk, and unless
-    ``target`` has given it a hint, it gets one that names the kind of fault which remains.
+    ``target`` has given it a hint, it gets one that names the kind of fault which remains. ``options`` are
+    those of ``protocol.simulate``, such as ``channels="fifo"``.
     """
     seen: set[Hashable] = set()
     promising: list[_Case] = []
     spent = episodes = 0
     while spent < budget * protocol.attack_share:
         episodes += 1
-        case = _Case(rng.choice(nodes), rng.getrandbits(32), ())
+        case = _Case(rng.choice(nodes), rng.getrandbits(32), (), options)
         if target.backlog and episodes % BACKLOG_EVERY == 0:
-            case = _Case(nodes[0], case.seed, draw_backlog_plan(rng, target))
+            case = case._replace(nodes=nodes[0], plan=draw_backlog_plan(rng, target))
         else:
             if promising and rng.random() < CONTINUED:
                 case = rng.choice(promising[-RECENT:])
@@ -108,7 +113,7 @@ def attack(protocol: ProtocolSubject, rng: Draws, target: type[Target], nodes: S
 
 def _run(protocol: ProtocolSubject, target: type[Target], case: _Case) -> Episode:
     """Run one episode. A violation of safety is reported before a lack of progress, which may be its consequence."""
-    with protocol.simulate(case.nodes, case.seed) as cluster:
+    with protocol.simulate(case.nodes, case.seed, **case.options) as cluster:
         episode = Episode(target(cluster, Random(case.seed)))
         try:
             cluster.run(episode.run(case.plan))
@@ -162,7 +167,8 @@ def _hint(plan: Plan) -> str:
         (f"{RESTARTED} {CONCURRENT}", restarts and is_concurrent),
         (RESTARTED, restarts),
         (CONCURRENT, is_concurrent),
-        (LATE, any(phase.hold or phase.release for phase in plan)),
+        (LATE, any(phase.hold or phase.release or phase.replays for phase in plan)),
+        (PAUSED, any(phase.pauses for phase in plan)),
         (PARTITION, any(phase.shape is not Shape.ALL for phase in plan)),
     )
     return next((hint for hint, applies in hints if applies), "")

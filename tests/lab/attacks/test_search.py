@@ -6,13 +6,14 @@ from contextlib import suppress
 import pytest
 
 from gostore.core.errors import GoStoreError
-from gostore.lab import Wrong
+from gostore.lab import Wrong, find_labs, load_lab
 from gostore.lab.adversary import FaultModel, Target, attack
 from gostore.lab.attacks import search
 from gostore.lab.checks import Draws
 from gostore.lab.class_under_test import ProtocolSubject
+from gostore.lab.known_bugs import mistakes_of
 from gostore.lab.submissions import extract_class_source
-from tests.lab.attacks.rule_bugs import BUGS, MISSED, attack_alone, planted
+from tests.lab.attacks.rule_bugs import BUGS, LABS, MISSED, attack_alone, planted
 
 VOTERS = """
 class Voter:
@@ -55,11 +56,11 @@ class OneWinner(Target):
             raise Wrong("two winners")
 
 
-def attacked(source, target=OneWinner, seed=1, budget=2_000):
+def attacked(source, target=OneWinner, seed=1, budget=2_000, **options):
     subject = ProtocolSubject(extract_class_source(source, "Voter"), trusted=True)
     subject.hashed = True
     try:
-        attack(subject, Draws(seed), target, nodes=[3], budget=budget)
+        attack(subject, Draws(seed), target, nodes=[3], budget=budget, **options)
     except Wrong as wrong:
         return subject, wrong
     return subject, None
@@ -105,6 +106,104 @@ def test_without_faults_in_the_model_every_message_arrives_once():
         counts = Counter(event.kind for event in cluster.events)
         assert counts["send"] == counts["recv"] > 0
         assert counts["node_started"] == 3
+
+
+COUNTERS = """
+class Voter:
+    def __init__(self, me):
+        self.me, self.sent = me, 0
+
+    def on_request(self, request):
+        self.me.timer("tick", 0.05 + self.me.random.random() / 10)
+        for peer in self.me.peers * 2:
+            self.sent += 1
+            self.me.send(peer, self.sent)
+        return True
+
+    def on_timer(self, name):
+        self.me.deliver(["timer", self.me.now()])
+
+    def on_message(self, sender, message):
+        self.me.deliver([sender, message])
+"""
+
+
+def numbers_by_link(cluster):
+    links = {}
+    for delivery in cluster.deliveries:
+        if delivery.value[0] != "timer":
+            links.setdefault((delivery.value[0], delivery.node), []).append(delivery.value[1])
+    return links
+
+
+class Requests(OneWinner):
+    faults = FaultModel()
+
+
+@pytest.mark.parametrize("channels", ["fifo", "reliable"])
+def test_messages_overtake_each_other_unless_channels_are_fifo(channels):
+    subject, _ = attacked(COUNTERS, Requests, budget=500, channels=channels)
+    links = [numbers for cluster in subject.clusters for numbers in numbers_by_link(cluster).values()]
+    assert all(numbers == sorted(numbers) for numbers in links) is (channels == "fifo")
+    assert sum(map(len, links)) == sum(cluster.totals_sync()["sent"] for cluster in subject.clusters)
+
+
+@pytest.mark.parametrize("may_pause", [True, False])
+def test_timers_of_two_nodes_expire_at_one_instant_only_after_a_pause(may_pause):
+    class Paused(Requests):
+        pauses = may_pause
+
+    source = COUNTERS.replace("me, 0\n", 'me, 0\n        me.timer("first", 0.5 + me.random.random())\n')
+    subject, _ = attacked(source, Paused, budget=3_000)
+    instants = Counter(
+        (index, delivery.time_s)
+        for index, cluster in enumerate(subject.clusters)
+        for delivery in cluster.deliveries
+        if delivery.value[0] == "timer"
+    )
+    assert (max(instants.values()) > 1) is may_pause
+
+
+def test_a_target_limits_the_requests_and_exempts_nodes():
+    class Limited(OneWinner):
+        requests_max, has_quorums = 4, False
+
+        def __init__(self, cluster, rng):
+            super().__init__(cluster, rng)
+            self.nodes, self.crashing = ["n1", "n2"], ["n2"]
+
+    subject, _ = attacked(COUNTERS, Limited, budget=1_500)
+    assert max(len(cluster.history) for cluster in subject.clusters) == 4
+    faults = [event.data for cluster in subject.clusters for event in cluster.events.of_kind("fault")]
+    assert {fault["arguments"]["node"] for fault in faults if fault["fault"] == "power_cut"} == {"n2"}
+    for cluster in subject.clusters:
+        numbers = numbers_by_link(cluster).get(("n3", "n1"), [])
+        assert len(numbers) == len(set(numbers)) == 2 * len(cluster.events.of_kind("request", node="n3"))
+
+
+PLANTED = {
+    "02": "keeps only the highest number seen",
+    "04": "never compares",
+    "05": "dead for ever",
+    "06": "remembers one payment of each channel",
+    "07": "an answer isn't tied to a request",
+    "09": "answers the client first, then tells the others",
+    "14": "never joins those who are ready",
+    "19": "never re-executes a task",
+}
+"""One bug from ``wrong.py`` for each protocol lab that has none in ``rule_bugs.py``."""
+
+
+def test_every_protocol_lab_has_bugs_for_the_adversary():
+    assert {lab.number for lab in find_labs(LABS) if lab.kind == "protocol"} == {*PLANTED, *BUGS}
+
+
+@pytest.mark.parametrize("number", PLANTED)
+def test_the_adversary_alone_finds_a_bug_that_needs_a_fault(number):
+    lab = load_lab(LABS, number)
+    [mistake] = [mistake for mistake in mistakes_of(lab) if mistake.name == PLANTED[number]]
+    source = mistake.applied_to(lab.reference.read_text(encoding="utf-8"))
+    assert any(attack_alone(number, source, seed) for seed in range(1, 4))
 
 
 def test_the_forgotten_vote_is_found():

@@ -1,4 +1,4 @@
-"""Lab 02 with calls: each text is a call that is repeated until one of its attempts gets a reply."""
+"""A solution of lab 02 with calls: each text is a call that is repeated until one of its attempts gets a reply."""
 
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Lab 12 with calls: an election is two quorum calls, and the leader sends heartbeats in a loop that sleeps."""
+"""A solution of lab 12 with calls: an election is two quorum calls, and a loop sends the heartbeats."""
 
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Lab 04 with calls: push gossip in a loop that sleeps, and anti-entropy as a call."""
+"""A solution of lab 04 with calls: push gossip in a loop that sleeps, and anti-entropy as a call."""
 
 from contextlib import suppress
 from dataclasses import dataclass
