@@ -213,7 +213,7 @@ def in_turn(turn_class, rng, hint, **options):
     once=True,
 )
 def duplicates_do_no_harm(turn_class, rng):
-    """Directed: every message comes twice, the second time perhaps much later; then a long run."""
+    """Directed: every message comes twice, the second time perhaps much later; then a long run; then the adversary."""
     for scenario, hint in (
         (while_inside, ""),
         (often, "A late permission may belong to an earlier request. Does it say which request it answers?"),
@@ -225,6 +225,7 @@ def duplicates_do_no_harm(turn_class, rng):
             lambda: often(turn_class, rng, 0.0, BOTH),
         )
     long_run(turn_class, rng)
+    adversary_attacks(turn_class, rng)
 
 
 def while_inside(turn_class, rng, copies, hint):
@@ -317,7 +318,7 @@ def adversary_attacks(turn_class, rng):
     attack(turn_class, rng, Visits, nodes=(3, 3, 3, NODES), budget=2_000)
 
 
-@check(points=2, title="Mutual exclusion holds in random runs", hint=BOTH, directed=adversary_attacks)
+@check(points=2, title="Mutual exclusion holds in random runs", hint=BOTH)
 def mutual_exclusion_holds(turn_class, rng):
     alone(turn_class.run(visits, rng))
 

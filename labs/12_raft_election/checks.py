@@ -10,6 +10,7 @@ import gostore as gs
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
 from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates
+from gostore.lab.attacks.search import FORGOTTEN
 
 NODES = 5
 IMPATIENT_S = 0.2
@@ -405,9 +406,10 @@ def one_vote_per_term(leader, rng):
     for _ in range(8):
         play(leader, rng, late_votes, 3, LATE_VOTE)
         rng.number += 1
-    for _ in range(20):
+    for _ in range(8):
         play(leader, rng, crowded, hint=LATE_VOTE)
         rng.number += 1
+    voters_crash(leader, rng)
 
 
 @check(
@@ -608,11 +610,11 @@ def any_order_of_a_later_election(leader, rng):
 class Elections(Target):
     """The observer during the adversary's attacks. A request succeeds at a node that names itself as the leader."""
 
-    faults, pauses = TROUBLE, True
+    faults, pauses, hint = TROUBLE, True, VOTED
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
-        self.observer = Observer(cluster, VOTED)
+        self.observer = Observer(cluster, self.hint)
 
     async def request(self, node):
         answer = await self.observer.ask(node)
@@ -627,6 +629,20 @@ class Elections(Target):
 
 def adversary_attacks(leader, rng):
     attack(leader, rng, Elections, nodes=(3, 3, 5), budget=7_000)
+
+
+class SingleElections(Elections):
+    """Short episodes, whose hints the adversary chooses."""
+
+    phases, hint = 1, ""
+
+
+def voters_crash(leader, rng):
+    try:
+        attack(leader, rng, SingleElections, nodes=[3], budget=2_000)
+    except Wrong as wrong:
+        wrong.hint = SAVED_VOTE if wrong.hint == FORGOTTEN else wrong.hint
+        raise
 
 
 def searches_and_attacks(leader, rng):

@@ -946,7 +946,7 @@ class Operations(Target):
 
 
 def adversary_attacks(cls, rng):
-    attack(cls, rng, Operations, nodes=(roles(2), roles(3), roles(3), roles(4)), budget=12_000)
+    attack(cls, rng, Operations, nodes=(roles(2), roles(3), roles(3), roles(4)), budget=14_000)
 
 
 @check(points=2, title="Histories under random faults are linearizable", hint=WHICH_VIEW, directed=adversary_attacks)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from gostore.lab.adversary import CLOCKS_S, Adversary, FaultModel
+from gostore.lab.adversary import CLOCKS_S, Adversary, FaultModel, crash_after_vote
 from gostore.lab.checks import Draws
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.submissions import extract_class_source
@@ -63,3 +63,12 @@ def test_a_seed_determines_the_trouble_and_nothing_is_left_of_it() -> None:
     assert first[0] != other[0]
     assert {"loss", "duplicate", "power_cut", "restart", "partition"} <= set(first[1])
     assert 1.0 < max(first[2].values()) - min(first[2].values()) <= CLOCKS_S
+
+
+def test_a_voter_crashes_after_its_message_to_the_candidate() -> None:
+    """No built-in lab uses this schedule any more, but a teacher's lab may."""
+    subject = ProtocolSubject(extract_class_source(BEATS, "Beats"), trusted=True)
+    with subject.simulate(5, 1) as cluster:
+        assert cluster.run(crash_after_vote(cluster, "n1", 1)) == ["n2", "n3", "n4", "n5", "n1"]
+        starts = [len(cluster.events.of_kind("node_started", node=node)) for node in cluster.nodes]
+    assert starts == [1, 2, 2, 3, 1]

@@ -210,14 +210,14 @@ BUGS = {
 }
 
 MISSED = {
-    "11": ("reuses identifiers after a restart", "reserves no money"),
+    "11": (),
     "12": (),
-    "13": ("compares only the last indexes", "a leader ignores a higher term"),
-    "15": ("a leader ignores a higher term", "sessions are not saved"),
-    "16": ("a follower commits all that it has", "omits the consistency check", "sessions do not move"),
+    "13": ("a leader ignores a higher term",),
+    "15": ("a follower commits all that it has",),
+    "16": ("a leader ignores a higher term", "a follower commits all that it has"),
     "17": ("counts promises of other ballots",),
     "18": (),
-    "20": ("a get is not forwarded", "confirms in any view", "the duplicate table is not transferred"),
+    "20": ("the duplicate table is not transferred",),
 }
 """The bugs that the adversary alone does not catch with the lab's budget and seed."""
 
