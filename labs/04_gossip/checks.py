@@ -303,6 +303,9 @@ def bursts(rumour, rng):
         cluster.run(play())
 
 
+GAP = "Some node still has this text. Can your anti-entropy overlook a gap in the texts of a node?"
+
+
 class Texts(Target):
     """The clients during the adversary's attacks. Each request tells a new text."""
 
@@ -318,15 +321,20 @@ class Texts(Target):
         return True
 
     async def finish(self):
-        await self.cluster.sleep(SOON_S)
-        await compare(self.cluster, self.told, self.nodes)
+        deadline_s = self.cluster.sim.now + SOON_S
+        while self.cluster.sim.now < deadline_s:
+            await self.cluster.sleep(1.0)
+            with suppress(Wrong):
+                await compare(self.cluster, self.told, self.nodes)
+                return
+        await compare(self.cluster, self.told, self.nodes, GAP)
 
     def judge(self):
         """The lists are judged only when all texts have spread."""
 
 
 def adversary_attacks(rumour, rng):
-    attack(rumour, rng, Texts, nodes=[5], budget=2_000)
+    attack(rumour, rng, Texts, nodes=[5], budget=3_000)
 
 
 def bursts_and_attacks(rumour, rng):
@@ -337,7 +345,7 @@ def bursts_and_attacks(rumour, rng):
 @check(
     points=2,
     title="Every node gets every text under random faults",
-    hint="Some node still has this text. Can your anti-entropy overlook a gap in the texts of a node?",
+    hint=GAP,
     directed=bursts_and_attacks,
 )
 def everybody_hears_everything(rumour, rng):

@@ -380,6 +380,9 @@ def changes(watch, rng):
     once(watch, rng, script, clocks_differ=True)
 
 
+NEWS = "Open the diagram. When did this node last get news of the other one, and from which node?"
+
+
 class Outages(Target):
     """The adversary's attacks, during which a list may be wrong. Five seconds after them, all lists are complete."""
 
@@ -395,7 +398,7 @@ class Outages(Target):
 
     async def finish(self):
         await self.cluster.sleep(SOON_S)
-        await compare(self.cluster, [self.nodes], f"all faults ended {SOON_S:g} s ago")
+        await compare(self.cluster, [self.nodes], f"all faults ended {SOON_S:g} s ago", NEWS)
 
     def judge(self):
         """No list is wrong while faults last, because silence and a crash look the same."""
@@ -408,7 +411,7 @@ def adversary_attacks(watch, rng):
 @check(
     points=3,
     title="Detection is right under random faults",
-    hint="Open the diagram. When did this node last get news of the other one, and from which node?",
+    hint=NEWS,
     starter_passes=True,
     directed=adversary_attacks,
 )

@@ -429,6 +429,9 @@ def model_checking_finds_no_violation(bank, rng):
     bank.explore(SPECIFICATION, ask=one_payer, max_states=20_000)
 
 
+MISCOUNTED = "Open the diagram. Which payment is counted twice, or not at all?"
+
+
 class PaymentsAndAudits(Target):
     """The clients during the adversary's attacks. A request is a payment or, less often, a snapshot."""
 
@@ -440,14 +443,14 @@ class PaymentsAndAudits(Target):
 
     async def request(self, node):
         if self.rng.random() < 0.3:
-            await self.books.picture(node)
+            await self.books.picture(node, MISCOUNTED)
         else:
             payee = self.rng.choice([other for other in self.nodes if other != node])
             await self.books.pay(node, payee, self.rng.randrange(1, 30))
         return True
 
     async def finish(self):
-        await self.books.picture(self.rng.choice(self.nodes))
+        await self.books.picture(self.rng.choice(self.nodes), MISCOUNTED)
 
     def judge(self):
         """Each snapshot is judged when it arrives."""
@@ -460,7 +463,7 @@ def adversary_attacks(bank, rng):
 @check(
     points=3,
     title="Every snapshot is right in random runs",
-    hint="Open the diagram. Which payment is counted twice, or not at all?",
+    hint=MISCOUNTED,
     directed=adversary_attacks,
 )
 def every_snapshot_is_right(bank, rng):

@@ -358,6 +358,9 @@ def nobody_speaks_for_another(say, rng):
     lied(say, rng, {"n1": YES}, signed)
 
 
+ECHOED = "Open the diagram at this moment. Which nodes echoed this text, and why?"
+
+
 def random_faces(rng):
     """Return two faces with different texts, and sometimes a third that signs as an honest node."""
 
@@ -390,7 +393,7 @@ class Speakers(Target):
 
     async def finish(self):
         await self.cluster.sleep(QUIET_S)
-        judge(self.cluster, self.said, HONEST, "")
+        judge(self.cluster, self.said, HONEST, ECHOED)
 
     def judge(self):
         """The deliveries are judged only when all messages have arrived."""
@@ -405,7 +408,7 @@ def adversary_attacks(say, rng):
 @check(
     points=4,
     title="Honest nodes agree under random attacks",
-    hint="Open the diagram at this moment. Which nodes echoed this text, and why?",
+    hint=ECHOED,
     directed=adversary_attacks,
 )
 def agreement_under_random_attacks(say, rng):

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from gostore.lab.attacks.search import FORGOTTEN
+from gostore.lab.attacks.search import RESTARTED
 from gostore.lab.labs import load_module
 from gostore.lab.proof import Mistake
 
@@ -307,7 +307,7 @@ MISTAKES = [
     Mistake("keeps proposing after the decision", COST, hints.COST, ('self.me.cancel("retry")', "pass")),
     # Bugs that the random runs and the model checker find without a script
     Mistake(
-        "saves only when it promises", RANDOM, FORGOTTEN,
+        "saves only when it promises", RANDOM, RESTARTED,
         (f"self.save(){NEXT_LINE}{SEND_ACCEPTED}", SEND_ACCEPTED), origin=STUDENTS,
     ),
     Mistake(

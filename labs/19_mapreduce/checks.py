@@ -745,6 +745,11 @@ def random_run(solution, rng):
     simulate(solution, rng, script, rng.randint(1, 5), options={"clocks_differ": True}, seconds=0.5, plan=plan)
 
 
+UNFINISHED = (
+    "The faults have ended. Find the last attempt at the unfinished task in the diagram: why is there no other?"
+)
+
+
 class Jobs(Target):
     """The clients during the adversary's attacks. Each request is a random job, and only workers crash."""
 
@@ -764,7 +769,7 @@ class Jobs(Target):
 
     async def finish(self):
         for job in self.jobs:
-            await job.finish("")
+            await job.finish(UNFINISHED)
 
     def judge(self):
         judge_calls(self.cluster)
@@ -781,7 +786,7 @@ def losses_and_attacks(solution, rng):
 
 @check(
     points=2, title="Jobs finish despite network faults and crashes", directed=losses_and_attacks,
-    hint="The faults have ended. Find the last attempt at the unfinished task in the diagram: why is there no other?",
+    hint=UNFINISHED,
 )  # fmt: skip
 def jobs_finish_despite_faults(solution, rng):
     solution.run(random_run, rng)

@@ -74,6 +74,8 @@ class Episode:
         late = [*self.late, *self.network.take()]
         rng.shuffle(late)
         lost = rng.randint(0, len(late)) if any(self.target.faults.loss) else 0
+        if not self.target.has_quorums and lost > 2 * len(late) // 3:
+            lost = len(late)  # a protocol that relays survives the loss of any part
         if down and lost:
             late.sort(key=lambda message: message.sender not in down)
             lost = max(lost, sum(message.sender in down for message in late))

@@ -88,6 +88,7 @@ def draw_phase(rng: Random, target: type[Target], *, is_first: bool) -> Phase:
         crashes = bool(target.faults.max_down) and rng.random() < 0.7
         return Phase(rng.getrandbits(32), Shape.DUEL, concurrency=rng.choice((1, 2)), crashes_members=crashes)
     has_actors = shape in (Shape.QUORUM, Shape.DUEL)
+    only_delays = not (target.faults.max_down or any(target.faults.loss))
     phase = Phase(
         rng.getrandbits(32),
         shape,
@@ -99,8 +100,8 @@ def draw_phase(rng: Random, target: type[Target], *, is_first: bool) -> Phase:
         stale_requests=rng.choice((0, 1, 2, 4)) if target.has_quorums else 0,
         pauses=target.pauses and rng.random() < (0.5 if shape is Shape.DUEL else 0.2 * (shape is Shape.ALL)),
         replays=not is_first and rng.random() < 0.3,
-        hold=0.25 if rng.random() < (0.25 if target.faults.max_down else 0.7) else 0.0,
-        release=0.4 if rng.random() < (0.3 if target.faults.max_down else 0.7) else 0.0,
+        hold=0.25 if rng.random() < (0.7 if only_delays else 0.25) else 0.0,
+        release=0.4 if rng.random() < (0.7 if only_delays else 0.3) else 0.0,
     )
     if not target.faults.max_down:
         return phase
