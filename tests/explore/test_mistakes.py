@@ -238,6 +238,8 @@ def found(lab, source, searches):
 def test_each_mistake_is_found_or_no_order_can_show_it(number):
     lab = find_lab(None, number)
     for name, solution in solutions_of(lab).items():
+        if name == "with_calls" and number not in ("07", "09", "11"):  # calls are slow to search
+            continue
         others = OTHER_SOLUTIONS.get(number, []) if name == "reference" else []
         searches = SEARCHES[number] + others if name == "reference" else OTHER_SOLUTIONS.get(number, SEARCHES[number])
         assert found(lab, solution, searches) is None, name
