@@ -361,7 +361,7 @@ class Game:
                 return "crash"
             case "wait":
                 return text_of(rules, world, step)
-        running = rules.nodes.states[world.nodes[step.node]].app >= 0
+        running = rules.nodes.states[world.nodes[step.node]].is_up
         return "crash and restart" if running else "restart"
 
     # the path to the current position

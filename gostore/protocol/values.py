@@ -25,6 +25,7 @@ from gostore.protocol.value_classes import NO_CLASSES, ClassTable, Encoded, Unsu
 from gostore.protocol.value_headers import DATACLASS, EMBEDDED, ENUM, FROZENSET, MIXED_ENUM, NAMED_TUPLE, SET, TUPLE
 from gostore.protocol.value_text import stable_repr
 from gostore.protocol.value_walk import ATOMS, DEPTH_MAX, Opened, expand_collection, fold, is_shallow, types_by_level
+from gostore.usercode.runtime.new_sets import NEW_SETS
 
 VALUE_SIZE_BYTES_MAX: Final = 1024 * 1024
 """The maximum serialized size of one message, saved value, delivery or reply."""
@@ -335,7 +336,11 @@ def _built(classes: ClassTable, code: int, parts: list[Any]) -> Any:
     return _COLLECTIONS[code](parts)
 
 
-_COLLECTIONS: Final[dict[int, Callable[[list[Any]], Any]]] = {TUPLE: tuple, SET: set, FROZENSET: frozenset}
+_COLLECTIONS: Final[dict[int, Callable[[list[Any]], Any]]] = {
+    TUPLE: tuple,
+    SET: lambda members: NEW_SETS.received(set(members)),
+    FROZENSET: lambda members: NEW_SETS.received(frozenset(members)),
+}
 
 
 def _why(error: BaseException) -> str:

@@ -7,6 +7,7 @@ result with a copy are accepted: ``Server.QUORUM``, ``Role.LEADER.name``, or ``=
 
 from __future__ import annotations
 
+import builtins
 import dis
 import enum
 import functools
@@ -31,6 +32,9 @@ _ACCEPTED_MAX: Final = 16
 _TYPE_TESTS: Final = frozenset({"isinstance", "issubclass", "type", "__class__"})
 _ATTRIBUTES: Final = ("LOAD_ATTR", "LOAD_METHOD")
 _LOADS: Final = ("LOAD_GLOBAL", "LOAD_NAME", "LOAD_DEREF")
+_SKIPPED: Final = ("PRECALL", "EXTENDED_ARG", "PUSH_NULL", "TO_BOOL")
+_HARMLESS: Final = (*_ATTRIBUTES, "LOAD_CONST", "FORMAT_", "CONVERT_VALUE", "POP_JUMP", "JUMP_IF", "COPY", "UNARY_NOT")
+"""The instructions after a value that show that it is not compared with another node's."""
 
 
 _accepted: Final[WeakKeyDictionary[type, list[object]]] = WeakKeyDictionary()
@@ -52,6 +56,12 @@ def refuse_copied_names(function: Callable[..., object], nodes: Mapping[str, Any
                     f"the function {getattr(function, '__name__', type(function).__name__)} compares the attribute "
                     f"{found[0]} with `is`, but each node has its own copy of the enum {found[1]}, so the members of "
                     "two nodes would never match. Use == instead"
+                )
+            if compared := _classes_of_copies(function, node, nodes.values()):
+                raise ConfigError(
+                    f"the function {getattr(function, '__name__', type(function).__name__)} may compare {compared[0]} "
+                    f"between nodes, but each node has its own copy of the class {compared[1]}, so two nodes would "
+                    f"never match. Compare {compared[0]}.__name__ instead"
                 )
             _accepted[cls] = [function, *accepted[: _ACCEPTED_MAX - 1]]
 
@@ -85,6 +95,63 @@ def _identity_of_copies(function: Callable[..., object], node: Any, nodes: Itera
     return None
 
 
+def _classes_of_copies(function: Callable[..., object], node: Any, nodes: Iterable[Any]) -> tuple[str, str] | None:
+    """Return an expression of ``function`` whose value may be a copied class, and the name of such a class."""
+    others = [other for other in nodes if other is not node and not is_library(type(other).__module__)]
+    if is_library(type(node).__module__) or not others:
+        return None
+    uses, methods = _Uses(function), _functions_used_by(type(node))
+    names = {type(node).__name__, *(name for method in methods for name in _names_in(method))}
+    own = {path: cls for path, cls in definitions_seen_by(type(node)) if path.rpartition(".")[2] in names}
+    theirs = [dict(definitions_seen_by(cls)) for cls in dict.fromkeys(map(type, others))]
+    copied = {
+        path: cls
+        for path, cls in own.items()
+        if isinstance(cls, type) and any(seen.get(path, cls) is not cls for seen in theirs)
+    }
+    for attribute in sorted(uses.typed_attributes):  # an attribute does not hold a node
+        for path, cls in copied.items():
+            if not attribute or all(cls.__name__ != base.__name__ for base in type(node).__mro__):
+                return f"type({f'node.{attribute}' if attribute else '...'})", path
+    for attribute in sorted(uses.bare_attributes):
+        for path, cls in copied.items():
+            if inspect.getattr_static(node, attribute, None) is cls or _is_assigned(cls, attribute, methods):
+                return f"node.{attribute}", path
+    return None
+
+
+def _functions_used_by(cls: type) -> list[types.FunctionType]:
+    """Return the methods of a user's class, and the user's functions and methods that they name, transitively."""
+    found: list[Any] = [cls]
+    for value in found:  # grows during the loop
+        parts: Iterable[Any] = ()
+        if isinstance(value, type):
+            parts = [*value.__bases__, *vars(value).values()]
+        elif isinstance(value, types.FunctionType):
+            names = _names_in(value)
+            modules = [one for name in names if isinstance(one := value.__globals__.get(name), types.ModuleType)]
+            parts = [scope.get(name) for scope in (value.__globals__, *map(vars, modules)) for name in names]
+        for part in parts:
+            if isinstance(part, type | types.FunctionType) and not is_library(part.__module__) and part not in found:
+                found.append(part)
+    return [value for value in found if isinstance(value, types.FunctionType)]
+
+
+def _names_in(function: types.FunctionType) -> list[str]:
+    return [name for code in codes_in(function.__code__) for name in code.co_names]
+
+
+def _is_assigned(cls: type, attribute: str, methods: Iterable[types.FunctionType]) -> bool:
+    """Return whether one of the ``methods`` has a statement such as ``self.attribute = cls``."""
+    for method in methods:
+        if {cls.__name__, attribute} <= {*method.__code__.co_names}:
+            steps = list(dis.get_instructions(method))
+            for index, step in enumerate(steps):
+                if (step.opname, step.argval) == ("STORE_ATTR", attribute) and steps[index - 2].argval == cls.__name__:
+                    return True
+    return False
+
+
 def _origin_of(value: object) -> object:
     """Return the user's class or sentinel on which comparisons with ``value`` depend, or None."""
     cls = value if isinstance(value, type) else type(value)
@@ -116,6 +183,10 @@ class _Uses:
         self.values: list[tuple[Any, str]] = []
         self.identical_attributes: set[str] = set()
         """The attributes of objects that are the right operand of ``is``, as in ``one.role is other.role``."""
+        self.bare_attributes: set[str] = set()
+        """The attributes whose values may be compared with something that the function does not name."""
+        self.typed_attributes: set[str] = set()
+        """The same for the attributes whose types are taken; "" stands for any other argument of ``type``."""
         self._tests_types = self._tests_identity = False
         seen: dict[int, Any] = {}
         waiting: list[tuple[Any, str]] = [(function, "")]
@@ -159,7 +230,21 @@ class _Uses:
         for value in (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()):
             yield value, _name_of(value, "a default argument")
         for code in codes_in(function.__code__):
+            self._note_bare_values(code, {**function.__globals__, **closure})
             yield from self._loaded_by(code, function.__globals__, closure)
+
+    def _note_bare_values(self, code: types.CodeType, scope: Mapping[str, Any]) -> None:
+        steps = [step for step in dis.get_instructions(code) if step.opname not in _SKIPPED]
+        type_calls = {_start_of(step) for step in steps if (step.opname, step.argval) == ("LOAD_GLOBAL", "type")}
+        for before, step, after in zip(steps, steps[1:], steps[2:], strict=False):
+            is_named = after.opname in _LOADS and after.argval != "type" and _is_constant(after.argval, scope)
+            if is_named or after.opname.startswith(_HARMLESS):
+                continue
+            is_type_call = step.opname == "CALL" and _start_of(step) in type_calls
+            if is_type_call or (step.opname, step.argval) == ("LOAD_ATTR", "__class__"):
+                self.typed_attributes.add(before.argval if before.opname == "LOAD_ATTR" else "")
+            elif step.opname == "LOAD_ATTR":
+                self.bare_attributes.add(step.argval)
 
     def _loaded_by(
         self, code: types.CodeType, scope: Mapping[str, Any], closure: Mapping[str, Any]
@@ -182,6 +267,16 @@ class _Uses:
                     yield value, name
                 variables = closure if operation == "LOAD_DEREF" else scope
                 value, name = (variables.get(argument, NOTHING), argument) if operation in _LOADS else (NOTHING, "")
+
+
+def _start_of(step: dis.Instruction) -> object:
+    """Return where the expression of an instruction begins. A call begins where the name of its function does."""
+    return step.positions and (step.positions.lineno, step.positions.col_offset)
+
+
+def _is_constant(name: str, scope: Mapping[str, Any]) -> bool:
+    """Return whether a variable holds a class, a module or a collection, of which other rules know the classes."""
+    return isinstance(scope.get(name, vars(builtins).get(name)), type | types.ModuleType | tuple | set | frozenset)
 
 
 def _is_function(value: object) -> bool:

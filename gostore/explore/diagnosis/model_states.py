@@ -37,7 +37,7 @@ class ModelStates:
     def _observe(self, node: int, number: int, time_s: float, lines: list[int]) -> None:
         nodes = self._rules.nodes
         state, is_start = nodes.states[number], node not in self._trackers
-        if state.app < 0:
+        if not state.is_up:
             return
         tracker = self._trackers.setdefault(node, StateTracker())
         observation = tracker.observe(nodes.view(number), state.disk, sorted(repr(name) for name, _ in state.timers))

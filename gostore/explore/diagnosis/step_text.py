@@ -97,7 +97,7 @@ def is_power_cut(step: Step) -> bool:
 
 def cuts_power(rules: Rules, world: GlobalState, step: Step) -> bool:
     """Return whether a node crashes in ``step``. One that only restarts after an earlier crash does not."""
-    return bool(step.cut) or (is_power_cut(step) and rules.nodes.states[world.nodes[step.node]].app >= 0)
+    return bool(step.cut) or (is_power_cut(step) and rules.nodes.states[world.nodes[step.node]].is_up)
 
 
 def describe_step(rules: Rules, world: GlobalState, step: Step) -> str:

@@ -14,11 +14,11 @@ from __future__ import annotations
 
 import functools
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from random import Random
 from typing import Any, Final, Protocol
 
-from gostore.explore.model.id_uses import IdUses
+from gostore.explore.model.id_uses import ANY_ID, IdUses
 from gostore.explore.model.symbolic_draws import NAMES_MIN, Symbol
 from gostore.protocol.value_text import stable_repr
 
@@ -69,8 +69,23 @@ class DrawChooser(Protocol):
     def has_symbols(self) -> bool:
         """Whether the callback has received a :class:`Symbol`."""
 
-    def choose(self, size: int, *, can_be_id: bool, is_seed: bool) -> tuple[int, Symbol | None]:
-        """Return the next draw from ``range(size)``, and the symbol that the callback gets in its place, if any."""
+    def choose(self, size: int, ids: Container[object], *, can_be_id: bool, is_seed: bool) -> tuple[int, Symbol | None]:
+        """Return the next draw from ``range(size)``, and the symbol that the callback gets in its place, if any.
+
+        ``ids`` has the unique IDs that were drawn before.
+        """
+
+
+def _range_of(method: str, args: tuple[Any, ...]) -> range:
+    """Return the integers that a method of the generator can return for these arguments."""
+    match method, *(arg if type(arg) is int else None for arg in args):
+        case "randint", int(low), int(high):
+            return range(low, high + 1)
+        case "randrange", *bounds if bounds and None not in bounds:
+            return range(*args)
+        case "getrandbits", int(bits):
+            return range(1 << bits)
+    return ANY_ID
 
 
 def _shown(method: Callable[..., Any]) -> Any:
@@ -85,7 +100,7 @@ def _shown(method: Callable[..., Any]) -> Any:
         finally:
             self.depth -= 1
         if self.ids is not None and type(result) is int and self.names["next"] != named:
-            self.ids.add(result)
+            self.ids.add(result, _range_of(method.__name__, () if options else args))
         if not self.depth and not (self.chooser and self.chooser.has_symbols):
             value = args[0] if result is None and args else result  # shuffle works in place
             self.shown.append(f"{method.__name__}() = {stable_repr(value, SHOWN_CHARACTERS)}")
@@ -139,7 +154,7 @@ class FixedRandom(Random):
         """Return the next draw from ``range(size)``, and its symbol if a chooser gives one."""
         symbol = None
         if self.chooser is not None:
-            draw, symbol = self.chooser.choose(size, can_be_id=can_be_id, is_seed=is_seed)
+            draw, symbol = self.chooser.choose(size, self.ids or (), can_be_id=can_be_id, is_seed=is_seed)
         elif self._position < len(self._script):
             draw = self._script[self._position]
             draw, self._position = draw % size if draw >= 0 else draw, self._position + 1

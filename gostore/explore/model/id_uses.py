@@ -1,8 +1,9 @@
 """Verifies that a protocol uses its large random numbers only as unique IDs.
 
-The search gives each such draw one value, which stands for all as long as the protocol only tests IDs for equality.
-An ID may be stored or sent long before it is ordered or computed with, so it is recognized by its value: as the number
-that was drawn, as a ``UUID``, or as text that contains its first digits. A digest of an ID is not recognized.
+The search gives each such draw one value, which stands for all as long as the protocol only tests whether two IDs are
+equal. An ID may be stored or sent long before it is ordered, computed with or compared with a constant, so it is
+recognized by its value: as the number that was drawn or one close to it, as a ``UUID``, or as text that contains its
+first digits. A value that is derived from an ID, such as a digest, a long slice or a sum, becomes an ID too.
 """
 
 from __future__ import annotations
@@ -11,94 +12,201 @@ import bisect
 import dataclasses
 import heapq
 import operator
+import re
 import sys
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, Final
 
-from gostore.usercode.runtime.operand_hooks import CALLED, COMPARED, COMPUTED
+from gostore.usercode.runtime.operand_hooks import CALLED, COMPARED, COMPUTED, DERIVED, LITERAL, SEARCHED
 
 DIGITS: Final = 5
 """The number of first digits by which an ID is recognized in text."""
 
+NEAR_BITS: Final = 6
+"""A number that differs from an ID by less than 2 to this power counts as that ID plus a counter."""
+
+SMALL_MAX: Final = 1 << 12
+"""A number below this is likely to be a counter or a constant, so it is never taken for a value derived from an ID."""
+
+ANY_ID: Final = range(1, 1 << 1024)
+"""The possible values of an ID whose range is not known."""
+
+ZERO_SIZE_MAX: Final = 1 << 32
+"""An ID from a range of at least this many values is assumed to differ from 0, as it does from other IDs."""
+
 NOT_AN_ID: Final = (
-    "a large random number is ordered or computed with, but it was explored with one value, as a unique ID; draw from "
-    "a small range, or break ties by node name"
+    "a large random number is ordered, computed with or compared with a constant, but it was explored with one value, "
+    "as a unique ID; draw from a small range, compare it at once, or break ties by node name"
 )
+
+_DIGITS: Final = re.compile(r"[0-9a-fA-F-]+")
+_CONVERTING_MODULES: Final = frozenset(
+    {"_hashlib", "hashlib", "_blake2", "_md5", "_sha1", "_sha2", "_sha256", "_sha3", "_sha512", "hmac", "zlib",
+     "base64", "binascii"}
+)  # fmt: skip
+_COMPUTING: Final = (hash, divmod, float, round, pow, sum, bin, oct)
 
 
 class IdUses:
     """The IDs that a search has drawn, and the ``hooks`` that call ``on_misuse`` if the value of one matters."""
 
     def __init__(self, on_misuse: Callable[[], None]) -> None:
-        self._on_misuse = on_misuse
-        self._numbers: set[int] = set()
+        self.on_misuse = on_misuse
+        self._ranges: dict[int, range] = {}
+        """The values that each ID stands for."""
+        self._near: set[int] = set()
         self._prefixes: set[str] = set()
-        self.hooks: dict[str, Any] = {COMPARED: self._compared, COMPUTED: self._computed, CALLED: self._called}
+        self.hooks: dict[str, Any] = {
+            COMPARED: self._compared, COMPUTED: self._computed, CALLED: self._called, DERIVED: self._derived,
+            LITERAL: self._literal, SEARCHED: lambda container: _Searched(container, self),
+        }  # fmt: skip
 
-    def add(self, number: int) -> None:
-        """Note that ``number`` was drawn as an ID."""
-        if number >= 0 and number not in self._numbers:
-            self._numbers.add(number)
+    def add(self, number: int, possible: range = ANY_ID) -> None:
+        """Note that ``number`` was drawn as an ID from the values ``possible``."""
+        if number >= 0 and number not in self._ranges:
             data = number.to_bytes((number.bit_length() + 7) // 8, "big")
             texts = str(number % 10**1000), f"{number:x}", f"{number:032x}", data.hex(), data[::-1].hex()
             self._prefixes |= {text[:DIGITS] for text in texts if text[:DIGITS].strip("0")}
+            self._near |= {(number >> NEAR_BITS) + offset for offset in (-1, 0, 1) if number >= SMALL_MAX}
+        self._ranges[number] = possible
 
-    def _is_id(self, value: Any) -> bool:
-        kind = type(value)
-        if kind is int:  # a UUID replaces some bits in the middle of its draw
-            return value in self._numbers or (value >> 64 > 0 and f"{value:032x}"[:DIGITS] in self._prefixes)
-        if kind is str:
-            return any(value[start : start + DIGITS] in self._prefixes for start in range(len(value) - DIGITS + 1))
-        if kind is bytes:
-            return self._is_id(value.hex())
-        return kind is uuid.UUID and self._is_id(value.int)
+    def add_derived(self, value: Any) -> None:
+        """Note a ``value`` that is derived from an ID. Report a misuse if it is too short to be an ID itself."""
+        if _is_hash(value):
+            value = value.digest() if value.digest_size else value.digest(DIGITS)
+        if value is None or value in self:
+            return
+        if type(value) is int and value >= SMALL_MAX:
+            self.add(value)
+        elif type(value) is str and len(value) >= DIGITS:
+            self._prefixes.add(value[:DIGITS])
+        elif type(value) is bytes and 2 * len(value) >= DIGITS:
+            self._prefixes |= {value.hex()[:DIGITS], value.decode("latin-1")[:DIGITS]}
+        else:
+            self.on_misuse()
 
-    def _has_id(self, value: Any) -> bool:
-        return self._is_id(value) or any(map(self._has_id, _parts_of(value)))
+    def __contains__(self, value: object) -> bool:
+        """Return whether ``value`` is an ID, or text that contains one."""
+        if type(value) is int:  # a UUID replaces some bits in the middle of its draw
+            is_uuid = value >> 64 > 0 and f"{value:032x}"[:DIGITS] in self._prefixes
+            return is_uuid or value in self._ranges or value >> NEAR_BITS in self._near
+        if type(value) is str:
+            return self.position_in(value) is not None
+        if type(value) is bytes:
+            return value.hex() in self or value.decode("latin-1") in self
+        return type(value) is uuid.UUID and value.int in self
+
+    def position_in(self, text: str) -> int | None:
+        """Return the index at which the first ID in ``text`` begins, or None."""
+        starts = range(len(text) - DIGITS + 1)
+        return next((start for start in starts if text[start : start + DIGITS] in self._prefixes), None)
+
+    def is_in(self, value: Any) -> bool:
+        """Return whether ``value`` is an ID, or has one among the parts by which it is compared."""
+        return value in self or any(map(self.is_in, _parts_of(value)))
 
     def note_order(self, one: Any, other: Any) -> None:
         """Report a misuse if an ID decides the order of two values."""
         pairs = zip(_parts_of(one), _parts_of(other), strict=False)
         if (differing := next((pair for pair in pairs if pair[0] != pair[1]), None)) is not None:
             self.note_order(*differing)
-        elif (self._is_id(one) or self._is_id(other)) and one != other and not _is_floor(one, other):
-            self._on_misuse()
+        elif (one in self or other in self) and one != other and not _is_floor(one, other):
+            is_same_id = type(one) is type(other) is int and abs(one - other) >> NEAR_BITS == 0 and one >= SMALL_MAX
+            if not is_same_id:
+                self.on_misuse()
+
+    def note_equality(self, one: Any, other: Any) -> None:
+        """Report a misuse if one value is an ID, and the other is no ID, but a value that it might have had."""
+        if _parts_of(one):
+            for pair in zip(_parts_of(one), _parts_of(other), strict=False):
+                self.note_equality(*pair)
+        elif type(one) is type(other) and (is_id := one in self) != (other in self):
+            drawn, constant = (one, other) if is_id else (other, one)
+            if not _is_floor(constant) and self._may_equal(drawn, constant):
+                self.on_misuse()
+
+    def _may_equal(self, drawn: Any, constant: Any) -> bool:
+        if type(drawn) is int:
+            possible = self._ranges.get(drawn, ANY_ID)
+            return constant in possible and (constant != 0 or possible.stop - possible.start < ZERO_SIZE_MAX)
+        if type(drawn) is not str or not (_DIGITS.fullmatch(drawn) and _DIGITS.fullmatch(constant)):
+            return False
+        return len(drawn) == len(constant) or (drawn + constant).isdecimal()
 
     def _compared(self, value: Any) -> Any:
-        return _Ordered(value, self) if self._has_id(value) else value
+        return _Compared(value, self) if self.is_in(value) else value
 
-    def _computed(self, value: Any) -> Any:
-        if self._is_id(value):
-            self._on_misuse()
+    def _literal(self, value: Any) -> Any:
+        if type(value) is int and value in self and self._may_equal(value, 0):
+            self.on_misuse()
         return value
 
+    def _computed(self, value: Any) -> Any:
+        if value in self:
+            self.on_misuse()
+        return value
+
+    def _derived(self, value: Any) -> Any:
+        return _Source(value, self) if type(value) in (int, str, bytes) and value in self else value
+
     def _called(self, function: Any) -> Any:
-        def ordering(*args: Any, key: Any = None, **options: Any) -> Any:
-            return function(*args, key=lambda item: self._compared(item if key is None else key(item)), **options)
-
-        def inserting(items: Any, item: Any, **options: Any) -> Any:
-            for other in () if options else items:
-                self.note_order(item, other)
-            return function(items, item, **options)
-
-        def computing(*args: Any) -> Any:
-            if self._has_id(args):
-                self._on_misuse()
-            return function(*args)
-
-        # `hash` is no misuse in a `__hash__` method, which only places the ID in a set or a dictionary.
-        if sys._getframe(1).f_code.co_name == "__hash__":
-            return function
-        if function in (sorted, min, max) or type(getattr(function, "__self__", None)) is list:
-            return ordering
+        owner, name = getattr(function, "__self__", None), getattr(function, "__name__", None)
+        if function in (sorted, min, max) or (type(owner) is list and name == "sort"):
+            return lambda *args, **options: self._ordering(function, *args, **options)
+        if function is int or owner is int or _is_hash(owner) or _module_of(function) in _CONVERTING_MODULES:
+            return lambda *args, **options: self._converting(function, *args, **options)
+        note: Callable[..., object]
         if function in (heapq.heappush, bisect.insort):
-            return inserting
-        return computing if function in (hash, divmod) else function
+            note = self._note_insertion
+        elif isinstance(owner, dict) and name == "get":
+            note = lambda key, *_: _Searched(owner, self).note(key)  # noqa: E731
+        elif type(owner) is str and name in ("startswith", "endswith"):
+            note = lambda part, *_: _Searched(owner, self).note(part)  # noqa: E731
+        # `hash` is no misuse in a `__hash__` method, which only places the ID in a set or a dictionary.
+        elif (function in _COMPUTING or _module_of(function) == "math") and sys._getframe(
+            1
+        ).f_code.co_name != "__hash__":
+            note = lambda *args: self.is_in(args) and self.on_misuse()  # noqa: E731
+        else:
+            return function
+
+        def noting(*args: Any, **options: Any) -> Any:
+            result = function(*args, **options)
+            note(*args)
+            return result
+
+        return noting
+
+    def _ordering(self, function: Any, /, *args: Any, key: Any = None, **options: Any) -> Any:
+        return function(*args, key=lambda item: self._compared(item if key is None else key(item)), **options)
+
+    def _note_insertion(self, items: Any, item: Any, *_: Any) -> None:
+        for other in items:
+            self.note_order(item, other)
+
+    def _converting(self, function: Any, /, *args: Any, **options: Any) -> Any:
+        """Call a function that hashes or encodes its arguments, or a method of a hash object."""
+        owner = getattr(function, "__self__", None)
+        has_id = self.is_in((*args, *options.values())) or (
+            _is_hash(owner) and owner.digest_size and owner.digest() in self
+        )
+        result = function(*args, **options)
+        if has_id and type(result) is not bool:
+            self.add_derived(owner if result is None and _is_hash(owner) else result)
+        return result
+
+
+def _module_of(function: Any) -> object:
+    return getattr(function, "__module__", None)
+
+
+def _is_hash(value: Any) -> bool:
+    return type(value).__module__ in _CONVERTING_MODULES and hasattr(value, "digest_size")
 
 
 def _parts_of(value: Any) -> Any:
-    """Return the items or fields by which a value is ordered."""
+    """Return the items or fields by which a value is compared."""
     if isinstance(value, tuple | list):
         return value
     if getattr(getattr(type(value), "__dataclass_params__", None), "order", False):
@@ -111,21 +219,82 @@ def _is_floor(*values: Any) -> bool:
     return any(value == "" or (type(value) is int and value <= 0) for value in values)
 
 
-def _comparison(operation: Callable[[Any, Any], Any]) -> Any:
-    def method(self: _Ordered, other: Any) -> Any:
-        other = other.value if type(other) is _Ordered else other
-        self.uses.note_order(self.value, other)
+def _comparison(operation: Callable[[Any, Any], Any], note: Callable[[IdUses, Any, Any], None]) -> Any:
+    def method(self: _Compared, other: Any) -> Any:
+        other = other.value if type(other) is _Compared else other
+        note(self.uses, self.value, other)
         return operation(self.value, other)
 
     return method
 
 
 @dataclasses.dataclass(slots=True, eq=False)
-class _Ordered:
+class _Compared:
     """Stands for a value that contains an ID in one comparison."""
 
     value: Any
     uses: IdUses
 
-    __lt__, __le__ = _comparison(operator.lt), _comparison(operator.le)
-    __gt__, __ge__ = _comparison(operator.gt), _comparison(operator.ge)
+    __lt__, __le__ = _comparison(operator.lt, IdUses.note_order), _comparison(operator.le, IdUses.note_order)
+    __gt__, __ge__ = _comparison(operator.gt, IdUses.note_order), _comparison(operator.ge, IdUses.note_order)
+    __eq__, __ne__ = _comparison(operator.eq, IdUses.note_equality), _comparison(operator.ne, IdUses.note_equality)
+
+
+@dataclasses.dataclass(slots=True, eq=False)
+class _Searched:
+    """Stands for the right operand of one ``in``."""
+
+    container: Any
+    uses: IdUses
+
+    def __contains__(self, item: Any) -> bool:
+        self.note(item)
+        return item in self.container
+
+    def note(self, item: Any) -> None:
+        """Report a misuse if the value of an ID decides whether ``item`` is found."""
+        container, uses = self.container, self.uses
+        if type(container) is str:
+            if type(item) is str and len(item) < DIGITS and item.strip("-") and _DIGITS.fullmatch(item):
+                uses.hooks[COMPUTED](container)
+        elif type(container) is range:
+            uses.hooks[COMPUTED](item)
+        elif uses.is_in(item):
+            for member in _members_of(container):
+                uses.note_equality(item, member)
+
+
+def _members_of(container: Any) -> Iterable[Any]:
+    """Return the members of a built-in container, without using the order of a set that the search watches."""
+    bases: tuple[Any, ...] = (tuple, list, set, frozenset, dict)
+    return next((base.__iter__(container) for base in bases if isinstance(container, base)), ())
+
+
+def _deriving(operation: Callable[[Any, Any], Any], *, is_reflected: bool = False) -> Any:
+    def method(self: _Source, other: Any) -> Any:
+        other = other.value if type(other) is _Source else other
+        result = operation(other, self.value) if is_reflected else operation(self.value, other)
+        self.uses.add_derived(result)
+        return result
+
+    return method
+
+
+@dataclasses.dataclass(slots=True, eq=False)
+class _Source:
+    """Stands for an ID in one operation whose result may serve as an ID too."""
+
+    value: Any
+    uses: IdUses
+
+    def __getitem__(self, part: slice) -> Any:
+        result = self.value[part]
+        start = self.uses.position_in(self.value) if type(self.value) is str else 0
+        if max(range(len(self.value))[part], default=-1) >= (start or 0):  # the text before the ID is no part of it
+            self.uses.add_derived(result)
+        return result
+
+    __add__, __radd__ = _deriving(operator.add), _deriving(operator.add, is_reflected=True)
+    __mul__, __rmul__ = _deriving(operator.mul), _deriving(operator.mul, is_reflected=True)
+    __or__, __ror__ = _deriving(operator.or_), _deriving(operator.or_, is_reflected=True)
+    __lshift__, __rlshift__ = _deriving(operator.lshift), _deriving(operator.lshift, is_reflected=True)

@@ -17,7 +17,7 @@ from gostore.explore.model.copying.hidden_state import (
     is_immutable,
     is_special,
 )
-from gostore.explore.model.copying.set_order import OrderProbe
+from gostore.explore.model.copying.set_order import OrderProbe, has_set
 from gostore.explore.model.copying.state_copy import Constants, Frames, UncomparableValue, attribute_at_fault, key_of
 from gostore.explore.model.copying.state_recipes import FrozenState, StoredState
 from gostore.explore.model.fixed_random import FixedRandom
@@ -94,12 +94,16 @@ class NodeInstance:
         if NAMES in changing:
             self._changing[NAMES[0], "next"] = Namespace(NAMES[0], self.names, self.names)
         self._fixed: list[tuple[Mapping[str, Any], str, Any, str]] = []
+        self.constant_sets: list[tuple[Namespace, str, Any]] = []
+        """The constant variables that hold a frozen set, with their values."""
         for namespace, name in reachable.variables:
             value = namespace.values.get(name)
             if (namespace.label, name) in changing or self._may_change(namespace, name, value):
                 self._track(namespace, name)
             else:
                 self._fixed.append((namespace.values, name, value, namespace.label))
+                if has_set(value):
+                    self.constant_sets.append((namespace, name, value))
         self._sizes = [(namespace.values, set(namespace.values), namespace.label)
                        for namespace in reachable.namespaces.values()]  # fmt: skip
         self.constant_values = tuple(
@@ -194,10 +198,19 @@ class NodeInstance:
         held = getattr(self.core.app, "__dict__", {})
         return self._frames.sets > sum(type(held.get(name)) in (set, frozenset) for name in attributes)
 
-    def watch_sets(self, probe: OrderProbe) -> None:
-        """Replace the sets of the live state by those that ``probe`` watches."""
+    @contextlib.contextmanager
+    def watched_by(self, probe: OrderProbe) -> Iterator[None]:
+        """Replace the sets of the live state by those that ``probe`` watches, and the constant ones within a block."""
         self.begin_callback()
-        self.core.app = self._install(probe.watch(self.state()))
+        with probe.applied(self.core.cls):
+            self.core.app = self._install(probe.watch(self.state()))
+            try:
+                for namespace, name, value in self.constant_sets:
+                    namespace.assign(name, probe.watch(value, name))
+                yield
+            finally:
+                for namespace, name, value in self.constant_sets:
+                    namespace.assign(name, value)
 
     def begin_callback(self) -> None:
         """Note that the live state is about to change."""

@@ -12,7 +12,8 @@ from typing import Any, Final, NamedTuple, Protocol, cast, runtime_checkable
 
 from gostore.core.errors import PolicyError
 from gostore.explore.model.approximations import Approximation, Cause
-from gostore.explore.model.copying.set_order import OrderProbe, order_dependence, unordered_attributes
+from gostore.explore.model.copying.set_order import OrderProbe, has_set, order_dependence
+from gostore.explore.model.copying.set_uses import set_uses
 from gostore.explore.model.copying.state_copy import UncomparableValue, key_of
 from gostore.explore.model.copying.state_recipes import (
     FrozenState,
@@ -32,6 +33,7 @@ from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import attributes_of
 from gostore.protocol.node import Action, Core, Failed, Note, Write
 from gostore.protocol.suspending_core import ENTRIES_MAX, InputHistory
+from gostore.usercode.runtime.new_sets import NEW_SETS
 
 __all__ = [
     "CALLS", "CLOCK", "LIFE", "NAMES", "NODES_MAX", "CallbackResult", "Callbacks", "HiddenStateFound", "LocalCallbacks",
@@ -173,13 +175,24 @@ class LocalCallbacks:
         def execute(draws: Probe | Draws) -> tuple[Batches, Callable[[], CallbackResult]]:
             printed: list[str] = []
             core = load(draws, printed.append)
+            NEW_SETS.was_received |= has_set(core.parameters)
             notes, loading = [*map(Note, printed)], len(self._answers.draws)
             batches = self._batches(core, [*notes, *core.start()])
             drawn = tuple(self._answers.draws)
             step = NodeInput("start", (), saved, life, clock_s, drawn[loading:])
             return batches, lambda: self._started(node, core, functools.partial(load, drawn), step, batches)
 
-        return self._branches(draws, execute)
+        def probed(draws: Draws, probe: OrderProbe) -> tuple[NodeInstance, Batches]:
+            instance = self._unstarted(node, functools.partial(load, draws))
+            core = instance.core
+            with instance.watched_by(probe):
+                core.parameters = probe.watch(core.parameters, "among its parameters")
+                return instance, self._batches(core, core.start())
+
+        NEW_SETS.was_created = NEW_SETS.was_received = False
+        result = self._branches(draws, execute)
+        is_ordered = result.app >= 0 and self._orders_other_sets(self._states[result.app][0])
+        return self._with_order_dependence("start", result, probed) if is_ordered else result
 
     def _started(
         self, node: int, core: Core, load: Callable[[], Core], step: NodeInput, batches: Batches
@@ -260,32 +273,46 @@ class LocalCallbacks:
             batches = self._apply(instance, step, draws)
             return batches, lambda: self._finish(instance, batches, (stored, step))
 
-        result = self._branches(draws, execute)
-        if app in self._with_sets and (found := self._order_dependence(instance, stored, step, result)):
-            return result._replace(approximations=(*result.approximations, found))
-        return result
-
-    def _order_dependence(
-        self, instance: NodeInstance, stored: StoredState, step: NodeInput, result: CallbackResult
-    ) -> Approximation | None:
-        """Run each branch of an input again with other orders of the state's sets, and compare the results."""
-
-        def run(draws: Draws, probe: OrderProbe) -> Batches:
+        def probed(draws: Draws, probe: OrderProbe) -> tuple[NodeInstance, Batches]:
             self._restore(instance, stored)
-            with probe.applied(instance.core.cls):
-                instance.watch_sets(probe)
+            with instance.watched_by(probe):
                 batches = self._apply(instance, step, draws)
             instance.compare()
+            return instance, batches
+
+        NEW_SETS.was_created = NEW_SETS.was_received = False
+        result = self._branches(draws, execute)
+        is_ordered = app in self._with_sets or self._orders_other_sets(instance)
+        return self._with_order_dependence(callback, result, probed) if is_ordered else result
+
+    def _orders_other_sets(self, instance: NodeInstance) -> bool:
+        """Return whether the latest callback may have used the order of a set that is constant, new or received."""
+        if not (NEW_SETS.was_created or instance.constant_sets):
+            return NEW_SETS.was_received
+        uses = set_uses(self._programs[instance.node].source.source)
+        has_constant = any(name not in uses.variables for _, name, _ in instance.constant_sets)
+        return has_constant or NEW_SETS.was_received or (NEW_SETS.was_created and uses.orders_new_sets)
+
+    def _with_order_dependence(
+        self, callback: str, result: CallbackResult, probed: Callable[[Draws, OrderProbe], tuple[NodeInstance, Batches]]
+    ) -> CallbackResult:
+        """Run each branch of ``result`` again with other orders of its sets, and record whether that changes it."""
+        instance: NodeInstance
+
+        def run(draws: Draws, probe: OrderProbe) -> Batches:
+            nonlocal instance
+            instance, batches = probed(draws, probe)
             return batches
 
         def state_key() -> Any:
-            return None if instance.core.failed else instance.key()
+            try:
+                return None if instance.core.failed else instance.key()
+            except UncomparableValue as error:
+                raise PolicyError(instance.explain(error)) from None
 
         branches = [functools.partial(run, branch.draws) for branch in (result, *result.others)]
-        try:
-            return order_dependence(step.callback, branches, state_key, lambda member: repr(key_of(member)))
-        except UncomparableValue as error:
-            raise PolicyError(instance.explain(error)) from None
+        found = order_dependence(callback, branches, state_key, _rank_of)
+        return result._replace(approximations=(*result.approximations, found)) if found else result
 
     def _restore(self, instance: NodeInstance, stored: StoredState) -> None:
         """Put the live node into a stored state, replaying inputs from the nearest state that it holds or can thaw."""
@@ -444,7 +471,7 @@ class LocalCallbacks:
         number = self._renumbered.setdefault((shape, instance.calls), new)
         if number == new:
             self._states.append((instance, stored))
-            if instance.has_sets_outside(unordered_attributes(self._programs[instance.node].source.source)):
+            if instance.has_sets_outside(set_uses(self._programs[instance.node].source.source).attributes):
                 self._with_sets.add(number)
             self._facts.append(StateFacts(-1 if tasks is not None and tasks.has_open_calls() else shape, unidentified))
         return number
@@ -496,6 +523,14 @@ class LocalCallbacks:
 
 _Origin = tuple[StoredState, NodeInput | SimulatedPast]
 """A state, and the input that has led from it to the live state."""
+
+
+def _rank_of(member: Any) -> str:
+    """Return the text by which a probe sorts the members of a set."""
+    try:
+        return repr(key_of(member))
+    except UncomparableValue:  # a temporary set may hold what no state can
+        return type(member).__name__
 
 
 def _checked(actions: list[Action]) -> list[Action]:

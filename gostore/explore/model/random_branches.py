@@ -11,14 +11,15 @@ A run that meets a new choice takes one side, and queues a path for each other s
   with plain numbers, and only that run counts.
 * If the symbol is used in another way, the path is run again with a plain number in its place. A range of up to
   ``VALUES_MAX`` values is then enumerated. A very large integer that is only stored, sent or tested for equality is a
-  unique ID. Anything else is sampled, and recorded as an approximation.
+  unique ID; each constant that it is tested against gets a path of its own. Anything else is sampled, and recorded as
+  an approximation.
 """
 
 from __future__ import annotations
 
 import random
 from collections import Counter, deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from functools import partial
 from typing import Final, Generic, NamedTuple, TypeVar
 
@@ -104,7 +105,7 @@ class Probe:
     def has_symbols(self) -> bool:
         return bool(self._draws)
 
-    def choose(self, size: int, *, can_be_id: bool, is_seed: bool) -> tuple[int, Symbol | None]:
+    def choose(self, size: int, ids: Container[object], *, can_be_id: bool, is_seed: bool) -> tuple[int, Symbol | None]:
         index = len(self._cells)
         cell = Cell(size, 0, size, is_plain=size <= FEW_VALUES)
         if index < len(self._path) and self._path[index].size == size:
@@ -124,7 +125,7 @@ class Probe:
                     self._split(index, other, other + 1)
             self._cells[index] = cell._replace(low=value, high=value + 1)
         else:
-            draw = self._draws[index] = Draw(value, cell.low, cell.high, can_be_id, partial(self._split, index))
+            draw = self._draws[index] = Draw(value, cell.low, cell.high, can_be_id, partial(self._split, index), ids)
             return value, Symbol(draw, int)
         return value, None
 

@@ -14,11 +14,13 @@ import math
 import operator
 import sys
 import weakref
-from bisect import bisect_left
-from collections.abc import Callable
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Container
 from dataclasses import dataclass, field
 from enum import Enum, auto
-from typing import Any, Final
+from typing import Any, Final, cast
+
+from gostore.explore.model.id_uses import ZERO_SIZE_MAX
 
 NAMES_MIN: Final = 1 << 16
 """An integer from a range of at least this many values may serve as a unique ID."""
@@ -48,7 +50,7 @@ class Draw:
     """A random number that is ``value`` in this run of a callback, and behaves alike anywhere in ``low <= x < high``.
 
     ``on_split`` is called with the bounds of each part that is split off that cell. ``can_be_id`` is true for an
-    integer from a large range.
+    integer from a large range, which is assumed to differ from the earlier ``ids``.
     """
 
     value: int
@@ -56,6 +58,7 @@ class Draw:
     high: int
     can_be_id: bool
     on_split: Callable[[int, int], None]
+    ids: Container[object] = ()
     uses: set[Use] = field(default_factory=set)
     timers: set[Callable[[int], Number]] = field(default_factory=set)
     """The duration of each timer that depends on this draw, as a function of it."""
@@ -73,6 +76,20 @@ class Draw:
                 self.on_split(self.low, edge)
                 self.low = edge
         return test(self.value)
+
+    def equals(self, function: Callable[[int], Number], number: Number) -> bool:
+        """Return whether a monotone ``function`` of this draw is ``number``, and split off the values for which it is.
+
+        The cell keeps its bounds if the result is false, so that the draw can still become a unique ID.
+        """
+        values, sign = range(self.low, self.high), 1 if function(self.low) <= function(self.high - 1) else -1
+        low = self.low + bisect_left(values, sign * number, key=lambda value: sign * function(value))
+        high = self.low + bisect_right(values, sign * number, key=lambda value: sign * function(value))
+        if low <= self.value < high:
+            return self.decide(lambda value: value >= low) and self.decide(lambda value: value < high)
+        if low < high:
+            self.on_split(low, high)
+        return False
 
     def note_survivors(self, use: Use) -> None:
         """Note ``use`` if a symbol of this draw is still referred to."""
@@ -157,8 +174,11 @@ class Symbol:
         return hash(self.plain(Use.COMPUTED if is_seed else Use.NAMED))
 
     def __eq__(self, other: object) -> bool:
-        if _is_number(other) and self._draw.high - self._draw.low < NAMES_MIN:
+        draw = self._draw
+        if _is_number(other) and draw.high - draw.low < NAMES_MIN:
             return bool(self <= other and self >= other)
+        if draw.high < ZERO_SIZE_MAX and _is_number(other) and other not in draw.ids:
+            return draw.equals(self._function, cast(Number, other))
         return self.plain(Use.NAMED) == other
 
     def __bool__(self) -> bool:

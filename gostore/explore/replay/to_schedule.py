@@ -88,7 +88,7 @@ def _entries_for(walk: Walk, step: Step) -> Steps:
     if kind == "request":
         ask = rules.clients.next_request(world.clients, what)
         return [("ask", name, ask.kind, *ask.args)]
-    cut: Steps = [("power_cut", name)] if rules.nodes.states[world.nodes[node]].app >= 0 else []
+    cut: Steps = [("power_cut", name)] if rules.nodes.states[world.nodes[node]].is_up else []
     return cut if kind == "crash" else [*cut, ("restart", name)] if kind == "restart" else []
 
 

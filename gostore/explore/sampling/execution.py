@@ -155,7 +155,7 @@ class Execution:
                 or (self._is_fifo and any(messages[one][:2] == (sender, to) for one in self._held))
             ):
                 self._held.append(number)
-            elif self._transitions.states[self.nodes[to]].app < 0:
+            elif not self._transitions.states[self.nodes[to]].is_up:
                 if not self._is_lossy:
                     return Step("lose", to, number)
                 self._held.append(number)
@@ -205,7 +205,7 @@ class Execution:
     def _has_effect(self, node: int, event: Event, hops: int) -> bool:
         """Return whether an event changes anything, by itself or through a chain of up to ``hops`` messages."""
         transitions, state = self._transitions, self.nodes[node]
-        if transitions.states[state].app < 0:
+        if not transitions.states[state].is_up:
             return False
         outcome = transitions.after(state, event)
         if outcome.others or outcome.is_sampled:
@@ -226,7 +226,7 @@ class Execution:
         client = ready[int(rng.random() * len(ready))]
         node = clients.asks[client][clients.fronts[self.clients].at[client] // 2].node
         state = self.nodes[node]
-        if self._transitions.states[state].app < 0:
+        if not self._transitions.states[state].is_up:
             return None
         if phase.patient:
             outcome = self._transitions.after(state, Event("request", clients.request(self.clients, client)))
@@ -237,13 +237,13 @@ class Execution:
     def _fault(self, rng: Random) -> Step | None:
         """Choose a node, and restart it if it is down or crash it if the budget allows."""
         node = rng.randrange(len(self.nodes))
-        if self._transitions.states[self.nodes[node]].app < 0:
+        if not self._transitions.states[self.nodes[node]].is_up:
             return Step("restart", node)
         return Step("restart" if self._is_lossy else "crash", node) if self._crashes else None
 
     def _restart(self) -> Step | None:
         states = self._transitions.states
-        return next((Step("restart", node) for node, state in enumerate(self.nodes) if states[state].app < 0), None)
+        return next((Step("restart", node) for node, state in enumerate(self.nodes) if not states[state].is_up), None)
 
     # taking a step
 
@@ -283,7 +283,7 @@ class Execution:
         self.is_calm = False
         if step.kind == "double":
             return Event("message", step.what)
-        if step.kind != "lose" and self._transitions.states[state].app >= 0:
+        if step.kind != "lose" and self._transitions.states[state].is_up:
             self._count_crash(step.node)
         return _START if step.kind == "restart" else None
 

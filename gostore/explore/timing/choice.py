@@ -14,7 +14,7 @@ from gostore.check.specification import Specification
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Timing
 from gostore.explore.model.transitions import NodeTransitions
-from gostore.explore.timing.duration_scan import durations_in
+from gostore.explore.timing.duration_scan import calendar_fields, durations_in
 from gostore.explore.timing.ticks import Ticks
 from gostore.explore.timing.zones import Zones
 
@@ -46,6 +46,12 @@ TOO_MANY_DURATIONS: Final = (
 )
 
 
+CALENDAR_NOT_MODELLED: Final = (
+    "the class uses the date or the time of day ({}), but every execution begins at midnight on 1 January 2026; "
+    "compare differences of me.now() instead"
+)
+
+
 def timing_for(spec: Specification, nodes: NodeTransitions, arguments: Iterable[object]) -> Timing | None:
     """Return the model of time for ``spec``, or None if time is not measured. ``arguments`` are the requests'."""
     if spec.clock_drift is None:
@@ -55,6 +61,8 @@ def timing_for(spec: Specification, nodes: NodeTransitions, arguments: Iterable[
     if not nodes.reads_clock:
         return Zones(spec.clock_drift)
     sources = {nodes.source_of(node).source for node in range(len(nodes.names))}
+    if fields := calendar_fields(sources):
+        nodes.approximations.add(Cause.CLOCK, CALENDAR_NOT_MODELLED.format(fields[0]))
     durations_s = durations_in(sources, arguments) or [ANY_DURATION_S]
     count = math.ceil(PERIODS * TICKS_PER_DURATION)
     if (resolution_s := spec.clock_resolution_s) is not None:

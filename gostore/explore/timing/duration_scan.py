@@ -9,7 +9,7 @@ from __future__ import annotations
 import ast
 import operator
 import pickletools
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from typing import Any, Final
 
@@ -32,9 +32,49 @@ _FACTOR_UNITS_S: Final = {60: 60.0, 3_600: 3_600.0, 86_400: 86_400.0, 1e3: 1e-3,
 """The unit that a source uses if it multiplies or divides a variable by one of these factors."""
 
 
-def durations_in(sources: Iterable[str], arguments: Iterable[Any]) -> list[float]:
+_FIELD_UNITS_S: Final = {
+    **dict.fromkeys(("tm_sec", "second"), 1.0), **dict.fromkeys(("tm_min", "minute"), 60.0),
+    **dict.fromkeys(("tm_hour", "hour"), 3_600.0),
+    **dict.fromkeys(("tm_mday", "tm_wday", "tm_yday", "day", "weekday", "isoweekday"), 86_400.0),
+    **dict.fromkeys(("tm_mon", "month"), 31 * 86_400.0), **dict.fromkeys(("tm_year", "year"), 365 * 86_400.0),
+}  # fmt: skip
+"""The fields of a calendar time, and how long each keeps its value."""
+
+_CALENDAR_FUNCTIONS: Final = (
+    "gmtime",
+    "localtime",
+    "strftime",
+    "ctime",
+    "asctime",
+    "timetuple",
+    "isocalendar",
+    "today",
+)
+
+
+def calendar_fields(sources: Iterable[str]) -> list[str]:
+    """Return the fields of a date or a time of day that ``sources`` read, and then the functions that compute them."""
+    nodes = [node for source in sources for tree in _used_parts(source) for node in ast.walk(tree)]
+    prints = (node for node in nodes if isinstance(node, ast.Call) and getattr(node.func, "id", "") == "print")
+    printed = {part for call in prints for part in ast.walk(call)}
+    names: dict[type, set[str]] = {ast.Load: set(), ast.Store: set(), ast.Del: set()}
+    for node in nodes:
+        if isinstance(node, ast.Name | ast.Attribute) and node not in printed:
+            names[type(node.ctx)].add(node.id if isinstance(node, ast.Name) else node.attr)
+    read = names[ast.Load]
+    functions = [name for name in _CALENDAR_FUNCTIONS if name in read - names[ast.Store]]
+    # Without a date, `second` and `day` are the user's own attributes.
+    has_date = functions or not read.isdisjoint(("datetime", "date", "utcnow", "fromtimestamp"))
+    attributes = {node.attr for node in nodes if isinstance(node, ast.Attribute) and node not in printed}
+    return [name for name in _FIELD_UNITS_S if has_date and name in attributes] + functions
+
+
+def durations_in(sources: Collection[str], arguments: Iterable[Any]) -> list[float]:
     """Return the seconds for which the numbers in ``sources`` and among ``arguments`` may stand, in ascending order."""
     scan = _Scan([one for one in arguments if type(one) in (int, float)])
+    for unit_s in (_FIELD_UNITS_S.get(name, 60.0) for name in calendar_fields(sources)):
+        scan.units_s.add(unit_s)
+        scan.seconds.append(unit_s)
     for source in sources:
         for tree in _used_parts(source):
             scan.visit(tree)

@@ -1,4 +1,4 @@
-"""Rewrites user code so that the model checker sees which values it orders or computes with.
+"""Rewrites user code so that the model checker sees which values it compares or computes with.
 
 Only a search in which the protocol draws unique IDs runs this variant of the code. It supplies the hooks as builtins.
 """
@@ -11,38 +11,78 @@ from typing import Final
 from gostore.usercode.syntax_trees import has_suspension, wrap_in_calls
 
 COMPARED: Final = "__compared__"
-"""The hook for each operand of ``<``, ``<=``, ``>`` and ``>=``."""
+"""The hook for each operand of ``==``, ``!=``, ``<``, ``<=``, ``>`` and ``>=``."""
+LITERAL: Final = "__literal__"
+"""The hook for a value that is tested for equality with a literal 0, which elsewhere stands for "no ID"."""
+SEARCHED: Final = "__searched__"
+"""The hook for the right operand of ``in``."""
 COMPUTED: Final = "__computed__"
 """The hook for each operand of an operation that depends on the digits of a value."""
+DERIVED: Final = "__derived__"
+"""The hook for each operand of an operation that can keep different values apart, such as a sum or a slice."""
 CALLED: Final = "__called__"
-"""The hook for a function that may order or hash its arguments. It gets the function, before the call."""
+"""The hook for a function that may order, hash or convert its arguments. It gets the function, before the call."""
 
-_ORDER: Final = (ast.Lt, ast.LtE, ast.Gt, ast.GtE)
-_ARITHMETIC: Final = (ast.Mod, ast.FloorDiv, ast.Div, ast.BitAnd, ast.BitXor, ast.RShift, ast.Sub)
-_FUNCTIONS: Final = ("sorted", "min", "max", "sort", "hash", "divmod", "heappush", "insort")
+_COMPARISONS: Final = (ast.Eq, ast.NotEq, ast.Lt, ast.LtE, ast.Gt, ast.GtE)
+_ARITHMETIC: Final = (ast.Mod, ast.FloorDiv, ast.Div, ast.BitAnd, ast.BitXor, ast.RShift, ast.Sub, ast.Pow)
+_DERIVING: Final = (ast.Add, ast.Mult, ast.BitOr, ast.LShift)
+_METHODS: Final = ("sort", "heappush", "insort", "get", "startswith", "endswith", "from_bytes", "update")
+_MODULES: Final = ("hashlib", "hmac", "zlib", "base64", "binascii", "math")
+_REWRITTEN: Final = ("range", "set", "frozenset", "isinstance", "super")
+"""The functions that other rewrites or the compiler recognize by name."""
 
 
 def insert_operand_hooks(tree: ast.Module) -> ast.Module:
     """Pass the operands in a syntax tree through the hooks, and return the tree."""
     hooks: dict[ast.AST, str] = {}
-    for node in ast.walk(tree):
-        if (found := _operands_of(node)) and not has_suspension(node):
+    # No ID exists yet while a module or a class is defined, and the loader recognizes some of their assignments.
+    bodies = [tree.body, *(node.body for node in ast.walk(tree) if isinstance(node, ast.ClassDef))]
+    skipped: set[ast.AST | None] = {
+        one for body in bodies for one in body if isinstance(one, ast.Assign) and not _has_lambda(one)
+    }
+    for node in ast.walk(tree):  # parents come before their children
+        skipped.update((getattr(node, "annotation", None), getattr(node, "returns", None)))
+        if node in skipped or isinstance(node, ast.pattern):
+            skipped.update(ast.iter_child_nodes(node))
+        elif (found := _operands_of(node)) and not has_suspension(getattr(node, "subject", node)):
             hooks |= found
     return wrap_in_calls(tree, hooks)
 
 
 def _operands_of(node: ast.AST) -> dict[ast.AST, str]:
     match node:
-        case ast.Compare(left, signs, others) if all(isinstance(sign, _ORDER) for sign in signs):
+        case ast.Compare(value, [ast.Eq() | ast.NotEq()], [ast.Constant(0)]):
+            return {value: LITERAL}
+        case ast.Compare(left, signs, others) if all(isinstance(sign, _COMPARISONS) for sign in signs):
             return dict.fromkeys((left, *others), COMPARED)
-        case ast.Compare(left, [ast.In() | ast.NotIn()], [ast.Call(ast.Name("range"))]):
-            return {left: COMPUTED}
+        case ast.Compare(_, [ast.In() | ast.NotIn()], [container]):
+            return {container: SEARCHED}
+        case ast.Match(subject, cases) if any(_is_number(case.pattern) for case in cases):
+            return {subject: COMPUTED}
         case ast.BinOp(ast.Constant(str())):  # formatting
             return {}
-        case ast.BinOp(left, sign, right) if isinstance(sign, _ARITHMETIC):
-            return dict.fromkeys((left, right), COMPUTED)
+        case ast.BinOp(left, sign, right) if isinstance(sign, (*_ARITHMETIC, *_DERIVING)):
+            return dict.fromkeys((left, right), COMPUTED if isinstance(sign, _ARITHMETIC) else DERIVED)
         case ast.Subscript(value, ast.Constant(int()) | ast.UnaryOp()):
             return {value: COMPUTED}
-        case ast.Call(ast.Name(name) | ast.Attribute(attr=name)) if name in _FUNCTIONS:
+        case ast.Subscript(value, ast.Slice(), ast.Load()):
+            return {value: DERIVED}
+        case ast.Call(ast.Name(name)) if name not in _REWRITTEN:
+            return {node.func: CALLED}
+        case ast.Call(ast.Attribute(owner, name)) if name in _METHODS or getattr(owner, "id", "") in _MODULES:
             return {node.func: CALLED}
     return {}
+
+
+def _has_lambda(node: ast.AST) -> bool:
+    return any(isinstance(part, ast.Lambda) for part in ast.walk(node))
+
+
+def _is_number(pattern: ast.pattern) -> bool:
+    """Return whether a pattern of ``match`` compares its subject with an integer."""
+    match pattern:
+        case ast.MatchOr(patterns):
+            return any(map(_is_number, patterns))
+        case ast.MatchValue(ast.Constant(int())):
+            return True
+    return False

@@ -17,7 +17,8 @@ from collections.abc import Callable, Iterator
 from typing import Any, Final
 
 from gostore.usercode.runtime.bounded_iterators import ENDLESS, EndlessLoop, bounded_iter, bounded_range
-from gostore.usercode.syntax_trees import has_suspension, wrap_in_calls
+from gostore.usercode.runtime.new_sets import NEW_SET, NEW_SETS, set_expressions
+from gostore.usercode.syntax_trees import wrap_in_calls
 
 STEPS_MAX: Final = 2_000_000
 """The number of loop iterations and function calls allowed in one callback, about half a second of work."""
@@ -29,13 +30,6 @@ _STEPS: Final = b"\1" * STEPS_MAX
 
 CALLBACKS: Final = itertools.count()
 """A counter that advances each time a callback starts in this process."""
-
-NEW_SET: Final = "__new_set__"
-"""The builtin that gets the result of a set display or comprehension, so that the model checker can watch its order."""
-
-
-def _unchanged(value: Any) -> Any:
-    return value
 
 
 class StepBudget:
@@ -57,7 +51,7 @@ class StepBudget:
         self._left = self._more()
         self.names: Final[dict[str, Any]] = {
             "__step__": itertools.chain.from_iterable(self._parts).__next__, "__caught__": self._caught,
-            "__range__": bounded_range, "iter": bounded_iter, NEW_SET: _unchanged,
+            "__range__": bounded_range, "iter": bounded_iter, NEW_SET: NEW_SETS.created,
         }  # fmt: skip
 
     def _more(self) -> Any:
@@ -119,7 +113,7 @@ class StepBudget:
 
 UNCOUNTED: Final[dict[str, Any]] = {
     "__step__": itertools.repeat(1).__next__, "__caught__": lambda: None, "__range__": bounded_range,
-    NEW_SET: _unchanged,
+    NEW_SET: NEW_SETS.created,
 }  # fmt: skip
 """Versions of the step-counting builtins that impose no step limit."""
 
@@ -127,7 +121,7 @@ UNCOUNTED: Final[dict[str, Any]] = {
 def insert_step_counting(tree: ast.Module) -> ast.Module:
     """Insert calls that count loop iterations and function calls into the syntax tree, and return the tree."""
     loop_sources: set[ast.AST] = set()  # the loop itself counts the turns of its `range`
-    new_sets: dict[ast.AST, str] = {}
+    new_sets: dict[ast.AST, str] = dict.fromkeys(set_expressions(tree), NEW_SET)
     for node in [*ast.walk(tree)]:  # parents come before their children
         match node:
             case ast.While() | ast.FunctionDef() | ast.AsyncFunctionDef():
@@ -146,10 +140,6 @@ def insert_step_counting(tree: ast.Module) -> ast.Module:
                 node.ifs.insert(0, _call(node.target))
             case ast.Call(func=ast.Name(id="range")) if node not in loop_sources:
                 node.func = _call(node.func, "__range__", node.func)
-            case ast.Set(items) if all(isinstance(item, ast.Constant) for item in items):
-                pass  # Python may fold it into a constant
-            case ast.Set() | ast.SetComp() if not has_suspension(node):
-                new_sets[node] = NEW_SET
     return wrap_in_calls(tree, new_sets)
 
 

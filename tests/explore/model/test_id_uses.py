@@ -8,7 +8,8 @@ import pytest
 import gostore as gs
 
 SOURCE = """
-import dataclasses, heapq, random, secrets, uuid
+import dataclasses, hashlib, heapq, math, random, secrets, uuid, zlib
+from hashlib import md5 as digest_of
 
 import {name}_rules as rules
 
@@ -33,7 +34,7 @@ class Candidate:
         return self.own
 """
 
-BITS, UUID = "random.getrandbits(64)", "str(uuid.uuid4())"
+BITS, UUID, TICKET = "random.getrandbits(64)", "str(uuid.uuid4())", "random.randrange(100_000)"
 
 
 @pytest.fixture
@@ -67,12 +68,34 @@ def search(protocol, **options):
         ("uuid.uuid4().hex[:8]", "sorted({'a': own, 'b': other}.items(), key=lambda item: item[1])"),
         (UUID, "uuid.UUID(other).int & 1"),
         ("secrets.token_hex(8)", "other[0]"),
+        (TICKET, "other == 7"),
+        (TICKET, "other != 0"),
+        (TICKET, "other in (7, 8)"),
+        (TICKET, "(1, other) == (1, len(request.kind))"),
+        (TICKET, "{7: 'won'}.get(other)"),
+        (TICKET, "str(other) == '7'"),
+        (TICKET, "str(other).endswith('7')"),
+        (TICKET, "(other + 1) % 2"),
+        (TICKET, "(other * 1000 + 500) % 7"),
+        (TICKET, "math.isqrt(other)"),
+        (f"{BITS} == 7", "own"),
+        (UUID, "other[:2] == 'ab'"),
+        (UUID, "'ab' in other"),
+        (UUID, "other[-8:] < own[-8:]"),
+        (UUID, "int(other[:8], 16) % 3"),
+        (UUID, "hashlib.sha256(other.encode()).digest()[0]"),
+        (UUID, "int(digest_of(other.encode()).hexdigest(), 16) % 3"),
+        (
+            UUID,
+            "(state := hashlib.sha1(), state.update(other.encode()), state.update(b'!'), state.hexdigest() < '8')[3]",
+        ),
+        (BITS, "zlib.crc32(str(other).encode()) & 1"),
     ],
 )
 def test_an_id_whose_value_matters_later_is_inconclusive(candidate, draw, use):
     result = search(candidate(draw, use))
     assert result.outcome == "inconclusive"
-    assert "ordered or computed with" in result.reason
+    assert "explored with one value" in result.reason
 
 
 @pytest.mark.parametrize(
@@ -80,6 +103,17 @@ def test_an_id_whose_value_matters_later_is_inconclusive(candidate, draw, use):
     [
         (BITS, "own == other, {own} <= {own, other}, {own} - {other}, '%x' % own, own > 0, own >= own"),
         (UUID, "max((1, own), (2, other))[0], sorted([Ballot(2, own), Ballot(1, other)]), f'{own}'[:8]"),
+        (
+            TICKET,
+            "own == other, own in [other], own == None, own == -1, own == 'ping', own + 1 == other, own + 1 > own",
+        ),
+        (
+            "random.randint(10**6, 10**7)",
+            "own == 0, own == 7, own in {1, 2}, {other: 1}.get(own), f'n1:{own}'[:2] < 'n2'",
+        ),
+        (BITS, "own == 0, random.getrandbits(64) == own, random.randrange(10**6) in {own}, (own << 4 | 1) == other"),
+        (UUID, "own == 'ping', ':' in own, own.startswith('n1'), own[-8:] == other[-8:], own + '/1' == other"),
+        (UUID, "hashlib.sha256(own.encode()).hexdigest()[:12] == hashlib.sha256(other.encode()).hexdigest()[:12]"),
     ],
 )
 def test_an_id_that_decides_no_order_holds(candidate, draw, use):
@@ -96,6 +130,20 @@ def test_a_search_with_ids_starts_from_a_simulation(candidate, is_waiting):
                 cluster.ask_sync("n1", "elect", timeout_s=0.1)
         cluster.sleep_sync(0.1)
         assert search(protocol, start=cluster, timers=0).outcome == "holds"
+
+
+@pytest.mark.parametrize(
+    "use", [f"{TICKET} == 7", f"not {TICKET}", "random.randint(1, 10**9) == 10**9", f"5 - 2 * {TICKET} in (-9, 0)"]
+)
+def test_a_large_draw_takes_the_value_that_it_is_compared_with_at_once(candidate, use):
+    protocol = candidate("None", use)
+    result = gs.explore(protocol, 2, ask={"n1": ["elect"]}, always=lambda nodes: not nodes["n1"].result)
+    assert result.outcome == "violated"
+    assert result.replay().cluster.instances()["n1"].result
+
+
+def test_a_draw_that_was_compared_with_a_constant_is_still_an_id(candidate):
+    assert search(candidate(f"{TICKET} or None", "own == other")).outcome == "holds"
 
 
 class CommonCoin:

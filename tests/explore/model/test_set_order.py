@@ -1,4 +1,4 @@
-"""A search is inconclusive if, and only if, a callback depends on the order of a stored set."""
+"""A search is inconclusive if, and only if, a callback depends on the order of a set."""
 
 import pytest
 
@@ -22,6 +22,75 @@ class Collector:
             self.result = {expression}
         return True
 """
+
+
+WITHOUT_STORED_SETS = """
+from collections import defaultdict
+
+import {name}_rules as rules
+
+PEERS = frozenset({{"n2", "n3"}})
+
+class Chooser:
+    GROUPS = (frozenset("ab"),)
+
+    def __init__(self, me, given, request=None):
+        self.me, self.table = me, {{"n2": 1, "n3": 2}}
+        if "{moment}" == "start":
+            self.result = {expression}
+
+    def on_request(self, request, given=None):
+        if "{moment}" == "request":
+            self.result = {expression}
+        return True
+"""
+
+RULES = """
+def first(items):
+    return list(set(items))[0]
+"""
+
+
+def search_without_stored_sets(tmp_path, monkeypatch, expression, moment):
+    name = f"chooser_{tmp_path.name}"
+    (tmp_path / f"{name}_rules.py").write_text(RULES)
+    (tmp_path / f"{name}.py").write_text(WITHOUT_STORED_SETS.format(name=name, expression=expression, moment=moment))
+    monkeypatch.syspath_prepend(tmp_path)
+    roles = {"n": gs.role(__import__(name).Chooser, 3, given={"x", "y"} if "given" in expression else None)}
+    ask = {"n1": [("go", {"x", "y"} if "request" in expression else None)]}
+    return gs.explore(roles, ask=ask, always=lambda nodes: True)
+
+
+@pytest.mark.parametrize(
+    ("expression", "moment"),
+    [
+        ("[peer for peer in {'n2', 'n3'}]", "request"),
+        ("{'a', 'b', 'c'}.pop()", "request"),
+        ("next(iter(PEERS))", "request"),
+        ("[*self.GROUPS[0]]", "request"),
+        ("list(self.table.keys() & ['n2', 'n3'])", "request"),
+        ("(self.table.keys() - {'n1'}).pop()", "request"),
+        ("set(self.me.peers).pop()", "request"),
+        ("(lambda seen: (seen[1].update('ab'), seen[1].pop()))(defaultdict(set))", "request"),
+        ("rules.first(self.me.peers)", "request"),
+        ("list(request.args[0])", "request"),
+        ("set(self.me.peers).pop()", "start"),
+        ("next(iter(PEERS))", "start"),
+        ("given.pop()", "start"),
+    ],
+)
+def test_constant_new_and_received_sets_have_no_order_either(tmp_path, monkeypatch, expression, moment):
+    result = search_without_stored_sets(tmp_path, monkeypatch, expression, moment)
+    assert (result.outcome, "depends on the order of" in result.reason) == ("inconclusive", True)
+
+
+@pytest.mark.parametrize("moment", ["start", "request"])
+def test_other_uses_of_constant_and_new_sets_hold(tmp_path, monkeypatch, moment):
+    uses = [
+        "[self.me.send(peer, 1) for peer in PEERS | {'n2'}]", "sorted(self.table.keys() & PEERS)", "'a' in {'a', 'b'}",
+        "sum(self.table[peer] for peer in {'n2', 'n3'})", "rules.first('aa')", "self.me.random.choice(list(PEERS))",
+    ]  # fmt: skip
+    assert search_without_stored_sets(tmp_path, monkeypatch, ", ".join(uses), moment).outcome == "holds"
 
 
 def search(tmp_path, monkeypatch, expression, is_async=False, **options):

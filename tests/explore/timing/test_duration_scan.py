@@ -56,6 +56,43 @@ def test_a_window_after_the_expiry_is_reached(tmp_path, monkeypatch, now, ttl):
     assert "617 s" not in result.summary
 
 
+CALENDAR = """
+import datetime, time
+
+class Limiter:
+    second = first = None
+    has_changed = False
+
+    def on_request(self, request):
+        print(time.strftime("%H:%M"))
+        self.second = {reading}
+        self.first = self.second if self.first is None else self.first
+        self.has_changed = self.first != self.second
+        return True
+"""
+
+
+@pytest.mark.parametrize(
+    ("reading", "outcome"),
+    [
+        ("time.gmtime().tm_min", "violated"),
+        ("time.gmtime().tm_min == 7", "violated"),
+        ("time.localtime()[4]", "violated"),
+        ("time.strftime('%M')", "violated"),
+        ("datetime.datetime.now().hour == 3", "violated"),
+        ("datetime.date.today().year", "violated"),
+        ("time.strftime('%H:%M') == '03:17'", "inconclusive"),
+        ("time.time() < 0", "holds"),
+    ],
+)
+def test_a_class_that_reads_the_calendar_never_holds(tmp_path, monkeypatch, reading, outcome):
+    (tmp_path / f"limiter_{tmp_path.name}.py").write_text(CALENDAR.format(reading=reading))
+    monkeypatch.syspath_prepend(tmp_path)
+    limiter, ask = importlib.import_module(f"limiter_{tmp_path.name}").Limiter, {"n1": ["get", "get"]}
+    result = gs.explore(limiter, 1, ask=ask, always=lambda nodes: not nodes["n1"].has_changed, clock_drift=0)
+    assert result.outcome == outcome
+
+
 class Timestamps:
     is_from_the_future = False
 

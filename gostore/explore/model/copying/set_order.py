@@ -3,17 +3,16 @@
 Equal sets may iterate and pop in different orders, depending on their history and on the process's hash seed. So a
 callback also runs as a *probe*, in a copy of the state whose sets are replaced by watched ones. If it only counts,
 tests or sorts them, the probe ends there. Otherwise it is repeated with other orders, and the results are compared: a
-loop that sends to every member gives the same result in each order, and ``pop()`` does not. A state needs no probe if
-the source shows that its sets are only counted, tested and changed.
+loop that sends to every member gives the same result in each order, and ``pop()`` does not. Constant sets, and those
+that the callback creates or receives, are watched too. :mod:`gostore.explore.model.copying.set_uses` finds the sets
+that need no probe.
 """
 
 from __future__ import annotations
 
-import ast
 import contextlib
 import copy
 import enum
-import functools
 import operator
 import types
 from collections import Counter, deque
@@ -23,11 +22,9 @@ from typing import Any, ClassVar, Final
 from gostore.explore.model.approximations import Approximation, Cause
 from gostore.explore.model.random_branches import Batches
 from gostore.protocol.node import Action, CancelTimer, Deliver, Reply, Request, Send, SetTimer, Write
-from gostore.usercode import module_bundle
 from gostore.usercode.literals import ATOMS
 from gostore.usercode.module_origin import is_library
-from gostore.usercode.runtime.step_limit import NEW_SET
-from gostore.usercode.syntax_trees import parse
+from gostore.usercode.runtime.new_sets import NEW_SETS
 
 ROTATIONS_MAX: Final = 3
 """The number of orders that are tried besides the ascending and the descending one."""
@@ -37,35 +34,9 @@ _REMEDY: Final = "and only one order was explored; use sorted(...), min(...) or 
 SEND_ORDER: Final = Approximation(Cause.SET_ORDER, f"a node sends to one peer in the order of a set, {_REMEDY}")
 """An approximation that concerns only FIFO channels."""
 
-_UNORDERED_METHODS: Final = ("add", "discard", "remove", "update", "clear", "issubset", "issuperset", "isdisjoint")
-_REFLECTION: Final = frozenset({"getattr", "vars", "__dict__", "attrgetter", "eval", "exec"})
 _OPERATORS: Final = ("and", "or", "sub", "xor", "rand", "ror", "rsub", "rxor")
 _DERIVING: Final = ("copy", "difference", "intersection", "symmetric_difference", "union",
                     *(f"__{name}__" for name in _OPERATORS))  # fmt: skip
-
-
-@functools.lru_cache(maxsize=100)
-def unordered_attributes(source: str) -> frozenset[str]:
-    """Return the attributes that a protocol's source never uses in a way that could show the order of a set."""
-    assigned, others, unordered = set[str](), set[str](), set[ast.AST]()
-    for node in ast.walk(parse(source)):  # parents come before their children
-        match node:
-            case ast.Compare():
-                unordered.update((node.left, *node.comparators))
-            case ast.If(test=operand) | ast.While(test=operand) | ast.UnaryOp(operand=operand):
-                unordered.add(operand)
-            case ast.Call(ast.Name("len" | "bool" | "sorted" | "min" | "max"), [operand], []):
-                unordered.add(operand)
-            case ast.Call(ast.Attribute(value=operand, attr=method)) if method in _UNORDERED_METHODS:
-                unordered.add(operand)
-            case ast.Attribute(attr=name) if node not in unordered:
-                (others if isinstance(node.ctx, ast.Load) else assigned).add(name)
-            case ast.Name(id=name) if name in _REFLECTION:
-                others.add(name)
-            case ast.MatchClass():
-                others.update(node.kwd_attrs)
-    is_whole = _REFLECTION.isdisjoint(others) and not any(module_bundle.read(source))
-    return frozenset(assigned - others if is_whole else ())
 
 
 class OrderProbe:
@@ -92,7 +63,7 @@ class OrderProbe:
 
     @contextlib.contextmanager
     def applied(self, cls: type) -> Iterator[None]:
-        """Let the sets that the code of the node's class ``cls`` constructs be watched too, within this block."""
+        """Watch the sets that a node of the class ``cls`` creates or receives within this block."""
         OrderProbe.current = self
         methods = (value for base in cls.__mro__ for value in vars(base).values() if type(value) is types.FunctionType)
         scopes: list[Any] = [getattr(method, "__builtins__", {}) for method in methods]
@@ -100,8 +71,10 @@ class OrderProbe:
         for scope, _ in own:
             scope.update(_BUILTINS)
         try:
+            NEW_SETS.replace = lambda value: _watched_set(value, "") if type(value) in (set, frozenset) else value
             yield
         finally:
+            NEW_SETS.replace = None
             for scope, before in own:
                 scope.update(before)
 
@@ -138,6 +111,14 @@ class OrderProbe:
                 value = copy.copy(value) if is_frozen else value  # It may be a constant that all states share.
                 object.__setattr__(value, name, watched)
         return value
+
+
+def has_set(value: Any) -> bool:
+    """Return whether ``value`` is a set with several members, or a built-in container that holds one."""
+    if isinstance(value, set | frozenset):
+        return len(value) > 1
+    parts = value.values() if type(value) is dict else value if isinstance(value, tuple | list) else ()
+    return any(map(has_set, parts))
 
 
 class _Builtin(type):
@@ -207,7 +188,6 @@ def _ignoring_order(function: Callable[..., Any]) -> Callable[..., Any]:
 
 _BUILTINS: Final = {
     "set": WatchedSet,
-    NEW_SET: WatchedSet,
     "frozenset": WatchedFrozenSet,
     **{function.__name__: _ignoring_order(function) for function in (sorted, min, max)},
 }

@@ -1,0 +1,74 @@
+"""Finds the sets whose order a protocol's source cannot observe, because it only counts, tests and changes them.
+
+This analysis only saves the probes of :mod:`gostore.explore.model.copying.set_order`. In doubt, a set is ordered.
+"""
+
+from __future__ import annotations
+
+import ast
+import functools
+from typing import Final, NamedTuple
+
+from gostore.usercode import module_bundle
+from gostore.usercode.runtime.new_sets import set_expressions
+from gostore.usercode.syntax_trees import parse
+
+REFLECTION: Final = frozenset({"getattr", "vars", "__dict__", "attrgetter", "eval", "exec"})
+"""Code that uses one of these names can read an attribute without naming it."""
+
+_UNORDERED_METHODS: Final = ("add", "discard", "remove", "update", "clear", "issubset", "issuperset", "isdisjoint")
+
+
+class SetUses(NamedTuple):
+    """The ``attributes`` and ``variables`` whose order is never used, and whether that of a new set may be."""
+
+    attributes: frozenset[str]
+    variables: frozenset[str]
+    orders_new_sets: bool
+
+
+@functools.lru_cache(maxsize=100)
+def set_uses(source: str) -> SetUses:
+    """Analyse a protocol's source and the user's modules that are bundled with it."""
+    trees = [parse(text) for text in (source, *(module.text for module in module_bundle.read(source)))]
+    nodes = [node for tree in trees for node in ast.walk(tree)]  # parents come before their children
+    unordered = _unordered_operands(nodes)
+    attributes, variables, used_attributes, used_variables = set[str](), set[str](), set[str](), set[str]()
+    for node in nodes:
+        match node:
+            case ast.Attribute(attr=name) if node not in unordered:
+                (used_attributes if isinstance(node.ctx, ast.Load) else attributes).add(name)
+            case ast.Name(id=name) if node not in unordered:
+                (used_variables if isinstance(node.ctx, ast.Load) else variables).add(name)
+            case ast.MatchClass():
+                used_attributes.update(node.kwd_attrs)
+            case ast.alias(name, str()):
+                used_variables.add(name)
+    is_whole = REFLECTION.isdisjoint(used_attributes | used_variables)
+    attributes = attributes - used_attributes if is_whole else set()
+    variables = variables - used_attributes - used_variables if is_whole else set()
+    for node in nodes:
+        match node:
+            case ast.Assign([target], value) | ast.AnnAssign(target, value=value) | ast.AugAssign(target, value=value):
+                if getattr(target, "attr", "") in attributes or getattr(target, "id", "") in variables:
+                    unordered.add(value)
+    is_ordered = any(node not in unordered for tree in trees for node in set_expressions(tree))
+    return SetUses(frozenset(attributes), frozenset(variables), is_ordered)
+
+
+def _unordered_operands(nodes: list[ast.AST]) -> set[ast.AST | None]:
+    """Return the expressions whose value is used in a way that does not depend on its order."""
+    unordered: set[ast.AST | None] = set()
+    for node in nodes:
+        match node:
+            case ast.Compare():
+                unordered.update((node.left, *node.comparators))
+            case ast.If(test=operand) | ast.While(test=operand) | ast.UnaryOp(operand=operand):
+                unordered.add(operand)
+            case ast.Call(ast.Name("len" | "bool" | "sorted" | "min" | "max"), [operand], []):
+                unordered.add(operand)
+            case ast.Call(ast.Attribute(value=operand, attr=method)) if method in _UNORDERED_METHODS:
+                unordered.add(operand)
+            case ast.BinOp(left, ast.BitAnd() | ast.BitOr() | ast.BitXor() | ast.Sub(), right) if node in unordered:
+                unordered.update((left, right))
+    return unordered
