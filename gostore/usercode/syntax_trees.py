@@ -29,6 +29,8 @@ _UNPARSE_FRAMES: Final = 6
 _PARSE_FRAMES: Final = 300
 """Makes up for the caller's frames, because Python 3.11 counts them against the depth of the source that it parses."""
 
+THEN: Final = "__then__"
+
 TOO_DEEP: Final = "this statement is too long or too deeply nested for Python to compile; split it into several"
 
 
@@ -64,14 +66,35 @@ def fill_locations(tree: _Node) -> _Node:
     return tree
 
 
+class Then:
+    """The builtin :data:`THEN`: ``value @ Then(function)`` is ``function(value)``."""
+
+    __array_ufunc__ = None  # or a NumPy array would try to multiply
+
+    def __init__(self, function: Callable[[Any], Any]) -> None:
+        self._function = function
+
+    def __rmatmul__(self, value: Any) -> Any:
+        return self._function(value)
+
+
 def wrap_in_calls(tree: _Node, functions: Mapping[ast.AST, str]) -> _Node:
-    """Replace each expression in ``functions`` by a call that passes it to the function of that name."""
+    """Replace each expression in ``functions`` by a call that passes it to the function of that name.
+
+    An expression that may suspend its frame becomes ``expression @ THEN(function)``, so that the frame holds no more
+    than it did.
+    """
+
+    suspending = {expression for expression in functions if has_suspension(expression)}
 
     def wrapped(child: Any) -> Any:
         if not isinstance(child, ast.expr) or child not in functions:
             return child
         function = ast.copy_location(ast.Name(functions[child], ast.Load()), child)
-        return ast.copy_location(ast.Call(function, [child], []), child)
+        if child not in suspending:
+            return ast.copy_location(ast.Call(function, [child], []), child)
+        then = ast.copy_location(ast.Call(ast.copy_location(ast.Name(THEN, ast.Load()), child), [function], []), child)
+        return ast.copy_location(ast.BinOp(child, ast.MatMult(), then), child)
 
     for parent in [*ast.walk(tree)] if functions else ():
         for field, value in ast.iter_fields(parent):

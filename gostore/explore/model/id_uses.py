@@ -97,6 +97,10 @@ class IdUses:
             return value.hex() in self or value.decode("latin-1") in self
         return type(value) is uuid.UUID and value.int in self
 
+    def range_of(self, number: int) -> range:
+        """Return the values for which the ID ``number`` stands."""
+        return self._ranges.get(number, ANY_ID)
+
     def position_in(self, text: str) -> int | None:
         """Return the index at which the first ID in ``text`` begins, or None."""
         starts = range(len(text) - DIGITS + 1)
@@ -128,7 +132,7 @@ class IdUses:
 
     def _may_equal(self, drawn: Any, constant: Any) -> bool:
         if type(drawn) is int:
-            possible = self._ranges.get(drawn, ANY_ID)
+            possible = self.range_of(drawn)
             return constant in possible and (constant != 0 or possible.stop - possible.start < ZERO_SIZE_MAX)
         if type(drawn) is not str or not (_DIGITS.fullmatch(drawn) and _DIGITS.fullmatch(constant)):
             return False
@@ -163,11 +167,10 @@ class IdUses:
             note = lambda key, *_: _Searched(owner, self).note(key)  # noqa: E731
         elif type(owner) is str and name in ("startswith", "endswith"):
             note = lambda part, *_: _Searched(owner, self).note(part)  # noqa: E731
-        # `hash` is no misuse in a `__hash__` method, which only places the ID in a set or a dictionary.
-        elif (function in _COMPUTING or _module_of(function) == "math") and sys._getframe(
-            1
-        ).f_code.co_name != "__hash__":
-            note = lambda *args: self.is_in(args) and self.on_misuse()  # noqa: E731
+        elif name in ("Random", "seed", "default_rng") or (
+            (function in _COMPUTING or _module_of(function) == "math") and sys._getframe(1).f_code.co_name != "__hash__"
+        ):
+            note = self._note_computation
         else:
             return function
 
@@ -180,6 +183,10 @@ class IdUses:
 
     def _ordering(self, function: Any, /, *args: Any, key: Any = None, **options: Any) -> Any:
         return function(*args, key=lambda item: self._compared(item if key is None else key(item)), **options)
+
+    def _note_computation(self, *args: Any) -> None:
+        if self.is_in(args):
+            self.on_misuse()
 
     def _note_insertion(self, items: Any, item: Any, *_: Any) -> None:
         for other in items:

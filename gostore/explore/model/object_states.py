@@ -25,6 +25,7 @@ from gostore.explore.model.copying.state_recipes import (
 )
 from gostore.explore.model.fixed_random import KINDS, SAMPLING, Draws, FixedRandom, first_unique_id
 from gostore.explore.model.id_uses import NOT_AN_ID, IdUses
+from gostore.explore.model.ids_in_properties import watch_ids
 from gostore.explore.model.node_instance import CALLS, CLOCK, LIFE, NAMES, HiddenStateFound, NodeInstance
 from gostore.explore.model.random_branches import RUNS_MAX, SAMPLING_RUNS_MAX, Batches, Probe, TimerRange, branches_of
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
@@ -274,7 +275,7 @@ class LocalCallbacks:
             return batches, lambda: self._finish(instance, batches, (stored, step))
 
         def probed(draws: Draws, probe: OrderProbe) -> tuple[NodeInstance, Batches]:
-            self._restore(instance, stored)
+            self._restore_for_probe(instance, stored)
             with instance.watched_by(probe):
                 batches = self._apply(instance, step, draws)
             instance.compare()
@@ -314,7 +315,13 @@ class LocalCallbacks:
         found = order_dependence(callback, branches, state_key, _rank_of)
         return result._replace(approximations=(*result.approximations, found)) if found else result
 
-    def _restore(self, instance: NodeInstance, stored: StoredState) -> None:
+    def _restore_for_probe(self, instance: NodeInstance, stored: StoredState) -> None:
+        """Put the live node into a stored state, with watched sets in the variables of its suspended frames."""
+        instance.begin_callback()
+        with OrderProbe(0, _rank_of).applied_to_new_sets():
+            self._restore(instance, stored, is_exact=False)  # the replayed callbacks may send in another order
+
+    def _restore(self, instance: NodeInstance, stored: StoredState, *, is_exact: bool = True) -> None:
         """Put the live node into a stored state, replaying inputs from the nearest state that it holds or can thaw."""
         recipes = []
         while type(stored) is Recipe and stored is not instance.holds:
@@ -327,7 +334,7 @@ class LocalCallbacks:
             if isinstance(recipe.step, SimulatedPast):
                 self._replay_past(instance, recipe.step)
                 continue
-            if checksum_of(self._apply(instance, recipe.step, recipe.step.draws)) != recipe.checksum:
+            if checksum_of(self._apply(instance, recipe.step, recipe.step.draws)) != recipe.checksum and is_exact:
                 raise PolicyError(NOT_DETERMINISTIC.format(instance.core.cls.__name__))
         if recipes:
             instance.holds = recipes[0]
@@ -506,6 +513,12 @@ class LocalCallbacks:
         core.me = type(core.me)(core)
         core.app = instance.copy(stored, core)
         return core.app
+
+    def with_watched_ids(self, view: Any, record: Callable[[Cause, str], None]) -> Any:
+        """Return a result of :meth:`view` whose unique IDs call ``record`` if a property depends on their values."""
+        if NAMES not in self._shared:
+            return view
+        return watch_ids(view, self._ids, functools.partial(record, Cause.RANDOMNESS, NOT_AN_ID))
 
     def _readable(self, instance: NodeInstance, recipe: Recipe) -> FrozenState:
         """Return the attributes of a state that has no copy, serialized for reading."""

@@ -336,7 +336,7 @@ class NodeTransitions:
         before = self.states[number]
         if event.kind == "start":
             return self._restart(before, event.draws)
-        assert before.app >= 0, "a node that is down gets no events"
+        assert before.is_up, "a node that is down gets no events"
         effects = _EffectCollector.continuing(before)
         args = self._arguments(effects, event)
         self._count()
@@ -516,7 +516,7 @@ class NodeTransitions:
     def attributes(self, number: int) -> list[list[str]]:
         """Return the name and shortened value of each attribute in a node state; empty while the node is down."""
         state = self.states[number]
-        return self._apps[state.node].attributes(state.app, state.disk, state.life) if state.app >= 0 else []
+        return self._apps[state.node].attributes(state.app, state.disk, state.life) if state.is_up else []
 
     def remote_state(self, number: int) -> dict[str, str]:
         """Return the complete text of each attribute in the state of a running node whose object is in a sandbox."""
@@ -534,11 +534,12 @@ class NodeTransitions:
         Its ``me.now()`` is the clock of that state until the next callback or view of the same node.
         """
         state = self.states[number]
-        if state.view is not None or state.app < 0:
+        if state.view is not None or not state.is_up:
             return state.view
         apps, key = self._apps[state.node], (state.node, state.app, state.disk, state.life)
         view = self._views[key] if key in self._views else apps.view(*key[1:])
         if isinstance(apps, LocalCallbacks):
+            view = view if key in self._views else apps.with_watched_ids(view, self.approximations.add)
             apps.clocks_s[state.node] = state.clock_s
             if apps.has_variables(state.app):  # each view assigns the node's globals and class attributes anew
                 return view

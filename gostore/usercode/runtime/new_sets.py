@@ -7,8 +7,6 @@ import threading
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
-from gostore.usercode.syntax_trees import has_suspension
-
 NEW_SET: Final = "__new_set__"
 """The builtin that gets the value of each expression that :func:`set_expressions` finds."""
 
@@ -49,7 +47,7 @@ def set_expressions(tree: ast.AST) -> Iterator[ast.expr]:
             case ast.Compare(comparators=operands):  # Python folds `x in {1, 2}` into a constant
                 tested.update(operands)
     for node in inside:
-        if isinstance(node, ast.expr) and node not in tested and _creates_set(node, views) and not has_suspension(node):
+        if isinstance(node, ast.expr) and node not in tested and _creates_set(node, views):
             yield node
 
 

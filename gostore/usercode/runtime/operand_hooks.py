@@ -6,9 +6,10 @@ Only a search in which the protocol draws unique IDs runs this variant of the co
 from __future__ import annotations
 
 import ast
+import copy
 from typing import Final
 
-from gostore.usercode.syntax_trees import has_suspension, wrap_in_calls
+from gostore.usercode.syntax_trees import fill_locations, has_suspension, wrap_in_calls
 
 COMPARED: Final = "__compared__"
 """The hook for each operand of ``==``, ``!=``, ``<``, ``<=``, ``>`` and ``>=``."""
@@ -26,7 +27,19 @@ CALLED: Final = "__called__"
 _COMPARISONS: Final = (ast.Eq, ast.NotEq, ast.Lt, ast.LtE, ast.Gt, ast.GtE)
 _ARITHMETIC: Final = (ast.Mod, ast.FloorDiv, ast.Div, ast.BitAnd, ast.BitXor, ast.RShift, ast.Sub, ast.Pow)
 _DERIVING: Final = (ast.Add, ast.Mult, ast.BitOr, ast.LShift)
-_METHODS: Final = ("sort", "heappush", "insort", "get", "startswith", "endswith", "from_bytes", "update")
+_METHODS: Final = (
+    "sort",
+    "heappush",
+    "insort",
+    "get",
+    "startswith",
+    "endswith",
+    "from_bytes",
+    "update",
+    "Random",
+    "seed",
+    "default_rng",
+)
 _MODULES: Final = ("hashlib", "hmac", "zlib", "base64", "binascii", "math")
 _REWRITTEN: Final = ("range", "set", "frozenset", "isinstance", "super")
 """The functions that other rewrites or the compiler recognize by name."""
@@ -44,9 +57,39 @@ def insert_operand_hooks(tree: ast.Module) -> ast.Module:
         skipped.update((getattr(node, "annotation", None), getattr(node, "returns", None)))
         if node in skipped or isinstance(node, ast.pattern):
             skipped.update(ast.iter_child_nodes(node))
-        elif (found := _operands_of(node)) and not has_suspension(getattr(node, "subject", node)):
-            hooks |= found
+        elif isinstance(node, ast.AugAssign):
+            hooks |= _target_of(node)
+        elif found := _operands_of(node):
+            hooks |= _around_suspensions(node, found) if has_suspension(node) else found
     return wrap_in_calls(tree, hooks)
+
+
+def _around_suspensions(node: ast.AST, hooks: dict[ast.AST, str]) -> dict[ast.AST, str]:
+    """Return the hooks whose results no suspended frame holds, because the search could not identify such a frame."""
+    match node:
+        case ast.Call(ast.Name(name), args):
+            return {arg: COMPUTED for arg in args if name in ("min", "max", "hash") and isinstance(arg, ast.Await)}
+        case ast.Call() | ast.Subscript(slice=ast.Slice(lower=ast.Await()) | ast.Slice(upper=ast.Await())):
+            return {}
+    operands = list(hooks)
+    return {
+        operand: hooks[operand]
+        for index, operand in enumerate(operands, 1)
+        if hooks[operand] == COMPUTED or not any(map(has_suspension, operands[index:]))
+    }
+
+
+def _target_of(statement: ast.AugAssign) -> dict[ast.AST, str]:
+    """Let a statement such as ``self.number %= 2`` read its target once more, and return the hook for that operand."""
+    match statement.target:
+        case ast.Name() | ast.Attribute(ast.Name()) if isinstance(statement.op, _ARITHMETIC):
+            operand = copy.copy(statement.target)
+            operand.ctx = ast.Load()
+            pair = ast.Tuple([statement.value, operand], ast.Load())
+            statement.value = ast.copy_location(ast.Subscript(pair, ast.Constant(0), ast.Load()), statement.value)
+            fill_locations(statement.value)
+            return {operand: COMPUTED}
+    return {}
 
 
 def _operands_of(node: ast.AST) -> dict[ast.AST, str]:
@@ -59,6 +102,8 @@ def _operands_of(node: ast.AST) -> dict[ast.AST, str]:
             return {container: SEARCHED}
         case ast.Match(subject, cases) if any(_is_number(case.pattern) for case in cases):
             return {subject: COMPUTED}
+        case ast.For(iter=ast.Name() | ast.Attribute()) | ast.comprehension(iter=ast.Name() | ast.Attribute()):
+            return {node.iter: COMPUTED}  # the characters of an ID
         case ast.BinOp(ast.Constant(str())):  # formatting
             return {}
         case ast.BinOp(left, sign, right) if isinstance(sign, (*_ARITHMETIC, *_DERIVING)):

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from gostore.usercode.runtime.bounded_iterators import ENDLESS, EndlessLoop, bounded_iter, bounded_range
 from gostore.usercode.runtime.new_sets import NEW_SET, NEW_SETS, set_expressions
-from gostore.usercode.syntax_trees import wrap_in_calls
+from gostore.usercode.syntax_trees import THEN, Then, wrap_in_calls
 
 STEPS_MAX: Final = 2_000_000
 """The number of loop iterations and function calls allowed in one callback, about half a second of work."""
@@ -51,7 +51,7 @@ class StepBudget:
         self._left = self._more()
         self.names: Final[dict[str, Any]] = {
             "__step__": itertools.chain.from_iterable(self._parts).__next__, "__caught__": self._caught,
-            "__range__": bounded_range, "iter": bounded_iter, NEW_SET: NEW_SETS.created,
+            "__range__": bounded_range, "iter": bounded_iter, NEW_SET: NEW_SETS.created, THEN: Then,
         }  # fmt: skip
 
     def _more(self) -> Any:
@@ -113,7 +113,7 @@ class StepBudget:
 
 UNCOUNTED: Final[dict[str, Any]] = {
     "__step__": itertools.repeat(1).__next__, "__caught__": lambda: None, "__range__": bounded_range,
-    NEW_SET: NEW_SETS.created,
+    NEW_SET: NEW_SETS.created, THEN: Then,
 }  # fmt: skip
 """Versions of the step-counting builtins that impose no step limit."""
 

@@ -78,6 +78,12 @@ def search(protocol, **options):
         (TICKET, "(other + 1) % 2"),
         (TICKET, "(other * 1000 + 500) % 7"),
         (TICKET, "math.isqrt(other)"),
+        (TICKET, "own; self.result %= 2"),
+        (BITS, "random.Random(other).random()"),
+        (BITS, "await self.me.call('n2', 'id?') > own"),
+        (BITS, "5 < await self.me.call('n2', 'id?')"),
+        (BITS, "max(own, await self.me.call('n2', 'id?'))"),
+        (UUID, "sum(ord(character) for character in other) % 2"),
         (f"{BITS} == 7", "own"),
         (UUID, "other[:2] == 'ab'"),
         (UUID, "'ab' in other"),
@@ -111,6 +117,7 @@ def test_an_id_whose_value_matters_later_is_inconclusive(candidate, draw, use):
             "random.randint(10**6, 10**7)",
             "own == 0, own == 7, own in {1, 2}, {other: 1}.get(own), f'n1:{own}'[:2] < 'n2'",
         ),
+        (BITS, "own == await self.me.call('n2', 'id?')"),
         (BITS, "own == 0, random.getrandbits(64) == own, random.randrange(10**6) in {own}, (own << 4 | 1) == other"),
         (UUID, "own == 'ping', ':' in own, own.startswith('n1'), own[-8:] == other[-8:], own + '/1' == other"),
         (UUID, "hashlib.sha256(own.encode()).hexdigest()[:12] == hashlib.sha256(other.encode()).hexdigest()[:12]"),
@@ -144,6 +151,28 @@ def test_a_large_draw_takes_the_value_that_it_is_compared_with_at_once(candidate
 
 def test_a_draw_that_was_compared_with_a_constant_is_still_an_id(candidate):
     assert search(candidate(f"{TICKET} or None", "own == other")).outcome == "holds"
+
+
+@pytest.mark.parametrize(
+    ("holds", "outcome"),
+    [
+        (lambda one, other: one != 7, "inconclusive"),
+        (lambda one, other: one < 99_990, "inconclusive"),
+        (lambda one, other: one % 100 or other % 100, "inconclusive"),
+        (
+            lambda one, other: one != other and 0 <= one < 100_000 and sorted([one, other]) == sorted({other, one}),
+            "holds",
+        ),
+    ],
+)
+def test_a_property_that_depends_on_the_value_of_an_id_is_inconclusive(candidate, holds, outcome):
+    def is_true(nodes):
+        return bool(holds(nodes["n1"].own, nodes["n2"].own))
+
+    protocol, ask = candidate(TICKET, "None"), {"n1": ["elect"]}
+    assert gs.explore(protocol, 2, ask=ask, always=is_true).outcome == outcome
+    unreachable = gs.explore(protocol, 2, ask=ask, sometimes=lambda nodes: not is_true(nodes))
+    assert unreachable.outcome == ("violated" if outcome == "holds" else outcome)
 
 
 class CommonCoin:

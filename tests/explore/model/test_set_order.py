@@ -106,6 +106,8 @@ def search(tmp_path, monkeypatch, expression, is_async=False, **options):
     [
         ("self.votes.pop()", False),
         ("self.votes.pop()", True),
+        ("[left := set(self.me.peers), await self.me.sleep(0), left.pop()][2]", True),
+        ("set(await self.me.sleep(0) or self.me.peers).pop()", True),
         ("next(iter(self.by_term[1][0]))", False),
         ("[*(self.votes - {'n1'})]", False),
         ("set(self.votes).pop()", False),
@@ -132,6 +134,7 @@ def test_a_result_that_depends_on_the_order_is_inconclusive(tmp_path, monkeypatc
         ("self.me.send(self.me.random.choice(list(self.votes)), 'gossip')", False),
         ("[self.me.send(peer, self.votes) for peer in self.votes]", False),
         ("[self.me.send(peer, 'commit') for peer in self.votes]", True),
+        ("[left := {'n3', 'n2'}, [self.me.send(to, 1) for to in left], await self.me.sleep(0), min(left)][3]", True),
     ],
 )
 def test_uses_that_do_not_depend_on_the_order_hold(tmp_path, monkeypatch, expression, is_async):

@@ -11,19 +11,15 @@ that need no probe.
 from __future__ import annotations
 
 import contextlib
-import copy
-import enum
-import operator
 import types
-from collections import Counter, deque
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, ClassVar, Final
 
 from gostore.explore.model.approximations import Approximation, Cause
+from gostore.explore.model.copying.substitution import Substitution
 from gostore.explore.model.random_branches import Batches
-from gostore.protocol.node import Action, CancelTimer, Deliver, Reply, Request, Send, SetTimer, Write
-from gostore.usercode.literals import ATOMS
-from gostore.usercode.module_origin import is_library
+from gostore.protocol.node import Action, CancelTimer, Deliver, Reply, Send, SetTimer, Write
 from gostore.usercode.runtime.new_sets import NEW_SETS
 
 ROTATIONS_MAX: Final = 3
@@ -50,7 +46,8 @@ class OrderProbe:
 
     def __init__(self, order: int, rank: Callable[[Any], str]) -> None:
         self._order, self._rank = order, rank
-        self._replaced: dict[int, tuple[Any, Any]] = {}
+        self.watch = Substitution(_stand_in).apply
+        """Returns a value with watched sets in place of its sets. Mutable containers and objects are modified."""
         self.observed, self.size = "", 0
 
     def arranged(self, members: Any) -> list[Any]:
@@ -64,53 +61,31 @@ class OrderProbe:
     @contextlib.contextmanager
     def applied(self, cls: type) -> Iterator[None]:
         """Watch the sets that a node of the class ``cls`` creates or receives within this block."""
-        OrderProbe.current = self
         methods = (value for base in cls.__mro__ for value in vars(base).values() if type(value) is types.FunctionType)
         scopes: list[Any] = [getattr(method, "__builtins__", {}) for method in methods]
         own = [(scope, {name: scope[name] for name in _BUILTINS}) for scope in scopes if "__step__" in scope]
         for scope, _ in own:
             scope.update(_BUILTINS)
         try:
-            NEW_SETS.replace = lambda value: _watched_set(value, "") if type(value) in (set, frozenset) else value
-            yield
+            with self.applied_to_new_sets():
+                yield
         finally:
-            NEW_SETS.replace = None
             for scope, before in own:
                 scope.update(before)
 
-    def watch(self, value: Any, where: str = "") -> Any:
-        """Return ``value`` with watched sets in place of its sets. Mutable containers and objects are modified."""
-        kind = type(value)
-        if kind in ATOMS:
-            return value
-        if id(value) not in self._replaced:
-            self._replaced[id(value)] = value, value
-            self._replaced[id(value)] = value, self._watched(value, kind, where)
-        return self._replaced[id(value)][1]
+    @contextlib.contextmanager
+    def applied_to_new_sets(self) -> Iterator[None]:
+        """Watch the sets that any user code creates or receives within this block."""
+        OrderProbe.current = self
+        try:
+            NEW_SETS.replace = _stand_in
+            yield
+        finally:
+            NEW_SETS.replace = None
 
-    def _watched(self, value: Any, kind: type, where: str) -> Any:
-        if kind is set or kind is frozenset:
-            return _watched_set(value, where)
-        if isinstance(value, tuple):
-            parts = [self.watch(part, where) for part in value]
-            return value if all(map(operator.is_, parts, value)) else tuple.__new__(kind, parts)
-        if isinstance(value, dict | list | deque):
-            for key, part in list(value.items() if isinstance(value, dict) else enumerate(value)):
-                if (watched := self.watch(part, where)) is not part:
-                    value[key] = watched
-        elif kind is Request:
-            value.args = self.watch(value.args, where)
-        if kind is not types.SimpleNamespace and (is_library(kind.__module__) or isinstance(value, type | enum.Enum)):
-            return value
-        state: Any = object.__getstate__(value)
-        in_dict, in_slots = state if type(state) is tuple else (state, {})
-        attributes = {**(in_dict or {}), **in_slots}
-        for name, part in attributes.items():
-            if (watched := self.watch(part, where or f"{kind.__name__}.{name}")) is not part:
-                is_frozen = getattr(getattr(kind, "__dataclass_params__", None), "frozen", False)
-                value = copy.copy(value) if is_frozen else value  # It may be a constant that all states share.
-                object.__setattr__(value, name, watched)
-        return value
+
+def _stand_in(value: Any, where: str = "") -> Any:
+    return _watched_set(value, where) if type(value) in (set, frozenset) else value
 
 
 def has_set(value: Any) -> bool:

@@ -1,0 +1,59 @@
+"""Replaces some values in a copy of a node's state by stand-ins that report how they are used."""
+
+from __future__ import annotations
+
+import copy
+import enum
+import operator
+import types
+from collections import deque
+from collections.abc import Callable
+from typing import Any
+
+from gostore.protocol.node import Request
+from gostore.usercode.literals import ATOMS
+from gostore.usercode.module_origin import is_library
+
+
+class Substitution:
+    """One pass over a state. ``stand_in`` gets each value and the attribute that holds it, and may return another.
+
+    The keys of dictionaries and the members of sets are left as they are. Shared references stay shared.
+    """
+
+    def __init__(self, stand_in: Callable[[Any, str], Any]) -> None:
+        self._stand_in = stand_in
+        self._replaced: dict[int, tuple[Any, Any]] = {}
+
+    def apply(self, value: Any, where: str = "") -> Any:
+        """Return ``value`` with the stand-ins in place. Mutable containers and objects are modified."""
+        if type(value) in ATOMS:
+            return self._stand_in(value, where)
+        if id(value) not in self._replaced:
+            other = self._stand_in(value, where)
+            self._replaced[id(value)] = value, other
+            if other is value:
+                self._replaced[id(value)] = value, self._with_parts_replaced(value, type(value), where)
+        return self._replaced[id(value)][1]
+
+    def _with_parts_replaced(self, value: Any, kind: type, where: str) -> Any:
+        if isinstance(value, tuple):
+            parts = [self.apply(part, where) for part in value]
+            return value if all(map(operator.is_, parts, value)) else tuple.__new__(kind, parts)
+        if isinstance(value, dict | list | deque):
+            for key, part in list(value.items() if isinstance(value, dict) else enumerate(value)):
+                if (other := self.apply(part, where)) is not part:
+                    value[key] = other
+        elif kind is Request:
+            value.args = self.apply(value.args, where)
+        if kind is not types.SimpleNamespace and (is_library(kind.__module__) or isinstance(value, type | enum.Enum)):
+            return value
+        state: Any = object.__getstate__(value)
+        in_dict, in_slots = state if type(state) is tuple else (state, {})
+        attributes = {**(in_dict or {}), **in_slots}
+        for name, part in attributes.items():
+            if (other := self.apply(part, where or f"{kind.__name__}.{name}")) is not part:
+                is_frozen = getattr(getattr(kind, "__dataclass_params__", None), "frozen", False)
+                value = copy.copy(value) if is_frozen else value  # It may be a constant that all states share.
+                object.__setattr__(value, name, other)
+        return value
