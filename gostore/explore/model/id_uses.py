@@ -167,9 +167,9 @@ class IdUses:
             note = lambda key, *_: _Searched(owner, self).note(key)  # noqa: E731
         elif type(owner) is str and name in ("startswith", "endswith"):
             note = lambda part, *_: _Searched(owner, self).note(part)  # noqa: E731
-        elif name in ("Random", "seed", "default_rng") or (
-            (function in _COMPUTING or _module_of(function) == "math") and sys._getframe(1).f_code.co_name != "__hash__"
-        ):
+        elif function is hash and sys._getframe(1).f_code.co_name == "__hash__":
+            return function  # it only places the ID in a set or a dictionary
+        elif function in _COMPUTING or _module_of(function) == "math" or name in ("Random", "seed", "default_rng"):
             note = self._note_computation
         else:
             return function

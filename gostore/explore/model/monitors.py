@@ -63,6 +63,8 @@ class PropertyMonitor:
     """Whether a simulation can show a violation only if it is known that the execution has ended."""
     rejects_conflicts = False
     """Whether nodes with conflicting deliveries are a violation; see :mod:`gostore.explore.model.agreement`."""
+    exempts_silent_nodes = False
+    """Whether a node that delivers in no execution need not deliver, which a single run cannot tell."""
     reads_submissions = False
     """Whether the property of deliveries also depends on requests and restarts."""
     judges_requests = False
@@ -367,7 +369,7 @@ class AgreementMonitor(DeliveryMonitor):
     whether conflicts are violations.
     """
 
-    judges_end = judges_only_at_end = True
+    judges_end = judges_only_at_end = exempts_silent_nodes = True
 
     def __init__(self, names: list[str], observed: Observations | None = None) -> None:
         super().__init__("agreement", names, observed)

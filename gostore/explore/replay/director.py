@@ -408,11 +408,12 @@ class Director:
             self.violated = NO_EXCEPTIONS
             return
         # Nodes may disagree for a while. Only the search knows whether the execution ends with its last step.
-        if not self._walk.rules.clients.judge.judges_only_at_end or (last and kind not in _OF_NODES):
-            answer = self.checks.find_violation(cluster, ended=kind in ("check", "waits"))
+        judge = self._walk.rules.clients.judge
+        if not judge.judges_only_at_end or (last and kind not in _OF_NODES):
+            answer = self.checks.find_violation(cluster, judge if kind in ("check", "waits") else None)
             if answer is not None:
                 self.violation, self.about = answer.violation, answer.about
-            elif self.found.check == "agreement" and kind == "waits":
+            elif judge.exempts_silent_nodes and kind == "waits":
                 self._judge_silent_nodes()
         is_restarting = Network(self.token.network).is_lossy and not all(
             cluster.process_state(name).alive for name in self.names

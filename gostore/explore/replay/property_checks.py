@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from gostore.check.api import CheckResult
 from gostore.check.api import check as check_run
-from gostore.check.deliveries import RELIABLE_BROADCAST, Delivered
+from gostore.check.deliveries import Delivered
 from gostore.check.delivery_answers import check_deliveries
 from gostore.check.history import Outcome
 from gostore.check.messages_in_flight import MessageInFlight
@@ -25,6 +25,7 @@ from gostore.check.property_names import describe_check, describe_properties, de
 from gostore.check.shrinking import minimal_failing_subset
 from gostore.check.specification import Specification
 from gostore.core.verdict import VIOLATED, CheckCoverage
+from gostore.explore.model.monitors import PropertyMonitor
 from gostore.sim.protocol_cluster import SimProtocolCluster
 
 NOTHING_CHECKED: Final = "nothing was checked, because no property was given: pass check= or always="
@@ -44,19 +45,20 @@ class PropertyChecks:
         self._is_true: dict[tuple[str, str], bool] = {}
         """Maps the argument and the name of each evaluated predicate to the result of :meth:`is_satisfied`."""
 
-    def find_violation(self, cluster: SimProtocolCluster, *, ended: bool = False) -> CheckResult | None:
+    def find_violation(self, cluster: SimProtocolCluster, ending: PropertyMonitor | None = None) -> CheckResult | None:
         """Apply the specification's ``check`` to ``cluster``. Return its result if that is a violation, or None.
 
-        ``ended`` states that no further delivery will happen, even if messages are still in flight.
+        ``ending`` is the monitor of a search that knows that no further delivery will happen, even if messages are
+        still in flight.
         """
         spec = self.spec
         if spec.check is None:
             return None
-        if ended and spec.check == RELIABLE_BROADCAST:
-            answer = check_deliveries(cluster.deliveries, cluster, spec, ended=True)
+        if ending is not None and ending.judges_only_at_end:
+            run = None if ending.exempts_silent_nodes else cluster
+            answer = check_deliveries(cluster.deliveries, run, spec, ended=True)
         else:
-            source = list(cluster.deliveries) if ended and spec.check == "agreement" else cluster
-            answer = check_run(source, spec.check, **spec.check_options)
+            answer = check_run(cluster, spec.check, **spec.check_options)
         self._latest = answer
         if answer.outcome != VIOLATED:
             return None
