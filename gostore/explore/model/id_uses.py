@@ -194,7 +194,7 @@ class IdUses:
 
     def _converting(self, function: Any, /, *args: Any, **options: Any) -> Any:
         """Call a function that hashes or encodes its arguments, or a method of a hash object."""
-        owner = getattr(function, "__self__", None)
+        owner: Any = getattr(function, "__self__", None)
         has_id = self.is_in((*args, *options.values())) or (
             _is_hash(owner) and owner.digest_size and owner.digest() in self
         )
