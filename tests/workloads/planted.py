@@ -34,12 +34,13 @@ def run(workload: str, mistake: str = "", **settings: Any) -> Result:
 
 
 class Planted(NamedTuple):
-    """A node whose ``mistake`` violates ``requirement`` of ``workload``, and no other requirement."""
+    """A node whose ``mistake`` violates ``requirement`` of ``workload``, and otherwise only the ``implied`` ones."""
 
     workload: str
     requirement: str
     mistake: str
     settings: dict[str, Any]
+    implied: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         return f"{self.workload}, {self.requirement}: {self.mistake}"
@@ -111,7 +112,15 @@ SPECIFIC = [
     *_plant(TXNS, "no-G1b", "shows replaced writes", **_isolation(_COMMITTED)),
     *_plant(TXNS, "no-G1c", "reads the future", **_isolation(_COMMITTED, key_count=3, rate=80)),
     *_plant(TXNS, "internal-consistency", "misses its own writes"),
-    *_plant(TXNS, "internal-consistency", "reads inconsistently", **_isolation("repeatable-read")),
+    *_plant(REGISTERS, "internal-consistency", "reads inconsistently", **_isolation("repeatable-read")),
+    # Two different reads of one list place their transaction both before and after an append, which is a cycle.
+    Planted(
+        LISTS,
+        "internal-consistency",
+        "reads inconsistently",
+        _isolation("repeatable-read"),
+        implied=("no-G-single", "no-G-nonadjacent", "no-G2"),
+    ),
     *_plant(TXNS, "no-G-single", "reads stale keys", **_isolation("snapshot-isolation", max_txn_length=6)),
     *_plant(TXNS, "no-G-nonadjacent", "forks", **_isolation("snapshot-isolation", max_writes_per_key=1000)),
     *_plant(

@@ -47,7 +47,7 @@ def test_every_requirement_is_documented_and_has_a_planted_node() -> None:
 @pytest.mark.parametrize("node", [slow_unless(is_quick(node), node) for node in COMMON + SPECIFIC], ids=str)
 def test_a_planted_node_violates_only_its_requirement(node: Planted) -> None:
     result = run(node.workload, node.mistake, **node.settings)
-    assert result.violated == (node.requirement,), result
+    assert result.violated == (node.requirement, *node.implied), result
     assert (bool(result), result.outcome, result.verdict) == (False, "violated", "invalid")
     assert node.requirement in result.checked.properties
 
