@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import ast
-import threading
 from collections.abc import Callable, Iterator
+from contextvars import ContextVar
 from typing import Any, Final
 
 NEW_SET: Final = "__new_set__"
@@ -14,21 +14,24 @@ _FUNCTIONS: Final = (ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda)
 _SET_OPERATORS: Final = (ast.BitAnd, ast.BitOr, ast.BitXor, ast.Sub)
 
 
-class NewSets(threading.local):
-    """Notes whether this thread has created or received a set. ``replace`` may substitute another for each."""
+STAND_IN: Final[ContextVar[Callable[[Any], Any] | None]] = ContextVar("stand_in", default=None)
+"""Returns what user code gets in place of a set. It does not apply to other threads, such as a client's."""
+
+
+class NewSets:
+    """Notes whether user code has created or received a set."""
 
     was_created = was_received = False
-    replace: Callable[[Any], Any] | None = None
 
     def created(self, value: Any) -> Any:
         """Return what user code gets for the ``value`` of an expression that creates sets."""
         self.was_created = True
-        return value if self.replace is None else self.replace(value)
+        return value if (stand_in := STAND_IN.get()) is None else stand_in(value)
 
     def received(self, members: set[Any] | frozenset[Any]) -> Any:
         """Return what user code gets for a set in a message, a request or a saved value."""
         self.was_received |= len(members) > 1
-        return members if self.replace is None else self.replace(members)
+        return members if (stand_in := STAND_IN.get()) is None else stand_in(members)
 
 
 NEW_SETS: Final = NewSets()

@@ -20,7 +20,7 @@ from gostore.explore.model.approximations import Approximation, Cause
 from gostore.explore.model.copying.substitution import Substitution
 from gostore.explore.model.random_branches import Batches
 from gostore.protocol.node import Action, CancelTimer, Deliver, Reply, Send, SetTimer, Write
-from gostore.usercode.runtime.new_sets import NEW_SETS
+from gostore.usercode.runtime.new_sets import STAND_IN
 
 ROTATIONS_MAX: Final = 3
 """The number of orders that are tried besides the ascending and the descending one."""
@@ -78,10 +78,10 @@ class OrderProbe:
         """Watch the sets that any user code creates or receives within this block."""
         OrderProbe.current = self
         try:
-            NEW_SETS.replace = _stand_in
+            STAND_IN.set(_stand_in)
             yield
         finally:
-            NEW_SETS.replace = None
+            STAND_IN.set(None)
 
 
 def _stand_in(value: Any, where: str = "") -> Any:
