@@ -24,6 +24,7 @@ from typing import Any, Final
 from course_files import write_files
 from course_store import start_store
 
+from docs.website.redirects import moved
 from gostore.lab.handout import PUBLIC
 from gostore.viz.assets import script, style
 from gostore.viz.cluster.networkx_graph import ClusterGraph
@@ -183,6 +184,8 @@ def main(tools: Path, target: Path, libraries: Path | None = None) -> None:
     write_python(tools, target / "static" / "pyodide", libraries)
     write_index(target, found)
     add_help(target)
+    renamed = moved(file for notebooks in found.values() for file, _ in notebooks)
+    (target / "static" / "moved.json").write_text(json.dumps(renamed), encoding="utf-8")  # busy.js follows old links
     size = sum(file.stat().st_size for file in target.rglob("*") if file.is_file())
     lacking = "" if libraries is not None else f" It lacks {', '.join(OWN)}: see docs/tab.md."
     print(f"The site is in {target} ({size / 1e6:.0f} MB): put this folder on any static host.{lacking}")

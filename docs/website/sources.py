@@ -17,6 +17,7 @@ from typing import Any, Final
 from docs.links import LINK, target_of
 from docs.pictures.readme_example import counterexample
 from docs.website.navigation import FOLDER, overview_pages
+from docs.website.redirects import redirect_pages
 from gostore.materials import OF_TEACHER
 from gostore.viz.debugger.widget import Debugger
 
@@ -114,6 +115,8 @@ def write_sources(_app: Any, config: Any) -> None:
     files = {copy: copy_of(file) for file, copy in MATERIALS.items()}
     files |= {DOCS / f"{name}.md": text for name, text in overviews.items()}
     files[COPIES / "extra" / "counterexample.html"] = Debugger(diagram, start=first_step).html()
+    addresses = [copy.relative_to(DOCS).with_suffix(".html").as_posix() for copy in MATERIALS.values()]
+    files |= {COPIES / "extra" / address: page for address, page in redirect_pages(addresses).items()}
     files[COPIES / "buttons.inc"] = (
         f'<p class="buttons"><a class="button primary" href="{start}">Start the course in your browser</a>\n'
         '<a class="button" href="quickstart.html">Install GoStore</a></p>\n'

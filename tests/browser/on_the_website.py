@@ -58,6 +58,13 @@ LOOKUPS = {
     "Maelstrom": "comparison",
     "model checking": "explore",
     "grading": "grading",
+    "inconclusive search": "explore",
+    "late submission nbgrader": "grading",
+    "Byzantine node": "faults",
+    "limits": "limits",
+    "lease": "time",
+    "fault injection": "faults",
+    "pytest": "pytest",
 }
 """Queries for the manual, and the page that each must find."""
 
@@ -156,6 +163,20 @@ def test_a_visitor_steps_through_the_counterexample(tools: ModuleType, chromium:
     assert debugger.text(".gd-says") == "n2: read() → 1"
     assert tools.errors_of(chromium) == []
     assert [url for url in tools.foreign(tools.requests_of(chromium)) if not url.startswith("file:")] == []
+
+
+@pytest.mark.parametrize(
+    ("released", "present"),
+    [
+        ("notebooks/12_every_order.html#an-anchor", "notebooks/12_model_checking.html#an-anchor"),
+        ("labs/07_turns/README.html", "labs/07_mutual_exclusion/README.html"),
+        ("labs/07_turns/07_turns.html", "labs/07_mutual_exclusion/07_mutual_exclusion.html"),
+    ],
+)
+def test_a_released_address_redirects(tools: ModuleType, chromium: Any, released: str, present: str) -> None:
+    copies = (SITE / "copies").as_uri()
+    chromium.get(f"{copies}/{released}")
+    tools.wait_for("the present address", lambda: chromium.current_url == f"{copies}/{present}")
 
 
 def test_the_search_finds_each_topic_among_its_first_three_results(tools: ModuleType, chromium: Any) -> None:

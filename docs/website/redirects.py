@@ -1,0 +1,52 @@
+"""Keeps the released addresses of renamed notebooks and labs working, with pages that redirect to the present ones."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterable
+from pathlib import PurePosixPath
+from typing import Final
+
+from gostore.compat.lab_names import released_lab_name
+
+NOTEBOOKS_RELEASED_AS: Final = {
+    "02_deterministic_simulation": "02_simulated_world",
+    "03_primary_backup_and_quorums": "03_replication_lessons",
+    "04_your_first_protocol": "04_your_first_node",
+    "05_parameter_sweeps": "05_experiments",
+    "10_fault_schedules": "10_break_it",
+    "12_model_checking": "12_every_order",
+    "20_record_and_replay": "20_from_a_real_failure_to_its_cause",
+}
+
+PAGE: Final = """<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<title>This page has moved</title>
+<link rel="canonical" href="{target}">
+<script>location.replace("{target}" + location.search + location.hash);</script>
+<noscript><meta http-equiv="refresh" content="0; url={target}"></noscript>
+<p>This page has moved to <a href="{target}">a new address</a>.</p>
+</html>
+"""
+"""The script keeps the anchor of the old address, which a refresh would drop."""
+
+
+def released_path(path: str) -> str:
+    """Return the path that a notebook or a lab's file had when it was first released."""
+    file = PurePosixPath(path)
+    parts = [NOTEBOOKS_RELEASED_AS.get(name) or released_lab_name(name) for name in file.with_suffix("").parts]
+    return "/".join(parts) + file.suffix
+
+
+def moved(paths: Iterable[str]) -> dict[str, str]:
+    """Map the released path of each of these files that has been renamed to its present path."""
+    return {released: path for path in paths if (released := released_path(path)) != path}
+
+
+def redirect_pages(addresses: Iterable[str]) -> dict[str, str]:
+    """Map the released address of each of these pages that has been renamed to the HTML of its redirect."""
+    return {
+        released: PAGE.format(target=posixpath.relpath(address, posixpath.dirname(released)))
+        for released, address in moved(addresses).items()
+    }
