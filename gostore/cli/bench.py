@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from gostore.cli.common import command, print_json, say
+from gostore.compat.bench_names import released_case_name
 from gostore.core.errors import BadRequest
 
 
@@ -68,4 +69,4 @@ def bench(what: str, vs: str, rounds: int, full: bool) -> None:
     for case in cases:
         peer = f"   {case['peer_name']} {case['peer']} {case['unit']}, ratio {case['ratio']}" if case["peer"] else ""
         click.echo(f"{case['name']:<52} {case['ours']} {case['unit']}{peer}")
-    print_json({"bench": what, "cases": cases})
+    print_json({"bench": what, "cases": [case | {"name": released_case_name(case["name"])} for case in cases]})

@@ -2,12 +2,16 @@
 
 import asyncio
 import inspect
+import json
 import pickle
 from dataclasses import dataclass, replace
 
 import pytest
+from click.testing import CliRunner
 
 import gostore as gs
+from gostore.bench.result_format import case
+from gostore.cli import main
 from gostore.compat.renames import renamed_keywords, renamed_members
 
 
@@ -80,3 +84,11 @@ def test_a_cluster_keeps_its_released_names():
         assert (cluster.world, str(cluster.life_of("n1"))) == ("simulation", "killed")
         assert list(cluster.running_apps()) == list(cluster.apps()) == ["n2"]
         assert isinstance(gs.check(cluster, lambda nodes: None), gs.check.Answer)
+
+
+def test_a_benchmark_prints_the_present_name_of_a_case_and_reports_the_released_one(monkeypatch):
+    cases = [case("create a simulation, 5 nodes", "ms", 1), case("graded protocol messages", "1/s", 2)]
+    monkeypatch.setattr("gostore.bench.sim.bench_sim", lambda **_: cases)
+    first, _, last = CliRunner().invoke(main, ["bench", "sim", "--json"]).output.splitlines()
+    assert first.startswith("create a simulation, 5 nodes")
+    assert [case["name"] for case in json.loads(last)["cases"]] == ["fresh world, 5 nodes", "graded protocol messages"]
