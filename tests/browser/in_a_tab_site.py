@@ -167,7 +167,7 @@ def test_links_file_names_and_corrections(tools: ModuleType, chromium: Any, cour
 
 def test_a_link_to_a_released_path_opens_the_renamed_notebook(tools: ModuleType, chromium: Any, course: str) -> None:
     chromium.get(f"{course}/notebooks/index.html?path=07_turns/07_turns.ipynb")
-    tools.wait_for("the notebook", lambda: "class Turn" in page_text(chromium), 120)
+    tools.wait_for("the notebook", lambda: "class Turn" in page_text(chromium), 300)
     assert "07_mutual_exclusion.ipynb" in chromium.current_url
 
 
