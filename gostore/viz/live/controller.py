@@ -123,6 +123,11 @@ class LiveViewController(Following, Steering):
         self._past, self._past_event_count = RecentEvents(), -1
         self._quiet_s = 0.0
         self._update_s = update_s
+        # The first drawing may nudge these before they are started.
+        self._ticks = pump_of_view(self._tick, interval_s=update_s, name="gostore-view-ticks")
+        self._snapshots = pump_of_view(
+            self._refresh, interval_s=SNAPSHOT_S, rest_s=SNAPSHOT_REST_S, name="gostore-view-snapshots"
+        )
         if isinstance(source, ProtocolCluster):
             self._protocol = ProtocolWatch(source, show)
             self._sampler.ticker.digits = 3
@@ -156,10 +161,6 @@ class LiveViewController(Following, Steering):
             self._event_count += 1
         self._draw()
         self._kept = frame_signature(self.picture)
-        self._ticks = pump_of_view(self._tick, interval_s=self._update_s, name="gostore-view-ticks")
-        self._snapshots = pump_of_view(
-            self._refresh, interval_s=SNAPSHOT_S, rest_s=SNAPSHOT_REST_S, name="gostore-view-snapshots"
-        )
         self._ticks.start()
         self._snapshots.start()
 
@@ -261,7 +262,7 @@ class LiveViewController(Following, Steering):
 
     def close(self) -> None:
         """Cancel the event subscription and stop the live view's threads. Calling it again has no effect."""
-        if hasattr(self, "_ticks"):
+        if hasattr(self, "_unsubscribe"):
             self._director.close()
             self._end()
             self._ticks.stop()

@@ -13,6 +13,7 @@ import gostore as gs
 from gostore.core.errors import BadRequest, NotSupported
 from gostore.sim.errors import BrokenInvariant
 from gostore.viz.debugger.widget import Debugger
+from gostore.viz.live.protocol_watch import ProtocolWatch
 from gostore.viz.live.steering import parse_request
 from tests.support.references import reference
 
@@ -254,6 +255,19 @@ def test_a_request_is_written_as_words_or_as_a_call(text, parsed):
 def test_an_unreadable_request_is_refused(text):
     with pytest.raises(BadRequest, match="cannot read"):
         parse_request(text)
+
+
+@pytest.mark.processes
+def test_a_node_may_change_while_the_view_of_real_processes_opens(monkeypatch):
+    start = ProtocolWatch.start
+
+    def start_and_write(watch):
+        start(watch)
+        watch.cluster.ask_sync("n1", "write", 7)
+
+    monkeypatch.setattr(ProtocolWatch, "start", start_and_write)
+    with viewed(gs.launch(1, protocol=Copy)) as view:
+        assert labels(view, "value") == {"n1": "7"}
 
 
 @pytest.mark.processes
