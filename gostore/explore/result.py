@@ -8,6 +8,7 @@ from typing import Any, cast
 
 from gostore.check.specification import Specification
 from gostore.compat.renames import renamed_keywords, renamed_members
+from gostore.compat.step_texts import StepTexts
 from gostore.core.errors import BadRequest
 from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict
 from gostore.explore.counterexample_token import Token
@@ -82,7 +83,7 @@ class Exploration(Verdict):
     @property
     def steps(self) -> tuple[str, ...]:
         """The counterexample, with one string per step."""
-        return self.trace.steps if self.trace else ()
+        return StepTexts(self.trace.steps if self.trace else ())
 
     @property
     def witness(self) -> Witness | None:
