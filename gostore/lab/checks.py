@@ -24,7 +24,7 @@ from gostore.core.verdict import VIOLATED
 from gostore.protocol.values import pack
 
 if TYPE_CHECKING:
-    from gostore.check.api import CheckResult
+    from gostore.check import result  # a plain "CheckResult" is ambiguous in the API reference
 
 T = TypeVar("T")
 
@@ -74,7 +74,7 @@ class Inconclusive(Wrong):
     """
 
 
-def require(found: CheckResult, hint: str = "") -> None:
+def require(found: result.CheckResult, hint: str = "") -> None:
     """Fail the check unless ``found``, a result of ``gs.check``, holds.
 
     Raises :class:`Wrong` with ``hint`` for a violation, and :class:`Inconclusive` if nothing was judged.
