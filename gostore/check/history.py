@@ -256,7 +256,7 @@ class History:
                 history = cls(model)
                 failures = rest.get("failures", [])
                 if not isinstance(failures, list) or not all(isinstance(text, str) for text in failures):
-                    raise line_error(name, start, "a list of strings as failures", first)
+                    raise line_error(name, start, 'the field "failures" to be a list of strings', first)
                 history._saved_failures = failures
             case {"gostore_history": int(other)} if other != FORMAT:
                 raise line_error(name, start, f"a history of format {FORMAT}; this one has format {other}", first)
@@ -327,7 +327,7 @@ def _parse(source: LimitedInput, line: str, number: int) -> Any:
 def _number(value: Any) -> float | None:
     if value is None or (isinstance(value, int | float) and not isinstance(value, bool)):
         return value
-    raise BadRequest("a number of seconds as time_s")
+    raise BadRequest('the field "time_s" to be a number of seconds')
 
 
 _dumps: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode

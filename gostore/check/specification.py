@@ -187,7 +187,7 @@ class Specification:
         if ticks is not None and not (type(ticks) is int and 1 <= ticks <= TICKS_MAX):
             raise ConfigError(f"clock_ticks must be between 1 and {TICKS_MAX:,}, got {ticks!r:.100}")
         if drift is None and (resolution_s is not None or ticks is not None):
-            raise ConfigError("clock_resolution_s and clock_ticks need clock_drift=; pass 0 for perfect clocks")
+            raise ConfigError("clock_resolution_s= and clock_ticks= need clock_drift=; pass 0 for perfect clocks")
 
     def _validate_properties(self) -> None:
         if type(self.deadlock) is not bool:
@@ -239,9 +239,11 @@ class Specification:
             )
         only_omits = self.check in BROADCAST_CHECKS and not any((self.kinds or {}).values())
         if is_of_deliveries and ((self.kinds and not only_omits) or self.initial is not FROM_HISTORY):
-            raise ConfigError(f"initial and kinds are for a model of requests, but {self.check_name} checks deliveries")
+            raise ConfigError(
+                f"initial= and kinds= are for a model of requests, but {self.check_name} checks deliveries"
+            )
         if isinstance(self.check, Replied) and self.initial is not FROM_HISTORY:
-            raise ConfigError(f"initial is for a model of requests, but {self.check_name} is a function")
+            raise ConfigError(f"initial= is for a model of requests, but {self.check_name} is a function")
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -472,7 +474,7 @@ def normalize_checks(check: Any, always: Any) -> tuple[Any, Any]:
     functions = functions_in(check)
     if functions and all(map(_is_invariant, functions)):
         if always is not None:
-            raise ConfigError("check and always are both functions: pass only one of them")
+            raise ConfigError("check= and always= are both functions: pass only one of them")
         return None, check
     if isinstance(check, list | tuple):
         raise ConfigError(f"check = {check!r:.100}: expected one model or check, or a list of invariant functions")

@@ -186,7 +186,7 @@ def explore(
         if result.token is not None:
             click.echo(f"\nToken: {result.token}")
         elif result.found is None and witness is not None:
-            click.echo(f"\nToken of the witness: {witness.token}")
+            click.echo(f"\nReplay token of the execution that reaches it: {witness.token}")
     sys.exit(result.exit_status)
 
 

@@ -76,7 +76,7 @@ DASHES = ("\N{EN DASH}", "\N{EM DASH}")
     default=16,
     show_default=True,
     type=click.IntRange(1, 10_000),
-    help="Number of writes after which transactions replace a key with a new one.",
+    help="Maximum writes per key; after that, the workload uses a fresh key.",
 )
 @click.option("--availability", metavar="SHARE", help="The share of requests that must succeed: 0 to 1, or total.")
 @click.option(

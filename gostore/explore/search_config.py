@@ -163,7 +163,7 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
     requests = parse_client_requests(spec.ask, names)
     if spec.symmetric_groups and start is not None:
         raise ConfigError(
-            "symmetric cannot be combined with start: the nodes of a running simulation are in different states, so "
+            "symmetric= cannot be combined with start=: the nodes of a running simulation are in different states, so "
             "they are not interchangeable; leave out one of the two"
         )
     if spec.clock_drift is not None and (spec.symmetric_groups or spec.eventually is not None):

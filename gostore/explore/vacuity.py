@@ -15,7 +15,7 @@ from gostore.explore.search_config import Setup
 NO_EXCEPTION: Final = "no exception"
 """The name of the property that every search checks: no callback of the class raises an exception."""
 
-PRUNED_START: Final = "prune is true in the initial state, so no step was taken"
+PRUNED_START: Final = "prune= is true in the initial state, so no step was taken"
 
 _PEEK_EVENT: Final = Event("request", PEEK)
 

@@ -44,7 +44,7 @@ KINDS: Final = ("class", "protocol")
 SCHEDULES: Final = "schedules"
 """The kind of a derived lab whose submissions are "Break it" schedules; see :mod:`gostore.lab.grading.break_it`."""
 
-NO_SOLUTIONS: Final = "This installation of GoStore has no solutions; instructors install the ordinary package"
+NO_SOLUTIONS: Final = "This installation of GoStore has no solutions; instructors should install the full package"
 
 _FIELDS: Final = {"title": str, "class_name": str, "kind": str, "slot": str, "seeds": int, "names": list,
                   "hours": int, "requires": list, "public": list}  # fmt: skip

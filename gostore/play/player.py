@@ -265,7 +265,7 @@ class Player(DebuggerWidget):
         if now.cycle:
             self.landmarks[game.path()[-1 - now.cycle].number] = CYCLE_LANDMARK
         if not now.wrong and game.is_pruned:
-            note = f"{note} No step follows, because prune is true here.".strip()
+            note = f"{note} No step follows, because prune= is true here.".strip()
         if now.wrong and steps and now.kind != "eventually":
             fewer = len(game.fewest())
             says += f". You reached a violation in {plural(steps, 'move' if game.recorded else 'step')}." + (

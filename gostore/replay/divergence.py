@@ -42,7 +42,7 @@ def explain_divergence(recording: Recording, programs: Mapping[str, Runnable], f
             "The class has not changed, but it depends on the order in a set of strings, which differs in every "
             f"process: use sorted(...). Python repeats this run if it is started with PYTHONHASHSEED={seed}."
         )
-    return "The class has not changed, but it depends on something that is not recorded."
+    return "The class is unchanged, so it must be nondeterministic: it reads an input that was not recorded."
 
 
 def _same_with(recording: Recording, seed: str) -> bool:

@@ -52,7 +52,7 @@ def shares(cart):
     phone, laptop, elsewhere = cart("phone"), cart("laptop"), cart.in_process_with_other_hashes("laptop")
     phone.add("milk")
     hint = "Two carts share state. Is it in a class attribute or a default argument instead of in __init__?"
-    wants(laptop, [], "the phone added milk, and the laptop is a new cart", hint)
+    wants(laptop, [], "milk was added to the phone's cart, and the laptop's cart is new", hint)
     state = phone.state()
     for one in (laptop, elsewhere):
         one.merge(state)

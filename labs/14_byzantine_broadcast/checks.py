@@ -239,7 +239,7 @@ def honest_nodes_agree(delivered):
 # n4 equivocates: it says two texts, and the network chooses who hears which of them.
 SAID = {LIAR: [("say", YES), ("say", NO)], "n1": [("say", "the river is high")]}
 SPECIFICATION = gs.Specification(nodes=4, ask=SAID, check=Delivered(honest_nodes_agree))
-NOT_SPECIFIED = "whether all deliver in the end (a liveness property), and other attacks than n4's equivocation"
+NOT_SPECIFIED = "eventual delivery (a liveness property), and attacks other than n4's equivocation"
 
 
 @check(points=2, title="The text of an honest node is delivered", hint=WAITS, once=True)

@@ -287,7 +287,7 @@ SPECIFICATION = gs.Specification(
     always=totals_agree,
     peek="totals",
 )
-NOT_SPECIFIED = "whether requests are answered in time, and snapshots, which need more requests than a game has"
+NOT_SPECIFIED = "response times and snapshots; a game has too few requests to reach a snapshot"
 
 
 def replies_agree(history):

@@ -310,7 +310,7 @@ SPECIFICATION = gs.Specification(
     always=totals_agree,
     peek="totals",
 )
-NOT_SPECIFIED = "whether requests are answered and a move ends in time, and a shard that moves more than once"
+NOT_SPECIFIED = "the duration of requests and moves, and repeated moves of one shard"
 
 
 def replies_agree(history):

@@ -29,7 +29,7 @@ PAYLOADS = [None, 0, False, "", [], {}, 1, True, 1.0, "1", b"1", "n2", ("n1", 1)
 SPECIFICATION = gs.Specification(
     nodes=3, ask={"n1": [("broadcast", "a"), ("broadcast", "b")], "n2": [("broadcast", "c")]}, timers=3, check="causal"
 )
-NOT_SPECIFIED = "whether every message is delivered exactly once, crashes, and the total order of stage 4"
+NOT_SPECIFIED = "exactly-once delivery, behaviour after crashes, and the total order of stage 4"
 
 # Hints of all stages
 FLOOD = "Follow one message in the diagram. A node must relay a message only the first time that it receives it."

@@ -221,7 +221,7 @@ SMALL_JOBS = [("run", "word count", ["a b", "b"], 1), ("run", "word count", ["b 
 SPECIFICATION = gs.Specification(
     roles(2, InstantApplication), ask={COORDINATOR: SMALL_JOBS}, timers=20, check=gs.check.replied(correct_results)
 )
-NOT_SPECIFIED = "crashes, whether every job finishes, whether tasks run in parallel, and a job's time and calls"
+NOT_SPECIFIED = "behaviour after crashes, termination, parallelism, and a job's duration and number of calls"
 
 
 # Judging a run

@@ -44,7 +44,7 @@ def test_it_turns_a_vacuous_pass_into_a_violation():
 
 def test_a_state_that_may_lie_beyond_the_search_is_inconclusive():
     assert gs.explore(Unelectable, 3, sometimes=has_leader, max_states=50).outcome == "inconclusive"
-    assert "prune is true in the initial state" in gs.explore(OneShot, 2, sometimes=confirmed, prune=bool).reason
+    assert "prune= is true in the initial state" in gs.explore(OneShot, 2, sometimes=confirmed, prune=bool).reason
 
 
 def test_it_finds_a_state_that_needs_different_draws():

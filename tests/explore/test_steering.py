@@ -40,7 +40,7 @@ def test_the_steering_hides_a_violation_and_is_named(steering, words, bounds, mo
 
 
 def test_pruning_the_initial_state_is_inconclusive():
-    assert "prune is true in the initial state" in gs.explore(Election, 3, always=no_leader, prune=bool).reason
+    assert "prune= is true in the initial state" in gs.explore(Election, 3, always=no_leader, prune=bool).reason
 
 
 def test_a_token_carries_the_steering_to_replay_game_and_turning_point():

@@ -114,7 +114,7 @@ def plot(
     table = flatten_table(table, columns)
     check_columns(table, columns)
     if along is not None and (kind != "mean" or along in (x, value, *named)):
-        raise BadRequest(f"along = {along!r} needs kind='mean', and a setting that x, y and by do not name")
+        raise BadRequest(f"along={along!r} requires kind='mean', and must be a setting not used as x=, y= or by=")
     along = along or (infer_along(table, x, value, named) if kind == "mean" else None)
     point = named if kind == "cdf" else [along or x, *named]
     rows, omitted = runs_of(table, value, point)

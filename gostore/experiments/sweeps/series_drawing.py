@@ -193,5 +193,5 @@ def check_percentiles(percentile: float | Sequence[float] | None, kind: str) -> 
     if not percentiles or not all(isinstance(each, int | float) and 0 < each < 100 for each in percentiles):
         raise BadRequest(f"percentile = {percentile!r}: expected a number between 0 and 100, or several")
     if kind not in ("mean", "bar"):
-        raise BadRequest(f"percentile is for kind='mean' and 'bar'; kind={kind!r} shows the whole distribution")
+        raise BadRequest(f"percentile= is for kind='mean' and 'bar'; kind={kind!r} shows the whole distribution")
     return [*percentiles]

@@ -78,7 +78,7 @@ class ProgramSubject(ProtocolSubject):
         """
         if spec.predicates or spec.partition is not None or spec.prune is not None:
             raise Inconclusive(
-                "sometimes, eventually, partition and prune need the model checker, which cannot run a program",
+                "sometimes=, eventually=, partition= and prune= need the model checker, which cannot run a program",
                 hint="Submit a Python class for this lab.",
             )
         gap = f"a program cannot be model-checked, so {ORDERS} runs with random message orders replaced the search"

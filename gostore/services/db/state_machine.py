@@ -132,7 +132,7 @@ _UNREADABLE: Final = (
 )
 
 _NO_REQUEST: Final = (  # The message does not quote the id, which may be nested too deeply.
-    "the request id cannot be read: expected [client, sequence, repeated], and maybe what is settled below"
+    "the request id cannot be read: expected [client, sequence, repeated], optionally with the first open sequence"
 )
 
 

@@ -132,7 +132,7 @@ class LiveViewController(Following, Steering):
             self._protocol = ProtocolWatch(source, show)
             self._sampler.ticker.digits = 3
         elif show is not None:
-            raise BadRequest("show selects attributes of your own class, so it needs a cluster with protocol=...")
+            raise BadRequest("show= selects attributes of your own class, so it needs a cluster with protocol=...")
         self._snapshot = self._take_snapshot()
         if self._protocol is not None:
             self._protocol.check_show()

@@ -304,7 +304,7 @@ def _play_two(stage: DemoContext) -> Ending:
     stage.cluster.wait_settled_sync()
     later = stage.readable(READ_TIMEOUT_S)
     return right, (
-        f"{count or 'None'} of {FILES}. The others still have copies, but no majority knows their latest version. "
+        f"{count or 'None'} of {FILES} files could be read. The others have copies, but their metadata has no quorum. "
         f"After both nodes came back, {later} of {FILES} could be read."
     )
 

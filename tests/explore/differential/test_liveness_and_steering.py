@@ -103,7 +103,7 @@ def compare_sometimes(case: Case) -> str:
     result = case.explore(sometimes=is_reached)
     if result.witness is None:
         assert view not in case.views(duplicates_of(result)) or result.stopped
-        assert result.outcome == "violated" or result.stopped or "prune is true in the initial" in result.reason
+        assert result.outcome == "violated" or result.stopped or "prune= is true in the initial" in result.reason
         return result.outcome
     assert view in case.views(UNLIMITED)
     steps = result.witness.steps

@@ -78,7 +78,7 @@ class ClientRequest:
         match wire:
             case [str(client), int(number), int(below)] if client and 0 < below <= number < 1 << 56:
                 return cls(client, number, below, repeated)
-        raise BadRequest(f"request = {wire!r:.100}: expected [client, number, settled below]")
+        raise BadRequest(f"request = {wire!r:.100}: expected [client, sequence, first open sequence]")
 
     def next_id(self) -> RequestId:
         """Allocate and return the db request ID for this write's next commit attempt."""
