@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import importlib
+import operator
 from pathlib import Path
 from typing import Final
 
@@ -46,7 +47,7 @@ def free_bytes(system: Path = _ROOT) -> int:
 
 def browser_heap_bytes() -> int:
     """Return the size of Pyodide's WebAssembly memory, which holds all of Python's objects. It never shrinks."""
-    return int(importlib.import_module("pyodide_js")._module.HEAP8.length)
+    return int(operator.attrgetter("_module.HEAP8.length")(importlib.import_module("pyodide_js")))
 
 
 def _text(file: str) -> str:
