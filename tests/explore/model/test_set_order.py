@@ -3,6 +3,7 @@
 import pytest
 
 import gostore as gs
+from gostore.explore.model.copying.set_uses import set_uses
 
 SOURCE = """
 class Collector:
@@ -91,6 +92,11 @@ def test_other_uses_of_constant_and_new_sets_hold(tmp_path, monkeypatch, moment)
         "sum(self.table[peer] for peer in {'n2', 'n3'})", "rules.first('aa')", "self.me.random.choice(list(PEERS))",
     ]  # fmt: skip
     assert search_without_stored_sets(tmp_path, monkeypatch, ", ".join(uses), moment).outcome == "holds"
+
+
+@pytest.mark.parametrize(("use", "is_ordered"), [("len(self.votes | {1})", False), ("self.votes.pop()", True)])
+def test_a_new_set_needs_no_probe_if_it_is_stored_and_only_counted(use, is_ordered):
+    assert set_uses(f"def elect(self):\n    self.term, self.votes = 1, set()\n    {use}").orders_new_sets == is_ordered
 
 
 def search(tmp_path, monkeypatch, expression, is_async=False, **options):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import ast
 import functools
+from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from gostore.usercode import module_bundle
@@ -47,13 +48,22 @@ def set_uses(source: str) -> SetUses:
     is_whole = REFLECTION.isdisjoint(used_attributes | used_variables)
     attributes = attributes - used_attributes if is_whole else set()
     variables = variables - used_attributes - used_variables if is_whole else set()
-    for node in nodes:
-        match node:
-            case ast.Assign([target], value) | ast.AnnAssign(target, value=value) | ast.AugAssign(target, value=value):
-                if getattr(target, "attr", "") in attributes or getattr(target, "id", "") in variables:
-                    unordered.add(value)
+    for target, value in (pair for node in nodes for pair in _assignments_in(node)):
+        if getattr(target, "attr", "") in attributes or getattr(target, "id", "") in variables:
+            unordered.add(value)
     is_ordered = any(node not in unordered for tree in trees for node in set_expressions(tree))
     return SetUses(frozenset(attributes), frozenset(variables), is_ordered)
+
+
+def _assignments_in(node: ast.AST) -> Iterable[tuple[ast.expr, ast.expr | None]]:
+    """Return each target of an assignment statement with its value."""
+    match node:
+        case ast.Assign([ast.Tuple(targets)], ast.Tuple(values)):
+            is_aligned = not any(isinstance(part, ast.Starred) for part in (*targets, *values))
+            return zip(targets, values, strict=False) if is_aligned else ()
+        case ast.Assign([target], value) | ast.AnnAssign(target, value=value) | ast.AugAssign(target, value=value):
+            return [(target, value)]
+    return ()
 
 
 def _unordered_operands(nodes: list[ast.AST]) -> set[ast.AST | None]:
