@@ -26,7 +26,7 @@ TABLE: Final = {
     "sum(range(10**12))": "does not end",
     "max(itertools.count())": "does not end",
     "any(iter(int, 1))": "does not end",
-    "while True: self.me.send('n2', 'again')": "more than 20,000 messages",
+    "while True: self.me.send('n2', 'again')": "more than 20,000 actions",
     "'a' * 10**11": "more memory than a node may have",
     "list(itertools.count())": "more memory than a node may have|does not end",
     "self.held = [str(number) * 100_000 for number in range(100_000)]": "more memory than a node may have",
