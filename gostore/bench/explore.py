@@ -1,10 +1,12 @@
-"""``gostore bench explore``: the CPU time, the peak memory and the distinct states of the model checker.
+"""``gostore bench explore``: the outcome, the states, the CPU time and the peak memory of the model checker.
 
 Each search runs in a new process, whose start and imports count. ``--vs spin`` also checks two-phase commit with Spin,
 without symmetry; generating and compiling its verifier does not count. Every search must be complete and find no
-violation, and both checkers must reach the number of states that two-phase commit is known to have.
+violation, and both checkers must reach the number of states that two-phase commit is known to have. From seven managers
+on, that is a smaller number for GoStore, which leaves out the votes that the coordinator has counted before it aborts.
 
-``--full`` adds two-phase commit with twelve resource managers and symmetry, for which Spin would need 2 billion states.
+``--full`` adds two-phase commit with twelve resource managers and symmetry, for which Spin would need 2 billion states,
+and larger instances of Raft and Viewstamped Replication.
 """
 
 from __future__ import annotations
@@ -21,10 +23,13 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from gostore.bench import explore_protocols as protocols
+from gostore.bench import replication_protocols as replication
 from gostore.bench.processes import need_program
 from gostore.bench.result_format import Case, case, check_peers
 from gostore.check.specification import Specification
 from gostore.core.errors import InternalError, Timeout, Unavailable
+from gostore.core.plural import plural
+from gostore.core.verdict import HOLDS
 from gostore.explore import explore
 from gostore.system import interpreter
 from gostore.system.process.usage import peak_memory_bytes
@@ -41,13 +46,32 @@ class Instance(NamedTuple):
     protocol: str
     size: int
     symmetric: bool = False
+    timers: int = 0
+    requests: int = 0
+    crashes: int = 0
 
     @property
     def name(self) -> str:
         unit = "managers" if self.protocol == TWO_PHASE else "nodes"
-        return f"{self.protocol}, {self.size} {unit}{', symmetric' * self.symmetric}"
+        counts = {"timeout": self.timers, "request": self.requests}
+        bounds = "".join(f", {plural(count, noun)}" for noun, count in counts.items() if count)
+        bounds += f", {self.crashes} crash{'es' * (self.crashes > 1)}" if self.crashes else ""
+        return f"{self.protocol}, {self.size} {unit}{bounds}{', symmetric' * self.symmetric}"
 
     def specification(self) -> Specification:
+        if self.protocol in _REPLICATED_LOGS:
+            protocol, invariant = _REPLICATED_LOGS[self.protocol]
+            commands = {f"n{number}": [("append", number)] for number in range(1, self.requests + 1)}
+            return Specification(
+                protocol, self.size, ask=commands, always=invariant, timers=self.timers, crashes=self.crashes
+            )
+        if self.protocol == PAXOS_REGISTER:
+            clients = {f"n{number}": [("write", number)] for number in range(1, self.requests)}
+            ask: dict[str, Sequence[object]] = {**clients, f"n{self.requests}": ["read"]}
+            return Specification(replication.PaxosRegister, self.size, ask=ask, check="register", deadlock=False)
+        if self.protocol == BRACHA:
+            others = {"n1": replication.Equivocator}
+            return Specification(replication.Bracha, self.size, others=others, always=replication.same_delivery)
         if self.protocol == "Paxos":
             proposals = {f"n{number}": [("propose", number)] for number in (1, 2)}
             return Specification(protocols.Synod, self.size, ask=proposals, always=protocols.one_value_chosen)
@@ -63,15 +87,25 @@ class Instance(NamedTuple):
 
 
 class Measurement(NamedTuple):
-    """The cost of one complete search, and the number of distinct states that it has reached."""
+    """The cost of one complete search, and its states without and with the messages in flight."""
 
     cpu_s: float
     memory_mb: float
     states: int
+    global_states: int
 
 
 TWO_PHASE: Final = "two-phase commit"
 ASYNC_ABD: Final = "ABD with calls"
+RAFT: Final = "Raft"
+VIEWSTAMPED: Final = "Viewstamped Replication"
+PAXOS_REGISTER: Final = "Paxos register"
+BRACHA: Final = "Bracha's broadcast"
+
+_REPLICATED_LOGS: Final = {
+    RAFT: (replication.Raft, replication.leader_completeness),
+    VIEWSTAMPED: (replication.ViewstampedReplica, replication.committed_operations_survive),
+}
 
 INSTANCES: Final = (
     Instance(TWO_PHASE, 7),
@@ -79,10 +113,21 @@ INSTANCES: Final = (
     Instance("Paxos", 5),
     Instance("ABD", 3),
     Instance(ASYNC_ABD, 3),
+    Instance(RAFT, 3, timers=3, requests=2),
+    Instance(VIEWSTAMPED, 3, timers=3, requests=2),
+    Instance(PAXOS_REGISTER, 3, requests=3),
+    Instance(BRACHA, 4),
 )
-FULL_INSTANCES: Final = (Instance(TWO_PHASE, 12, True),)
+FULL_INSTANCES: Final = (
+    Instance(TWO_PHASE, 12, True),
+    Instance(RAFT, 3, timers=3, requests=2, crashes=1),
+    Instance(VIEWSTAMPED, 3, timers=4, requests=3),
+)
 
 SPIN_MANAGERS_MAX: Final = 8
+
+EXACT_MANAGERS_MAX: Final = 6
+"""The search of two-phase commit with more managers than this is large enough to merge states."""
 
 
 def bench_explore(peers: Sequence[str], *, rounds: int, full: bool, progress: Callable[[str], None]) -> list[Case]:
@@ -104,7 +149,7 @@ def bench_explore(peers: Sequence[str], *, rounds: int, full: bool, progress: Ca
                 ours.append(measure(instance))
                 theirs += [measure_spin(verifier, instance.size)] if verifier else []
                 beside = f", Spin {theirs[-1].cpu_s:.2f} s" if theirs else ""
-                progress(f"{instance.name}, round {number + 1} of {rounds}: {ours[-1].cpu_s:.2f} s{beside}")
+                progress(f"{instance.name}, round {number + 1} of {rounds}: holds, {ours[-1].cpu_s:.2f} s{beside}")
         cases += _rows(instance, ours, theirs)
     return cases
 
@@ -113,21 +158,23 @@ def _rows(instance: Instance, ours: Sequence[Measurement], theirs: Sequence[Meas
     peer_name = None if not theirs else "Spin without symmetry" if instance.symmetric else "Spin"
     rows = []
     for index, (what, unit, digits) in enumerate(
-        (("CPU", "s", 2), ("memory", "MB", None), ("distinct", "states", None))
+        (("CPU", "s", 2), ("memory", "MB", None), ("distinct", "states", None), ("global", "states", None))
     ):
         own, peer = (statistics.median(one[index] for one in runs) if runs else None for runs in (ours, theirs))
         assert own is not None
         rows.append(case(f"{instance.name}: {what}", unit, own, peer, peer_name, digits=digits, less_is_better=True))
-    return rows
+    return [{**row, "outcome": HOLDS} for row in rows]  # any other outcome is an error
 
 
-def two_phase_states(managers: int) -> int:
+def two_phase_states(managers: int, *, keeps_votes: bool = True) -> int:
     """Return the number of states of two-phase commit: 288, 8,832 and 50,816 for 3, 5 and 6 managers, as in TLC.
 
     Before the decision, each manager is working, has withdrawn, or has a vote that is counted or not. After an abort,
     the last two may also have aborted. After a commit, each is prepared or has committed.
+
+    Unless the model ``keeps_votes`` after an abort, it does not matter there whether a vote was counted.
     """
-    return int(4**managers + 6**managers + 2**managers)
+    return int(4**managers + (6 if keeps_votes else 4) ** managers + 2**managers)
 
 
 def measure(instance: Instance) -> Measurement:
@@ -136,7 +183,7 @@ def measure(instance: Instance) -> Measurement:
     output = _run(interpreter.command(code, json.dumps(instance)), instance.name)
     measured = Measurement(*json.loads(output.splitlines()[-1]))
     if instance.protocol == TWO_PHASE and not instance.symmetric:
-        _require_states("GoStore", measured, instance.size)
+        _require_states("GoStore", measured, instance.size, keeps_votes=instance.size <= EXACT_MANAGERS_MAX)
     return measured
 
 
@@ -145,7 +192,8 @@ def print_measurement(instance_json: str) -> None:
     result = explore(Instance(*json.loads(instance_json)).specification(), limit_s=RUN_S_MAX, max_states=WORLDS_MAX)
     if not result:
         raise SystemExit(str(result))
-    print(json.dumps(Measurement(time.process_time(), peak_memory_bytes() / 2**20, result.distinct_states)))
+    measured = Measurement(time.process_time(), peak_memory_bytes() / 2**20, result.distinct_states, result.states)
+    print(json.dumps(measured))
 
 
 def compile_verifier(managers: int, directory: Path) -> Path:
@@ -167,13 +215,13 @@ def measure_spin(verifier: Path, managers: int) -> Measurement:
     states, memory = re.search(r"(\d+) states, stored", output), re.search(r"([\d.]+)\s+total actual memory", output)
     if "errors: 0" not in output or states is None or memory is None:
         raise Unavailable(f"Spin did not verify two-phase commit:\n{output[-1_000:]}")
-    measured = Measurement(cpu_s, float(memory[1]), int(states[1]))
+    measured = Measurement(cpu_s, float(memory[1]), int(states[1]), int(states[1]))
     _require_states("Spin", measured, managers)
     return measured
 
 
-def _require_states(checker: str, measured: Measurement, managers: int) -> None:
-    if measured.states != (expected := two_phase_states(managers)):
+def _require_states(checker: str, measured: Measurement, managers: int, *, keeps_votes: bool = True) -> None:
+    if measured.states != (expected := two_phase_states(managers, keeps_votes=keeps_votes)):
         raise InternalError(
             f"{checker} has reached {measured.states:,} states of two-phase commit with {managers} managers, "
             f"but there are {expected:,}"

@@ -68,5 +68,6 @@ def bench(what: str, vs: str, rounds: int, full: bool) -> None:
         cases = benches[what](peers, rounds=rounds, progress=say)
     for case in cases:
         peer = f"   {case['peer_name']} {case['peer']} {case['unit']}, ratio {case['ratio']}" if case["peer"] else ""
-        click.echo(f"{case['name']:<52} {case['ours']} {case['unit']}{peer}")
+        outcome = f" ({case['outcome']})" if "outcome" in case else ""
+        click.echo(f"{case['name']:<52} {case['ours']} {case['unit']}{outcome}{peer}")
     print_json({"bench": what, "cases": [case | {"name": released_case_name(case["name"])} for case in cases]})

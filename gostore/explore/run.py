@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final
@@ -25,6 +25,7 @@ from gostore.explore.findings import Counterexample, Findings
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED, LOOK_STATES, SearchLimits
 from gostore.explore.memory_limit import MemoryLimit, parse_max_memory
+from gostore.explore.merging.schedule import MergingSchedule, TransitionsReplaced
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.network import DOUBLES, Network
@@ -33,6 +34,7 @@ from gostore.explore.properties import check_properties
 from gostore.explore.report import build_result
 from gostore.explore.result import Exploration
 from gostore.explore.sampling.session import RANDOM_TIMERS, sample
+from gostore.explore.search.arrival_order import order_recording_attribute
 from gostore.explore.search.crash_stop import find_lost_broadcast
 from gostore.explore.search.deadlock import (
     always_retries,
@@ -170,6 +172,7 @@ class _SearchSession:
     """The limit that has kept the search from judging the ends of all executions, or ""."""
     _exact: ExactlyOnceSearch | None = None
     """The search that visits every state without duplicates and crashes, once it has begun."""
+    _merging: MergingSchedule = field(init=False)
 
     def run(self) -> Findings:
         """Run the searches, and return their findings.
@@ -179,9 +182,12 @@ class _SearchSession:
         """
         found = None
         with self.limits.applied():
-            self.searches = self._begin()
-            with self._bounded_callbacks():
-                found = self._search()
+            rules = self.config.rules(Network.of(self.config.channels), self._safety_budget)
+            may_merge = rules.timing is None and not self.config.spec.symmetric_groups
+            self._merging = MergingSchedule(rules.nodes, self.limits.max_states, is_allowed=may_merge)
+            self.searches = self._begin(rules)
+            with self._bounded_callbacks(), closing(self._merging):
+                found = self._search_while_merging(rules)
         if not self.searches:
             return Findings().cut_off(self.limits.stopped)
         if found is None and self._exact is not None and self._exact.waits is not None:
@@ -189,8 +195,26 @@ class _SearchSession:
         if found is None:
             return self._cut_off() if self.limits.stopped or self._open_ending else self._complete()
         origin, failure = found
-        counterexample = (origin, failure) if isinstance(origin, Rules) else self._shortest(origin, failure)
+        counterexample = (
+            (self._unmerged(origin), failure) if isinstance(origin, Rules) else self._shortest(origin, failure)
+        )
         return replace(self._findings(), counterexample=counterexample)
+
+    def _search_while_merging(self, rules: Rules) -> tuple[AnySearch | Rules, Failure] | None:
+        """Run :meth:`_search`, and begin again whenever other node states are merged. That happens a few times."""
+        is_first = True
+        while True:
+            with suppress(TransitionsReplaced), self._merging.applied():
+                if not is_first:
+                    self._ended, self._exact, self._repeats, self._open_ending = None, None, True, ""
+                    searches = self._begin(rules.over(self._merging.nodes, rules.clients))
+                    self._finished_states, self.searches = self._searched(), searches
+                return self._search()
+            is_first = False
+
+    def _unmerged(self, rules: Rules) -> Rules:
+        """Return ``rules`` over the exact node states, which a counterexample shows."""
+        return rules if self._merging.nodes is self._merging.exact else rules.over(self._merging.exact, rules.clients)
 
     def _search(self) -> tuple[AnySearch | Rules, Failure] | None:
         """Return a violation with the search that has found it, or with its rules if it needs no shortening."""
@@ -224,10 +248,14 @@ class _SearchSession:
         """The fault budget of the search for safety violations, in which every crash is followed by a restart."""
         return self.budget if self.restarts else self.budget._replace(crashes=0)
 
-    def _begin(self) -> list[AnySearch]:
+    @property
+    def _reductions(self) -> dict[str, Any]:
+        """The options of a search for safety. It is large if an earlier one has led to merged states."""
+        return {"may_reduce": True, "is_large": self._merging.nodes is not self._merging.exact}
+
+    def _begin(self, rules: Rules) -> list[AnySearch]:
         """Create one search for each applicable network model, with the one that is likely to finish first in front."""
         config, budget = self.config, self._safety_budget
-        rules = config.rules(Network.of(config.channels), budget)
         symmetry = None
         if groups := config.spec.symmetric_groups:
             symmetry = Symmetry(rules, groups, config.parts)
@@ -239,10 +267,10 @@ class _SearchSession:
         # Without crashes, one search without subsumption finds both safety violations and deadlocks.
         if config.check is not None and not budget.crashes and rules.steering.groups is None:
             self._exact = ExactlyOnceSearch(rules, checker=checker)
-        once = self._exact or Search(rules, checker=checker)
+        once = self._exact or Search(rules, checker=checker, **self._reductions)
         if not rules.network.is_lossy:
             return [once]
-        growing = DuplicatingSearch(rules.again(Network.GROWING, budget), checker=checker)
+        growing = DuplicatingSearch(rules.again(Network.GROWING, budget), checker=checker, **self._reductions)
         # Timers resend the same messages. The ``once`` network tracks each copy, which multiplies its states.
         repeats = budget.timers and rules.nodes.has_timers
         return [growing, once] if repeats else [once, growing]
@@ -258,6 +286,7 @@ class _SearchSession:
             if self._searched() >= min(FIRST_WORLDS, max_states):
                 self._glance_for_deadlock()
             self.limits.check_states(self._searched())
+            self._merging.advance(self._searched())
         raise AssertionError("the turns never end")
 
     def _searched(self) -> int:
@@ -280,7 +309,7 @@ class _SearchSession:
             return True
         self._finished_states += search.worlds
         again = rules.again(Network.ONCE, self._safety_budget._replace(doubles=DOUBLES))
-        self.searches[self.searches.index(search)] = Search(again, checker=search.checker)
+        self.searches[self.searches.index(search)] = Search(again, checker=search.checker, **self._reductions)
         return False
 
     # the ends of executions
@@ -412,8 +441,8 @@ class _SearchSession:
             seen={**findings.seen, "states_with_sampled_symmetry": symmetry.sampled},
         )
 
-    def _symmetry_remark(self) -> str:
-        return str(self.searches[0].checker.reduction() or "")
+    def _reduction_remark(self) -> str:
+        return str(self.searches[0].checker.reduction() or self._merging.remark())
 
     def _complete(self) -> Findings:
         """Return the findings of a search that has visited every state without finding a violation."""
@@ -435,7 +464,7 @@ class _SearchSession:
         if rules.steering.groups is not None and rules.skipped_ending and not findings.approximations:
             findings = findings.with_remark("A request may wait for ever after the partition has lost a message.")
         return replace(
-            findings.with_remark(self._symmetry_remark()),
+            findings.with_remark(self._reduction_remark()),
             covered=rules.network if self._repeats else Network.GROWING,
             unanswered="" if findings.uses_timers else coverage.unanswered(),  # more timers might bring a reply
         )
@@ -462,30 +491,32 @@ class _SearchSession:
             findings = findings.with_remark(f"All executions {faults} were checked.")
         if findings.unidentified:
             findings = findings.with_remark(f"Equal states were searched repeatedly, because {findings.unidentified}.")
-        findings = findings.with_remark(self._symmetry_remark())
+        findings = findings.with_remark(self._reduction_remark())
         if stopped == INTERRUPTED or self.config.peek is not None:
             return findings
         self.searches.clear()  # free memory for the long random execution
         self._ended = self._exact = None
-        growing = ""
         with suppress(MemoryError):  # the findings are worth more than this diagnosis
+            findings = findings.with_remark(order_recording_attribute(rules.nodes))
             growing = growing_attribute(self.config.rules(rules.network, self.budget._replace(crashes=0)))
-        return findings.with_remark(growing and f"The state space may be infinite: {growing}.")
+            findings = findings.with_remark(growing and f"The state space may be infinite: {growing}.")
+        return findings
 
     def _shortest(self, search: AnySearch, failure: Failure) -> Counterexample:
         """Return the shortest counterexample that a bounded breadth-first search finds, with its rules.
 
         That search allows no more timers and crashes than ``failure`` uses.
         """
+        exact = self._unmerged(search.rules)
         if not failure.steps:
-            return search.rules, failure
-        failure = shrink_counterexample(search.rules, failure, self.config.invariants)
-        budget = Budget(*map(min, budget_of(failure.steps), search.rules.budget))
-        rules = search.rules.again(search.rules.network, budget)
-        again = safety_search(rules, below=len(failure.steps), checker=self.searches[0].checker)
+            return exact, failure
+        failure = shrink_counterexample(exact, failure, self.config.invariants)
+        rules = exact.again(exact.network, Budget(*map(min, budget_of(failure.steps), exact.budget)))
+        checker = self.searches[0].checker if exact is search.rules else StateChecker(exact, self.config.invariants)
+        again = safety_search(rules, below=len(failure.steps), checker=checker)
         saved = worlds_saved(self.searches, search, self.limits.max_states)
         with self.limits.applied():
             self.limits.advance(again, SHORTER_MAX * (max(search.worlds, saved) + GLANCE_WORLDS))
         better = again.failure
         is_shorter = better is not None and len(better.steps) < len(failure.steps)
-        return (rules, better) if better and is_shorter else (search.rules, failure)
+        return (rules, better) if better and is_shorter else (exact, failure)

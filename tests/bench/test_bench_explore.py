@@ -25,6 +25,14 @@ def test_two_phase_commit_has_the_published_number_of_states(managers, published
     assert f"({published:,} without messages in flight)" in result.summary
 
 
+@pytest.mark.slow
+def test_a_large_two_phase_commit_leaves_out_exactly_the_unused_votes():
+    result = gs.explore(Instance(TWO_PHASE, 7).specification(), limit_s=600)
+    assert result.outcome == "holds"
+    assert result.distinct_states == bench.two_phase_states(7, keeps_votes=False) == 32_896
+    assert "`votes` count as one" in result.summary
+
+
 def test_paxos_holds_only_if_a_proposer_adopts_the_accepted_value():
     spec = Instance("Paxos", 3).specification()
     assert gs.explore(spec).outcome == "holds"
@@ -49,6 +57,8 @@ def test_the_command_compares_with_spin(monkeypatch):
     assert cases["two-phase commit, 3 managers: CPU"]["peer_name"] == "Spin"
     assert cases["ABD, 3 nodes: memory"]["ours"] > 10
     assert cases["ABD, 3 nodes: memory"]["peer"] is None
+    assert cases["ABD, 3 nodes: global"]["ours"] > cases["ABD, 3 nodes: distinct"]["ours"]
+    assert {case["outcome"] for case in cases.values()} == {"holds"}
 
 
 def test_a_missing_spin_is_reported_before_anything_is_measured(monkeypatch, tmp_path):

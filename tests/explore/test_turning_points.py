@@ -60,7 +60,7 @@ def lines_run(course: FailureTrace, place: int) -> set[int]:
     before = sys.gettrace()
     sys.settrace(look)
     try:
-        nodes._run(world.nodes[step.node], course.rules.event(world, step))
+        nodes.run(world.nodes[step.node], course.rules.event(world, step))
     finally:
         sys.settrace(before)
     return found

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import random
 import types
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from gostore.core.errors import PolicyError
@@ -152,8 +152,8 @@ class NodeInstance:
                 raise HiddenStateFound((label, name))
         for values, known, label in self._sizes:
             if len(values) != len(known):
-                for name in values:
-                    if name not in known and not is_special(name) and (label, name) not in self._changing:
+                for name in sorted(values.keys() - known):
+                    if not is_special(name) and (label, name) not in self._changing:
                         raise HiddenStateFound((label, name))
         if len(self._loaded) != self._loaded_count:
             raise HiddenStateFound((IMPORT, list(self._loaded)[self._loaded_count]))
@@ -191,6 +191,23 @@ class NodeInstance:
         key = frames.key_of((self.state(), *(tasks.waits() if tasks is not None else ())))
         self._frames = frames
         return key, frames.unidentified
+
+    def key_with(self, attributes: Mapping[str, Any], unshared: Sequence[Any]) -> Any:
+        """Return the key that the live state would have if its object had only these ``attributes``.
+
+        Return None if a part has no key, or if that state refers to one of the mutable objects ``unshared``.
+        """
+        tasks, frames, held = self.core.tasks, Frames(self._labels), vars(self.core.app)
+        before = held.copy()
+        try:
+            held.clear()
+            held.update(attributes)
+            key = frames.key_of((self.state(), *(tasks.waits() if tasks is not None else ()), *unshared))
+        finally:
+            held.clear()
+            held.update(before)
+        size = len(key) - len(unshared)
+        return None if frames.unidentified or any(part[0] == "again" for part in key[size:]) else key[:size]
 
     def has_sets_outside(self, attributes: Collection[str]) -> bool:
         """Return whether the key that :meth:`key` has just returned has a set that is not one of these attributes."""

@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple, Protocol, cast, runtime_checkable
 
 from gostore.core.errors import PolicyError
 from gostore.explore.model.approximations import Approximation, Cause
+from gostore.explore.model.attribute_watcher import AttributeWatcher
 from gostore.explore.model.copying.set_order import OrderProbe, has_set, order_dependence
 from gostore.explore.model.copying.set_uses import set_uses
 from gostore.explore.model.copying.state_copy import UncomparableValue, key_of
@@ -140,6 +141,8 @@ class LocalCallbacks:
         self._uses_clock = clock
         self.clocks_s: dict[int, float] = {}
         """The clock of each node, as its running callback or a method of its latest view reads it."""
+        self.watcher: AttributeWatcher | None = None
+        """Records the attributes that callbacks access, while a search merges states."""
         self._untracked: HiddenStateFound | None = None
         """The first use of state that is not tracked. The user's code may have caught the exception."""
         self._past_reads: Iterator[float] | None = None
@@ -271,13 +274,13 @@ class LocalCallbacks:
 
         def execute(draws: Probe | Draws) -> tuple[Batches, Callable[[], CallbackResult]]:
             self._restore(instance, stored)
-            batches = self._apply(instance, step, draws)
+            batches = self._apply_watched(instance, step, draws)
             return batches, lambda: self._finish(instance, batches, (stored, step))
 
         def probed(draws: Draws, probe: OrderProbe) -> tuple[NodeInstance, Batches]:
             self._restore_for_probe(instance, stored)
             with instance.watched_by(probe):
-                batches = self._apply(instance, step, draws)
+                batches = self._apply_watched(instance, step, draws)
             instance.compare()
             return instance, batches
 
@@ -315,6 +318,14 @@ class LocalCallbacks:
         found = order_dependence(callback, branches, state_key, _rank_of)
         return result._replace(approximations=(*result.approximations, found)) if found else result
 
+    def live(self, app: int) -> NodeInstance:
+        """Return the node of the stored state numbered ``app``, which stays in that state until the next call."""
+        instance, stored = self._states[app]
+        self._restore(instance, stored)
+        if instance.core.tasks is None and not instance.has_recipes:
+            instance.holds = stored
+        return instance
+
     def _restore_for_probe(self, instance: NodeInstance, stored: StoredState) -> None:
         """Put the live node into a stored state, with watched sets in the variables of its suspended frames."""
         instance.begin_callback()
@@ -347,6 +358,12 @@ class LocalCallbacks:
         self._answers.names = instance.names
         self._begin(instance.node, step.clock_s, draws)
         return self._batches(core, getattr(core, step.callback)(*step.args))
+
+    def _apply_watched(self, instance: NodeInstance, step: NodeInput, draws: Probe | Draws) -> Batches:
+        if self.watcher is None:
+            return self._apply(instance, step, draws)
+        source = self._programs[instance.node].source.source
+        return self.watcher.callback(instance.core.app, source, self._apply, instance, step, draws)
 
     def _batches(self, core: Core, actions: list[Action]) -> list[list[Action]]:
         batches = [_checked(actions)]
@@ -451,8 +468,10 @@ class LocalCallbacks:
             if number is None:
                 number = instance.numbers[frozen] = self._number(instance, frozen)
             # A recipe must run in a thawed state each time, because thawing may change the order of a set.
-            if self._states[number] == (instance, frozen) and instance.core.tasks is None and not instance.has_recipes:
-                instance.holds = self._states[number][1]
+            owner, stored = self._states[number]
+            is_alike = owner is instance and (stored == frozen or number not in self._with_sets)
+            if is_alike and instance.core.tasks is None and not instance.has_recipes:
+                instance.holds = stored
             return number
         assert origin is not None, "a state without an origin has been frozen before"
         before, step = origin
@@ -495,6 +514,10 @@ class LocalCallbacks:
     def attributes(self, app: int, saved: bytes | None, life: int) -> list[list[str]]:
         """Return the attributes of the protocol object in the stored state numbered ``app``, as (name, short text)."""
         return attributes_of(self.view(app, saved, life))
+
+    def has_frames(self, app: int) -> bool:
+        """Return whether the stored state numbered ``app`` has a suspended coroutine or generator."""
+        return type(self._states[app][1]) is Recipe
 
     def has_variables(self, app: int) -> bool:
         """Return whether the stored state numbered ``app`` includes global variables or class attributes."""

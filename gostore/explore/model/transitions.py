@@ -19,7 +19,8 @@ from __future__ import annotations
 import random
 from collections.abc import Hashable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.core.policy_slots import PolicySource
@@ -132,9 +133,16 @@ class Outcome:
             return _fresh_draws(rng)
         return rng.choice([draws for draws, _ in self.branches()]) if self.others else ()
 
+    def leading_to(self, state: int) -> Outcome:
+        """Return a copy with another next state."""
+        return Outcome(state, *_EFFECTS(self))
+
     def is_idle_in(self, state: int) -> bool:
         """Return whether this outcome of an event in ``state`` has no effect at all."""
         return self.state == state and not self.sent and not any(self.told) and self.failed is None
+
+
+_EFFECTS: Final = attrgetter(*(field.name for field in fields(Outcome)[1:]))
 
 
 @dataclass(slots=True, eq=False)
@@ -237,6 +245,8 @@ class NodeTransitions:
         remote_apps = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
                      if isinstance(program, RemoteProgramHost)}  # fmt: skip
         self._apps: list[Callbacks] = [remote_apps.get(id(program), local_apps) for program in programs]
+        self.local_callbacks = None if remote_apps else local_apps
+        """Runs the callbacks of all nodes, or is None if some run in another process."""
         parts.life = not parts.shared.isdisjoint((LIFE, NAMES, CALLS))
         self._views: dict[tuple[int, int, bytes | None, int], Any] = {}
         """The lasting views, by (node, object, disk, incarnation). States that differ in timers or clock share one."""
@@ -265,15 +275,15 @@ class NodeTransitions:
         if outcome is not None:
             return outcome
         if self.source is not None:
-            outcome = self._run(state, event._replace(draws=_fresh_draws(self.source)))
+            outcome = self.run(state, event._replace(draws=_fresh_draws(self.source)))
             if outcome.draws:
                 self.redraws += 1
                 return outcome
         elif event.draws:  # an enumerated branch covers the ranges of its timers, so it takes precedence
             others = NodeTransitions.after(self, state, event._replace(draws=())).others
-            outcome = next((other for other in others if other.draws == event.draws), None) or self._run(state, event)
+            outcome = next((other for other in others if other.draws == event.draws), None) or self.run(state, event)
         else:
-            outcome = self._run(state, event)
+            outcome = self.run(state, event)
             for other in outcome.others:
                 self._known[state, event._replace(draws=other.draws)] = other
         self._known[state, event] = outcome
@@ -330,7 +340,13 @@ class NodeTransitions:
         disk = self.states[outcome.state].disk
         return any(self.states[cut.state].disk != disk for cut in outcome.cuts if cut.write > 1)
 
-    def _run(self, number: int, event: Event) -> Outcome:
+    def surroundings(self, number: int) -> tuple[Hashable, ...]:
+        """Return everything that identifies a node state besides its protocol object."""
+        state = self.states[number]
+        return state.node, state.timers, state.bounds, state.disk, state.clock_s, state.life if self._parts.life else 0
+
+    def run(self, number: int, event: Event) -> Outcome:
+        """Run the callback of ``event`` in the node state ``number``, without memoizing its outcome."""
         if number < 0:
             return self._start(event.draws, -1 - number, None, 1, 0.0)
         before = self.states[number]

@@ -7,7 +7,7 @@ this removes most of the state space.
 
 from __future__ import annotations
 
-from collections.abc import MutableSequence
+from collections.abc import Iterator, MutableSequence
 from typing import Any
 
 from gostore.explore.model.global_state import Step, bits
@@ -29,6 +29,7 @@ class DuplicatingSearch(Search):
         self._touched: dict[tuple[int, int], tuple[Visits, Visits]] = {}
         """Caches the results of :meth:`_touched_by`."""
         super().__init__(*args, **options)
+        self._defers_timers = options.get("is_large", False)
 
     def _expand(self, waiting: MutableSequence[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls are slow
         """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""
@@ -36,6 +37,7 @@ class DuplicatingSearch(Search):
         top, inbox, nodes_only = self._top, self._inbox, self._nodes_only
         asks, told, enqueue, everyone = self._asks, self._told, self._enqueue, self._everyone
         position, commutes, prunes, touched_by = self._position, self._commutes, self._prunes, self._touched
+        obsolete = self._obsolete is not None
         while position < len(waiting) and len(keys) < end and self.failure is None:
             index = waiting[position]
             position += 1
@@ -64,6 +66,8 @@ class DuplicatingSearch(Search):
                 mask, responded = self._with_responses(key, mask)
                 if responded and not self._grow(key, mask, index):
                     continue
+            if obsolete and seen[key].__class__ is not int and self._put_aside(key, mask, index):
+                continue
             spends = self._has_free_moves or mask & self._spendable
             quiet = True
             for node, shift in everyone if told_before or responded or spends else visits:
@@ -90,8 +94,11 @@ class DuplicatingSearch(Search):
                             break
                     if costly:
                         self._apply_budgeted(key, mask, index, node, costly)
-                if spends and state.others:
-                    self._apply_budgeted(key, mask, index, node, state.others)
+                if spends:
+                    if state.has_deferred_timers and mask & self._timers:
+                        self._add_timer_moves(state)
+                    if state.others:
+                        self._apply_budgeted(key, mask, index, node, state.others)
             asking = asks.get(key >> top)
             for node, request, asked in self._asks_of(key >> top) if asking is None else asking:
                 quiet = False
@@ -133,6 +140,10 @@ class DuplicatingSearch(Search):
                         mask |= sent
                         responded |= 1 << state.node
         return mask, responded
+
+    def _real_masks(self, key: int, masks: Iterator[int]) -> Iterator[int]:
+        # A set keeps the masks that eager responses have replaced.
+        return (mask for mask in masks if not self._with_responses(key, mask)[1])
 
     def _is_quiet(self, key: int, mask: int) -> bool:
         return not any(mask & self._states[key >> shift & NODE_MASK].moving for _, shift in self._everyone)

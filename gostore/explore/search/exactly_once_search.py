@@ -39,6 +39,9 @@ class ExactlyOnceSearch(Search):
         """
         self._worlds: list[int] = []
         self._known: set[int] = set()
+        self._distinct: set[int] = set()
+        self._counted = 0
+        """The number of states whose keys are in ``_distinct``."""
         self._quick: dict[int, dict[int, list[FastMove]]] = defaultdict(dict)
         """Maps a node state, and then a set of messages, to the moves for delivering each of these messages."""
         super().__init__(*args, **options)
@@ -46,7 +49,9 @@ class ExactlyOnceSearch(Search):
     @property
     def states(self) -> int:
         key_bits = (1 << self._top + FRONT_BITS) - 1
-        return len({world & key_bits for world in self._worlds})
+        self._distinct.update(world & key_bits for world in self._worlds[self._counted :])
+        self._counted = len(self._worlds)
+        return len(self._distinct)
 
     def stop_at_deadlock(self) -> None:
         """Make this search stop at the first deadlock (a request that is never answered).

@@ -41,15 +41,17 @@ def is_duplicate_independent(rules: Rules) -> bool:
 
 
 def may_act_twice(rules: Rules) -> bool:
-    """Return whether the transitions seen so far let one message change the state of a node twice.
+    """Return whether the transitions seen so far let one message change a node's object twice without a timer or crash.
 
-    If not, duplicates have not produced node states of their own, such as ever higher counts. Unlike
+    If not, duplicates have not produced states without bound, such as ever higher counts. Unlike
     :func:`is_duplicate_independent`, this is only a hint for dividing the work, and applies to an unfinished search.
     """
     changes: dict[int, list[tuple[int, int]]] = defaultdict(list)
+    states = rules.nodes.states
     for state, event, outcome in rules.nodes.callbacks_run():
-        if state >= 0 and outcome.state != state:
-            changes[state].append((outcome.state, 1 << event.what if event.kind == "message" else 0))
+        if event.kind in ("message", "request") and outcome.state != state:
+            acts = event.kind == "message" and states[outcome.state].app != states[state].app
+            changes[state].append((outcome.state, 1 << event.what if acts else 0))
     acted: dict[int, int] = defaultdict(int)
     """Maps a node state to the bit set of the messages that have changed a state on some way to it."""
     waiting, is_waiting = sorted(changes), set(changes)

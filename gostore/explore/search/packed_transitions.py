@@ -68,6 +68,8 @@ class NodeMoves:
     is_down: bool = False
     has_free_move: bool = False
     """Whether one of ``others`` needs no budget: the restart of a node that is down, or a timer of 0 s."""
+    has_deferred_timers: bool = False
+    """Whether ``others`` still lacks the timers, because no global state with this one has had budget for them."""
     known: int = 0
     """The messages whose effect in this state has been classified.
 
@@ -80,6 +82,10 @@ class NodeMoves:
     """The messages whose delivery has effects that clients observe."""
     echoes: dict[int, int] = field(default_factory=dict)
     """Maps a set of ``echoing`` messages to the set of messages that the node sends in response."""
+
+    def successor(self, move: SearchMove) -> int:
+        """Return the number of the node state to which one of these moves leads."""
+        return self.number + (move.added >> self.node * NODE_BITS)
 
 
 class PackedTransitions:
@@ -104,6 +110,8 @@ class PackedTransitions:
         """The budget bits that the timers and crashes of the node states seen so far can use."""
         self._has_free_moves = False
         """Whether :attr:`NodeMoves.has_free_move` is true in any node state seen so far."""
+        self._defers_timers = False
+        """Whether the search adds the moves of timers itself when it needs them. Most states have no budget left."""
         self._top = NODE_BITS * rules.count
         self._inbox = [0] * rules.count
         self._numbered = self._copied = 0
@@ -168,13 +176,15 @@ class PackedTransitions:
             state.is_down = state.has_free_move = self._has_free_moves = True
             state.others = self._event_moves(number, node, Event("start"))
             return state
-        own_timers = self._node_timers[node] if self._node_timers else self._timers
-        for name in [node_state.timers[index][0] for index in node_state.due()]:
-            if is_free := node_state.is_instant(name):
-                state.has_free_move = self._has_free_moves = True
-            if is_free or own_timers:
-                cost = 0 if is_free else self._timers | own_timers
-                state.others += self._event_moves(number, node, Event("timer", name), cost)
+        if (
+            self._defers_timers
+            and node_state.timers
+            and not any(node_state.is_instant(n) for n, _ in node_state.timers)
+        ):
+            state.has_deferred_timers = True
+            self._spendable |= self._timers
+        else:
+            self._add_timer_moves(state)
         for outcome in self._branches(number, Event("start")) if self._crashes else ():
             state.others.append(self._move(number, node, outcome, 0, self._crashes)._replace(ends=True))
         if self._second_crash and self.rules.may_cut_restart(number):
@@ -183,6 +193,16 @@ class PackedTransitions:
         for move in state.others:
             self._spendable |= move.cost & self._budget_bits
         return state
+
+    def _add_timer_moves(self, state: NodeMoves) -> None:
+        node_state, state.has_deferred_timers = self.rules.nodes.states[state.number], False
+        own_timers = self._node_timers[state.node] if self._node_timers else self._timers
+        for name in [node_state.timers[index][0] for index in node_state.due()]:
+            if is_free := node_state.is_instant(name):
+                state.has_free_move = self._has_free_moves = True
+            if is_free or own_timers:
+                cost = 0 if is_free else self._timers | own_timers
+                state.others += self._event_moves(state.number, state.node, Event("timer", name), cost)
 
     def _moves(self, number: int, state: NodeMoves, left: int) -> tuple[list[FreeMove], list[SearchMove]]:
         """Return and cache a node state's transitions for delivering each message in the bit set ``left``.

@@ -12,15 +12,18 @@ so on. For equal totals, a timer and a crash come before two timers, because tha
 
 from __future__ import annotations
 
+import math
 from array import array
 from collections.abc import Callable, Iterator, MutableSequence
 from dataclasses import dataclass
-from itertools import pairwise, product
+from itertools import islice, pairwise, product
 from typing import Any, Final
 
+from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound, bits, cuts_in
 from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.transitions import Outcome
+from gostore.explore.search.obsolete_messages import ObsoleteMessages
 from gostore.explore.search.packed_representatives import PackedRepresentatives
 from gostore.explore.search.packed_transitions import (
     NODE_BITS,
@@ -29,6 +32,7 @@ from gostore.explore.search.packed_transitions import (
     SearchMove,
     is_externally_visible,
 )
+from gostore.explore.search.progress_order import ProgressOrder
 from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.symmetry.swap import Renaming, renamed_steps
 
@@ -39,6 +43,15 @@ COVERS_MAX: Final = 32
 
 Beyond this, only equal masks are detected, because the tests would cost more time than they save.
 """
+
+OBSOLETE_FROM: Final = 50_000
+"""The number of states after which a search begins to set aside those that differ only in obsolete messages."""
+
+REVIEW_GROWTH: Final = 1.25
+"""The assumptions about obsolete messages are reviewed whenever the states have grown by this factor."""
+
+REORDER_FROM: Final = 1.25
+"""The number of states per key from which a large search leaves the breadth-first order."""
 
 Visits = tuple[tuple[int, int], ...]
 """The nodes whose steps are tried in a state, as (index, offset of its bits in the key)."""
@@ -64,6 +77,12 @@ class Search(PackedTransitions):
     ``below``, shortest first. ``checker`` has the invariants and the symmetry; searches over the same node
     transitions share it.
 
+    **Large searches.** With ``may_reduce``, a search that grows large sets aside the states that differ only in
+    :mod:`~gostore.explore.search.obsolete_messages`, and takes the :mod:`~gostore.explore.search.progress_order`. Both
+    are off with symmetry, whose verification must see only reachable transitions. If the search ``is_large`` for
+    certain, they begin sooner. It then also leaves out the state after a client's last request if that has changed
+    neither a node nor the monitor, because the state before has all its executions.
+
     **Partial-order reduction.** Steps of two different nodes commute, so after a step of one node the search skips the
     deliveries to lower-numbered nodes that were already enabled. It tries them in the other order anyway. No state is
     lost, by induction: the other order needs the skipped step in a state that was found earlier, and then a step of a
@@ -72,6 +91,8 @@ class Search(PackedTransitions):
 
     _nodes_recur = False
     """Whether the search meets the same node states again, as it does with different states of the clients."""
+    _obsolete: ObsoleteMessages | None = None
+    _order: ProgressOrder | None = None
 
     def __init__(
         self,
@@ -79,6 +100,8 @@ class Search(PackedTransitions):
         *,
         below: int | None = None,
         checker: StateChecker | None = None,
+        may_reduce: bool = False,
+        is_large: bool = False,
     ) -> None:
         super().__init__(rules)
         self._below = below
@@ -119,13 +142,20 @@ class Search(PackedTransitions):
         }
         """Maps the remaining budget to the function that queues the index of a state."""
         self._level = self._position = 0
+        self._review_at = OBSOLETE_FROM / (10 if is_large else 1) if may_reduce and symmetry is None else math.inf
+        self._set_aside = array("i")
+        """The states that were not expanded because another one covers them, apart from obsolete messages."""
+        self._skips_refusals = is_large and not rules.clients.judge.judges_end
         self._openings = rules.openings()
         self._opening: tuple[Step, ...] = ()
         """The next sequence of cut starts, whose state is still to be queued."""
         self._opened: dict[int, tuple[Step, ...]] = {}
         """Maps the index of a state without a parent to the cut starts that lead to it."""
+        self._enqueue_first()
+
+    def _enqueue_first(self) -> None:
         try:
-            first = rules.first()
+            first = self.rules.first()
         except ViolationFound as error:
             self.failure = Failure(str(error), error.kind, [])
             return
@@ -144,7 +174,7 @@ class Search(PackedTransitions):
     @property
     def queued(self) -> int:
         """The number of states that are still to be expanded."""
-        return sum(map(len, self._levels[self._level :])) - self._position
+        return sum(map(len, self._levels[self._level :])) - self._position + len(self._order or ())
 
     @property
     def level(self) -> int:
@@ -186,13 +216,83 @@ class Search(PackedTransitions):
             waiting = self._levels[self._level]
             if self._opening and (self._below is not None or cuts_in(self._opening) <= self.level):
                 self._open()
+            elif self.worlds >= self._review_at:
+                self._review_at = self.worlds * REVIEW_GROWTH
+                self._review()
+                self._reorder()
             elif self._position < len(waiting):
-                self._expand(waiting, end)
+                self._expand(waiting, math.ceil(min(end, self._review_at)))
+            elif self._order:
+                waiting[:], self._position = array("i", self._order.pop_earliest()), 0
+            elif self._obsolete is not None and self._review():
+                continue
             elif self._level < len(self._levels) - 1:
-                del waiting[:]
-                self._level, self._position = self._level + 1, 0
+                self._next_level()
             else:
                 self.complete = True
+
+    def _next_level(self) -> None:
+        del self._levels[self._level][:]
+        self._level, self._position = self._level + 1, 0
+        self._redirect_queues()
+
+    def _redirect_queues(self) -> None:
+        """Send the new states of this level to its queue, and those of earlier levels, which a review may release."""
+        queue = waiting = self._levels[self._level]
+        if self._order is not None:
+            queue = self._order.arrivals
+            queue.extend(waiting[self._position :])
+            del waiting[self._position :]
+        self._queue_for.update({left: queue.append for left, (rank, _) in self._used.items() if rank <= self._level})
+
+    def _reorder(self) -> None:
+        """Order the queue by the progress of the nodes, if keys have several masks that may subsume each other."""
+        if self._order is None and self.worlds >= REORDER_FROM * self.states:
+            self._order = ProgressOrder(self._states, self._keys, self._parents, self.rules.count)
+            self._redirect_queues()
+        if self._order is not None:
+            self._order.update()
+
+    # obsolete messages
+
+    def _review(self) -> bool:
+        """Queue again the states that have lost their cover. Return False if all states have kept theirs."""
+        if self._obsolete is None:
+            timer, crash = self._timers & self._lowest, self._crashes & self._lowest
+            self._obsolete = ObsoleteMessages(self.rules, self._states, self._head, timer, crash)
+        if not (doubted := self._obsolete.review()):
+            return False
+        self._number_messages()
+        indexes, self._set_aside = self._set_aside, array("i")
+        for index in indexes:
+            key, mask = self._numbers_at(index)
+            if not self._obsolete.is_doubted(key, doubted) or self._is_covered(key, mask):
+                self._set_aside.append(index)
+            else:
+                self._enqueue(*self._found_as(index), self._parents[index])
+        return True
+
+    def _is_covered(self, key: int, mask: int) -> bool:
+        assert self._obsolete is not None
+        others = self._seen[key]
+        if others.__class__ is set:
+            others = self._real_masks(key, islice(others, COVERS_MAX))
+        return self._obsolete.is_covered(key, mask, (others,) if others.__class__ is int else others)
+
+    def _real_masks(self, key: int, masks: Iterator[int]) -> Iterator[int]:
+        """Yield those of the ``masks`` in a set of ``_seen`` with which a state is expanded as it stands."""
+        return masks
+
+    def _put_aside(self, key: int, mask: int, index: int) -> bool:
+        """Set the state ``index`` aside if another of the several masks of its key covers it; return whether so."""
+        if self._parents[index] < 0 or not self._is_covered(key, mask):
+            return False
+        masks = self._seen[key]
+        masks.remove(mask)
+        if len(masks) == 1 and masks.__class__ is list:
+            self._seen[key] = masks[0]
+        self._set_aside.append(index)
+        return True
 
     def _open(self) -> None:
         """Queue the next alternative initial state, in which some nodes have crashed during their first start."""
@@ -214,6 +314,7 @@ class Search(PackedTransitions):
         top, inbox, again, nodes_only = self._top, self._inbox, self._again, self._nodes_only
         asks, told, enqueue, everyone = self._asks, self._told, self._enqueue, self._everyone
         position, shortest, commutes, prunes = self._position, self._below is not None, self._commutes, self._prunes
+        obsolete = self._obsolete is not None
         while position < len(waiting) and len(keys) < end and self.failure is None:
             index = waiting[position]
             position += 1
@@ -225,6 +326,8 @@ class Search(PackedTransitions):
             elif self._is_too_far(position, index):
                 continue
             if prunes and self.rules.is_pruned(self._nodes_in(key)):
+                continue
+            if obsolete and known_masks.__class__ is not int and self._put_aside(key, mask, index):
                 continue
             last, before, told_before, visits = 0, 0, False, everyone
             spends = self._has_free_moves or mask & self._spendable
@@ -364,11 +467,20 @@ class Search(PackedTransitions):
             return
         added, sent, outcomes, _, _, _, _ = moves[0]
         change = self._update_clients(key, node, outcomes, False, index) if outcomes else 0
-        if change is not None:
+        if change is not None and (added or sent or not self._is_needless(index, key + change, request)):
             now = mask | sent if self._again or not mask & sent else self._put(mask, sent)
             self._enqueue(key + added + change, now, index)
         if len(moves) > 1:
             self._apply_budgeted(key, mask, index, node, moves[1:])
+
+    def _is_needless(self, index: int, key: int, request: int) -> bool:
+        """Return whether ``key`` may be left out, since it differs from the state ``index`` only by a last request."""
+        if not self._skips_refusals:
+            return False
+        clients, client = self.rules.clients, request // REQUESTS_MAX
+        before, after = clients.fronts[self._numbers_at(index)[0] >> self._top], clients.fronts[key >> self._top]
+        progress = (*before.at[:client], 2 * len(clients.asks[client]), *before.at[client + 1 :])
+        return after == (progress, before.lost, before.known)
 
     # violations
 

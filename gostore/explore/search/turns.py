@@ -29,6 +29,9 @@ Two searches that share a small limit, as in a lab, would both stop at half the 
 
 SMALL_LIMIT: Final = 4 * FIRST_WORLDS
 
+EXACT_WORLDS: Final = 100_000
+"""The search that finds every deadlock keeps its full share for this many states, even if it is behind."""
+
 GLANCE_WORLDS: Final = 10_000
 """The size of a brief search outside the turns: for a deadlock, or for a shorter counterexample."""
 
@@ -77,8 +80,9 @@ class Race:
         return self._size // BEHIND_FACTOR if self._is_behind(search, other) else self._size
 
     def _is_behind(self, search: _AnySearch, other: _AnySearch) -> bool:
-        # The exact search keeps its share, because it is the only one that finds every deadlock.
-        if self._acts_twice or isinstance(search, ExactlyOnceSearch) or other.rules.network is not Network.GROWING:
+        if self._acts_twice or other.rules.network is not Network.GROWING:
+            return False
+        if isinstance(search, ExactlyOnceSearch) and search.rules.judges_end and search.worlds < EXACT_WORLDS:
             return False
         if other.worlds == 1 or search.worlds * other.states <= other.worlds * search.states:
             return False

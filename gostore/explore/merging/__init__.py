@@ -1,0 +1,1 @@
+"""Merges the states of a node that differ only in ways which neither its callbacks nor the properties can observe."""

@@ -1,0 +1,86 @@
+"""Memoizes the outcomes of callbacks together with the attributes that they access.
+
+Most deliveries are stale messages that a node answers or ignores after reading one or two attributes. A callback that
+leaves its node unchanged does the same in every state that agrees in the attributes it has read, so it runs only in the
+first of these.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator
+
+from gostore.explore.model.attribute_watcher import EVERYTHING, Accesses, AttributeWatcher, combined
+from gostore.explore.model.object_states import LocalCallbacks
+from gostore.explore.model.transitions import Event, NodeTransitions, Outcome
+
+Watched = tuple[Outcome, Accesses]
+
+
+class WatchedCallbacks:
+    """The ``exact`` transitions with their accesses. ``read`` has the names that any callback has read."""
+
+    def __init__(self, exact: NodeTransitions, apps: LocalCallbacks, watcher: AttributeWatcher) -> None:
+        self._exact, self._apps, self._watcher = exact, apps, watcher
+        self.read: set[str] = set()
+        self._known: dict[tuple[int, Event], Watched] = {}
+        self._accesses: dict[Accesses, Accesses] = {}
+        self._unchanging: dict[tuple[Event, Hashable], dict[frozenset[str], dict[int, Watched]]] = {}
+        """Maps an event and a node's surroundings, the attributes read, and the number of their values to a result."""
+        self._values: dict[tuple[int, frozenset[str]], int | None] = {}
+        self._value_numbers: dict[Hashable, int] = {}
+
+    def transitions(self) -> Iterator[tuple[int, Accesses, int]]:
+        """Yield each transition so far as (state, accesses, next state), including those from before the watching."""
+        for state, event, _ in self._exact.callbacks_run():
+            self.outcome(state, event._replace(draws=()) if event.draws else event)
+        for (state, _), (outcome, accesses) in self._known.items():
+            yield from ((state, accesses, branch.state) for branch in (outcome, *outcome.others))
+
+    def outcome(self, state: int, event: Event) -> Watched:
+        """Return the exact outcome of an event, and the attributes that its callback accesses."""
+        exact = self._exact
+        if event.kind == "start":  # it creates a new object
+            run = exact.after if exact.source is None else exact.run
+            return self._watcher.record(run, state, event)[0], Accesses()
+        if exact.source is not None:
+            outcome, runs = self._watcher.record(exact.run, state, event)
+            return outcome, self._shared(runs)
+        known = self._known.get((state, event))
+        if known is None:
+            known = self._known[state, event] = self._first_outcome(state, event)
+        return known
+
+    def _first_outcome(self, state: int, event: Event) -> Watched:
+        exact, situation = self._exact, (event, self._exact.surroundings(state))
+        for read, by_values in self._unchanging.get(situation, {}).items():
+            if (values := self._values_of(state, read)) in by_values:
+                outcome, accesses = by_values[values]
+                return outcome.leading_to(state), accesses
+        outcome, runs = self._watcher.record(exact.after, state, event)
+        if not runs:  # it has run before it was watched
+            runs = self._watcher.record(exact.run, state, event)[1]
+        accesses = self._shared(runs)
+        is_unchanging = len(runs) == 1 and outcome.state == state and not accesses.assigned and not outcome.draws
+        if is_unchanging and (values := self._values_of(state, accesses.read)) is not None:
+            self._unchanging.setdefault(situation, {}).setdefault(accesses.read, {})[values] = outcome, accesses
+        return outcome, accesses
+
+    def _shared(self, runs: list[Accesses]) -> Accesses:
+        accesses = combined(runs)
+        self.read |= accesses.read
+        return self._accesses.setdefault(accesses, accesses)
+
+    def _values_of(self, state: int, read: frozenset[str]) -> int | None:
+        """Return a number for the values of the attributes ``read``, or None if they do not determine a callback."""
+        app = self._exact.states[state].app
+        if (app, read) not in self._values:
+            key, numbers = self._watcher.record(self._key_of, app, read)[0], self._value_numbers
+            self._values[app, read] = None if key is None else numbers.setdefault(key, len(numbers))
+        return self._values[app, read]
+
+    def _key_of(self, app: int, read: frozenset[str]) -> Hashable | None:
+        if not EVERYTHING.isdisjoint(read) or self._apps.has_frames(app):
+            return None
+        instance = self._apps.live(app)
+        key = instance.key_with({name: value for name, value in vars(instance.core.app).items() if name in read}, ())
+        return key and (instance.constant_values, instance.calls, key)

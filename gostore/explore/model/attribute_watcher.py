@@ -1,0 +1,113 @@
+"""Records which attributes of the protocol objects are read and assigned, by callbacks and by other code."""
+
+from __future__ import annotations
+
+import functools
+import re
+from collections.abc import Callable
+from typing import Any, Final, NamedTuple, TypeVar
+
+from gostore.explore.model.copying.state_copy import defines_slots, uses_default_pickling
+from gostore.protocol.class_loading import is_node_module
+
+EVERYTHING: Final = frozenset({"__dict__", "__reduce_ex__", "__reduce__", "__getstate__", "__getattribute__"})
+"""Code that reads one of these names, as ``vars`` and ``copy`` do, may use every attribute in any way."""
+
+_BYPASS: Final = re.compile("__getattribute__|__getstate__|__reduce|__del__|getattr_static|get_referents")
+
+T = TypeVar("T")
+
+
+class Accesses(NamedTuple):
+    """The attributes whose old value any run of a callback has ``read``, and those that all runs have ``assigned``."""
+
+    read: frozenset[str] = frozenset()
+    assigned: frozenset[str] = frozenset()
+
+
+class AttributeWatcher:
+    """Intercepts the attribute accesses of the classes that one search has loaded for its nodes.
+
+    ``read_outside`` collects the names that are read outside :meth:`record`, which is by invariants and predicates.
+    """
+
+    def __init__(self) -> None:
+        self.read_outside: set[str] = set()
+        self._read, self._assigned = self.read_outside, set[str]()
+        self._app: Any = None
+        self._runs: list[Accesses] = []
+        self._classes: set[type] = set()
+
+    def watch(self, cls: Any, source: str) -> bool:
+        """Begin to watch the instances of ``cls``. Return False if its ``source`` could access them unnoticed."""
+        if cls in self._classes:
+            return True
+        if not _is_watchable(cls) or _may_bypass(source):
+            return False
+        get, assign = object.__getattribute__, object.__setattr__
+
+        def read(app: Any, name: str) -> Any:
+            if name not in self._assigned or app is not self._app:
+                self._read.add(name)
+            return get(app, name)
+
+        def write(app: Any, name: str, value: Any) -> None:
+            assign(app, name, value)
+            if name in ("__class__", "__dict__"):
+                self._read |= EVERYTHING
+            elif app is self._app:
+                self._assigned.add(name)
+
+        cls.__getattribute__, cls.__setattr__ = read, write
+        self._classes.add(cls)
+        return True
+
+    def close(self) -> None:
+        """Restore the classes."""
+        while self._classes:
+            cls: Any = self._classes.pop()
+            del cls.__getattribute__, cls.__setattr__
+
+    def record(self, function: Callable[..., T], *args: Any) -> tuple[T, list[Accesses]]:
+        """Return the result of a call, and the accesses of each :meth:`callback` in it. Others are disregarded."""
+        outer = self._read, self._runs
+        self._read, self._runs = set(), []
+        try:
+            return function(*args), self._runs
+        finally:
+            self._read, self._runs = outer
+
+    def callback(self, app: Any, source: str, run: Callable[..., T], *args: Any) -> T:
+        """Return the result of ``run``, which runs one callback of the protocol object ``app``."""
+        outer = self._read
+        self._read, self._assigned, self._app = set(() if self.watch(type(app), source) else EVERYTHING), set(), app
+        try:
+            result = run(*args)
+            self._runs.append(Accesses(frozenset(self._read), frozenset(self._assigned)))
+            return result
+        finally:
+            self._read, self._app = outer, None
+
+
+def combined(runs: list[Accesses]) -> Accesses:
+    """Return the accesses of a callback that has run several times, with different draws or orders of its sets."""
+    if len(runs) < 2:
+        return runs[0] if runs else Accesses()
+    reads, assignments = zip(*runs, strict=True)
+    return Accesses(frozenset.union(*reads), frozenset.intersection(*assignments))
+
+
+def _is_watchable(cls: Any) -> bool:
+    """Return whether this search has loaded ``cls`` and its bases itself, and they store attributes as usual."""
+    return (
+        all(is_node_module(base.__module__) for base in cls.__mro__[:-1])
+        and cls.__getattribute__ is object.__getattribute__
+        and cls.__setattr__ is object.__setattr__
+        and uses_default_pickling(cls)
+        and not defines_slots(cls)
+    )
+
+
+@functools.lru_cache(maxsize=100)
+def _may_bypass(source: str) -> bool:
+    return _BYPASS.search(source) is not None

@@ -1,0 +1,123 @@
+"""Finds the dictionaries whose order a protocol's source cannot observe, and puts them into a canonical form.
+
+A dictionary records the order in which its keys were inserted, and a ``defaultdict`` also which keys were looked up.
+Both usually follow the order in which messages arrived, and multiply the states without affecting the protocol.
+"""
+
+from __future__ import annotations
+
+import ast
+import functools
+from collections import Counter, defaultdict
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple
+
+from gostore.explore.model.copying.set_uses import REFLECTION
+from gostore.usercode import module_bundle
+from gostore.usercode.syntax_trees import parse
+
+LEVELS_MAX: Final = 8
+"""The number of levels of nested dictionaries that are put into a canonical form."""
+
+_DICTS: Final = (dict, defaultdict, Counter)
+_EMPTY_DEFAULTS: Final = (set, list, dict, Counter, int, frozenset, tuple)
+_ORDERED_KEYS: Final = (int, str, bytes, bool, type(None))
+
+
+class DictUse(NamedTuple):
+    """How a source uses an attribute that may hold nested dictionaries. The outermost one has the level 0.
+
+    The order is unobservable in the first ``levels`` of them. ``key_tests`` is the bit set of the levels at which the
+    source can tell a missing key from one with the default value.
+    """
+
+    levels: int = LEVELS_MAX
+    key_tests: int = 0
+
+
+@functools.lru_cache(maxsize=100)
+def unordered_dicts(source: str) -> Mapping[str, DictUse]:
+    """Return the attributes that a protocol's source never uses in a way that could show the order of a dictionary."""
+    nodes = list(ast.walk(parse(source)))
+    parents = {child: node for node in nodes for child in ast.iter_child_nodes(node)}
+    uses: dict[str, DictUse] = defaultdict(DictUse)
+    for node in nodes:
+        match node:
+            case ast.Name(id=name) | ast.Attribute(attr=name) if name in REFLECTION:
+                return {}
+            case ast.Attribute(attr=name):
+                use = _use_of(node, parents)
+                uses[name] = DictUse(min(uses[name].levels, use.levels), uses[name].key_tests | use.key_tests)
+            case ast.MatchClass():
+                uses.update(dict.fromkeys(node.kwd_attrs, DictUse(0)))
+            case ast.Name(id="__match_args__"):
+                return {}
+    return {} if any(module_bundle.read(source)) else {name: use for name, use in uses.items() if use.levels}
+
+
+def _use_of(node: ast.expr, parents: Mapping[ast.AST, ast.AST]) -> DictUse:
+    """Follow the lookups that begin with the attribute ``node`` to the expression that uses their result."""
+    key_tests = 0
+    for level in range(LEVELS_MAX):
+        parent, here = parents[node], 1 << level
+        call = parents.get(parent)
+        is_called = isinstance(call, ast.Call) and call.func is parent
+        match parent:
+            case ast.AugAssign(target=target) if target is node:
+                return DictUse(key_tests=key_tests | here)
+            case _ if isinstance(getattr(node, "ctx", None), ast.Store | ast.Del):
+                is_deleted = isinstance(getattr(node, "ctx", None), ast.Del)
+                return DictUse(key_tests=key_tests | (here >> 1 if is_deleted else 0))
+            case ast.Subscript(value=value) if value is node:
+                node = parent
+            case ast.Attribute(attr="get" | "setdefault" | "pop") if is_called and isinstance(call, ast.Call):
+                node, key_tests = call, key_tests | here
+            case ast.Attribute(attr="clear") if is_called:
+                return DictUse(key_tests=key_tests)
+            case ast.Attribute(attr="items" | "keys") if is_called and call and _is_sorted(parents[call]):
+                return DictUse(level + 1, key_tests | here)
+            case ast.Call(ast.Name("len" | "bool" | "sorted"), [operand], []) if operand is node:
+                return DictUse(key_tests=key_tests | here)
+            case ast.Compare(ops=[ast.In() | ast.NotIn()], comparators=[operand]) if operand is node:
+                return DictUse(key_tests=key_tests | here)
+            case ast.Compare(ops=[ast.Eq() | ast.NotEq() | ast.Is() | ast.IsNot()]):
+                return DictUse(key_tests=key_tests | -here)
+            case ast.If() | ast.While() | ast.UnaryOp(op=ast.Not()) | ast.Expr():
+                return DictUse(key_tests=key_tests | here)
+            case _:
+                return DictUse(level, key_tests)
+    return DictUse(key_tests=key_tests | -1 << LEVELS_MAX - 1)
+
+
+def _is_sorted(node: ast.AST) -> bool:
+    match node:
+        case ast.Call(ast.Name("sorted"), [_], []):
+            return True
+    return False
+
+
+def canonical(value: Any, use: DictUse, replaced: list[Any], level: int = 0) -> Any:
+    """Return a copy of the dictionaries in ``value`` with sorted keys, and without entries that equal the default.
+
+    The mutable objects that the copy no longer refers to are appended to ``replaced``, the inner ones first. The copy
+    stands for ``value`` only if nothing else refers to these.
+    """
+    if level >= use.levels or type(value) not in _DICTS or not all(map(_is_totally_ordered, value)):
+        return value
+    default = getattr(value, "default_factory", None)
+    drops = default in _EMPTY_DEFAULTS and not use.key_tests >> level & 1
+    result = value.copy()
+    result.clear()
+    for key in sorted(value, key=repr):
+        item = value[key]
+        if not (drops and type(item) is default and not item):
+            result[key] = canonical(item, use, replaced, level + 1)
+        elif isinstance(item, set | list | dict):
+            replaced.append(item)
+    replaced.append(value)
+    return result
+
+
+def _is_totally_ordered(key: Any) -> bool:
+    """Return whether sorting such keys is independent of their order, which is false for sets and for NaN."""
+    return all(map(_is_totally_ordered, key)) if type(key) is tuple else type(key) in _ORDERED_KEYS

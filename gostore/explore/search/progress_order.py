@@ -1,0 +1,86 @@
+"""Orders the queue of a search so that all states with one key tend to be found before any of them is expanded.
+
+A longer way to a key leaves more messages in flight, so its state often subsumes that of a shorter way. Breadth-first
+search expands the smaller state first, and then repeats all that follows it. This order goes by the *rank* of each node
+state instead: the length of the longest known way to it. It is a heuristic, and the reachable states are the same.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain
+
+from gostore.explore.search.packed_transitions import NODE_BITS, NODE_MASK, NodeMoves
+
+
+class ProgressOrder:
+    """A priority queue of the indexes of global states. The search appends new ones to ``arrivals``.
+
+    ``states``, ``keys`` and ``parents`` are the search's own tables, which keep growing.
+    """
+
+    def __init__(
+        self, states: Mapping[int, NodeMoves], keys: Sequence[int], parents: Sequence[int], count: int
+    ) -> None:
+        self._states, self._keys, self._parents = states, keys, parents
+        self._shifts = range(0, count * NODE_BITS, NODE_BITS)
+        self.arrivals = array("i")
+        self._buckets: dict[int, list[int]] = defaultdict(list)
+        self._ranks: dict[int, int] = {}
+
+    def __len__(self) -> int:
+        return len(self.arrivals) + sum(map(len, self._buckets.values()))
+
+    def pop_earliest(self) -> list[int]:
+        """Remove and return the states whose nodes have the lowest sum of ranks; none if the queue is empty."""
+        keys, ranks, buckets, shifts = self._keys, self._ranks, self._buckets, self._shifts
+        for index in self.arrivals:
+            key, total = keys[index], 0
+            for shift in shifts:
+                total += ranks.get(key >> shift & NODE_MASK) or self._first_rank(index, shift)
+            buckets[total].append(index)
+        del self.arrivals[:]
+        return buckets.pop(min(buckets)) if buckets else []
+
+    def _first_rank(self, index: int, shift: int) -> int:
+        parent = self._keys[max(self._parents[index], 0)] >> shift & NODE_MASK
+        rank = self._ranks[self._keys[index] >> shift & NODE_MASK] = self._ranks.get(parent, 0) + 1
+        return rank
+
+    def update(self) -> None:
+        """Compute the ranks from all transitions that the search has taken, and order the queue anew."""
+        successors = {number: sorted(set(_successors(state))) for number, state in self._states.items()}
+        ranks: dict[int, int] = {}
+        done = set()
+        for number in reversed(_postorder(successors)):
+            rank = ranks.setdefault(number, 1)
+            done.add(number)
+            for successor in successors.get(number, ()):
+                if successor not in done:  # otherwise the transition closes a cycle
+                    ranks[successor] = max(ranks.get(successor, 0), rank + 1)
+        self._ranks = ranks
+        self.arrivals.extend(chain.from_iterable(self._buckets.values()))
+        self._buckets.clear()
+
+
+def _successors(state: NodeMoves) -> Iterator[int]:
+    """Yield the node states that follow without the use of a budget, by which the search is ordered anyway."""
+    for move in chain(state.others, *state.each.values(), *state.asked.values()):
+        if not move.cost:
+            yield state.successor(move)
+
+
+def _postorder(successors: Mapping[int, Iterable[int]]) -> list[int]:
+    """Return the vertices of a graph in the order in which a depth-first search finishes them."""
+    finished, seen = [], set[int]()
+    stack = [(-1, iter(successors))]
+    while stack:
+        vertex = next((one for one in stack[-1][1] if one not in seen), None)
+        if vertex is None:
+            finished.append(stack.pop()[0])
+        else:
+            seen.add(vertex)
+            stack.append((vertex, iter(successors.get(vertex, ()))))
+    return finished[:-1]
