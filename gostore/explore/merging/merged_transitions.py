@@ -122,7 +122,8 @@ class StateMerger:
         instance, source = self._apps.live(state.app), self.exact.source_of(state.node).source
         if instance.must_reload or not self.watcher.watch(type(instance.core.app), source):
             return unknown, number
-        unknown |= self._dead_in(instance, unordered_dicts(source))
+        # A deleted attribute is known again, since deleting it once more would fail.
+        unknown = (unknown | self._dead_in(instance, unordered_dicts(source))).intersection(vars(instance.core.app))
         if (state.app, unknown) not in self._projections:
             key = self._projection(instance, unknown, source)
             key = state.app if key is None else (instance.constant_values, instance.calls, key)
