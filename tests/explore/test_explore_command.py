@@ -59,7 +59,7 @@ def explore(tmp_path):
         ("--ask n1/2:enter --ask n1/2:leave --check lock", 2, "named twice"),
         ("--ask n1:enter --check lock --kind grab", 2, "expected REQUEST=OPERATION"),
         ("--always two_leaders", 2, "no such function"),
-        ("--peek leader", 2, "missing"),
+        ("--peek leader", 2, "no predicate reads the replies"),
     ],
 )
 def test_the_exit_status_is_the_outcome(explore, options, status, text):
