@@ -95,6 +95,14 @@ class Measurement(NamedTuple):
     global_states: int
 
 
+_FIGURES: Final[tuple[tuple[str, str, int | None, Callable[[Measurement], float]], ...]] = (
+    ("CPU", "s", 2, lambda one: one.cpu_s),
+    ("memory", "MB", None, lambda one: one.memory_mb),
+    ("distinct", "states", None, lambda one: one.states),
+    ("global", "states", None, lambda one: one.global_states),
+)
+"""The name, the unit and the decimal places of each row of a result, and its figure."""
+
 TWO_PHASE: Final = "two-phase commit"
 ASYNC_ABD: Final = "ABD with calls"
 RAFT: Final = "Raft"
@@ -157,10 +165,8 @@ def bench_explore(peers: Sequence[str], *, rounds: int, full: bool, progress: Ca
 def _rows(instance: Instance, ours: Sequence[Measurement], theirs: Sequence[Measurement]) -> list[Case]:
     peer_name = None if not theirs else "Spin without symmetry" if instance.symmetric else "Spin"
     rows = []
-    for index, (what, unit, digits) in enumerate(
-        (("CPU", "s", 2), ("memory", "MB", None), ("distinct", "states", None), ("global", "states", None))
-    ):
-        own, peer = (statistics.median(one[index] for one in runs) if runs else None for runs in (ours, theirs))
+    for what, unit, digits, figure in _FIGURES:
+        own, peer = (statistics.median(map(figure, runs)) if runs else None for runs in (ours, theirs))
         assert own is not None
         rows.append(case(f"{instance.name}: {what}", unit, own, peer, peer_name, digits=digits, less_is_better=True))
     return [{**row, "outcome": HOLDS} for row in rows]  # any other outcome is an error

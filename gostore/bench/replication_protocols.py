@@ -19,7 +19,8 @@ class Raft:
 
     def __init__(self, me: Any) -> None:
         self.me = me
-        self.term, self.voted, self.log = me.saved or (0, None, ())
+        saved: tuple[int, str | None, tuple[Any, ...]] = me.saved or (0, None, ())
+        self.term, self.voted, self.log = saved
         self.role, self.committed = "follower", 0
         self.votes: set[str] = set()
         self.matched: dict[str, int] = {}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import random
 import types
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from gostore.core.errors import PolicyError
@@ -192,7 +192,7 @@ class NodeInstance:
         self._frames = frames
         return key, frames.unidentified
 
-    def key_with(self, attributes: Mapping[str, Any], unshared: Sequence[Any]) -> Any:
+    def key_with(self, attributes: Mapping[str, Any], unshared: Sequence[Any]) -> Hashable | None:
         """Return the key that the live state would have if its object had only these ``attributes``.
 
         Return None if a part has no key, or if that state refers to one of the mutable objects ``unshared``.
