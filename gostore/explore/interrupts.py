@@ -2,8 +2,8 @@
 
 Catching ``KeyboardInterrupt`` is not enough. Python discards it in a finalizer, a protocol's bare ``except`` swallows
 it, and asyncio's signal handler, which a cell with ``await`` has, never raises it. It also must not strike while the
-limits of the process are being set or restored. A signal handler therefore records the interrupt, and raises it only
-within :meth:`Interrupts.allowed`. A second interrupt is raised wherever it strikes.
+settings of the process are being changed or restored. A signal handler therefore records the interrupt, and raises it
+only where that is safe; otherwise the next check of the limits does. A second interrupt is raised wherever it strikes.
 """
 
 from __future__ import annotations
@@ -64,5 +64,18 @@ class Interrupts:
         self._signals += 1
         with suppress(KeyboardInterrupt):
             self._previous(number, frame)  # for example, asyncio cancels its main task
-        if self._is_allowed or self._signals > 1:
+        if self._signals > 1 or (self._is_allowed and not is_changing_process(frame)):
             raise KeyboardInterrupt
+
+
+def is_changing_process(frame: FrameType | None) -> bool:
+    """Return whether an exception in ``frame`` might leave a setting of the process changed.
+
+    That is so while a context manager begins or ends, and in the simulation that confirms a counterexample.
+    """
+    while frame is not None and frame.f_code is not Interrupts.run.__code__:
+        is_simulator = str(frame.f_globals.get("__name__")).startswith("gostore.sim.")
+        if is_simulator or frame.f_code.co_name in ("__enter__", "__exit__"):
+            return True
+        frame = frame.f_back
+    return False
