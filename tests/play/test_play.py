@@ -164,7 +164,7 @@ def test_a_run_with_timers_or_without_a_failure_is_not_played() -> None:
     with cluster:
         cluster.faults.power_cut_sync("n1")
         cluster.faults.restart_sync("n1")
-    with pytest.raises(BadRequest, match="nothing but its messages"):
+    with pytest.raises(BadRequest, match="from its messages alone"):
         gs.play(Clock, run=cluster)
 
 
