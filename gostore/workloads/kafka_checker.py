@@ -85,12 +85,14 @@ class KafkaChecker:
             offset_of: dict[Any, int] = {}
             for offset in sorted(log):
                 if (first := offset_of.setdefault(freeze(log[offset]), offset)) != offset:
-                    self._wrong("duplicate", f"key {key} has {log[offset]} at offsets {first} and {offset}")
+                    self._wrong("duplicate", f"key {key} has {log[offset]} twice, at offsets {first} and {offset}")
 
     def _enter(self, operation: Operation, key: str, offset: int, message: Any) -> None:
         other = self._logs[key].setdefault(offset, message)
         if freeze(other) != freeze(message):
-            self._wrong("inconsistent-offsets", f"key {key} has {other} and {message} at offset {offset}", operation)
+            self._wrong(
+                "inconsistent-offsets", f"key {key} has both {other} and {message} at offset {offset}", operation
+            )
 
     def _judge_polls(self) -> None:
         if any(pairs for poll in self._polls for pairs in poll.result.values()):
@@ -117,7 +119,7 @@ class KafkaChecker:
             if offset <= before:
                 self._wrong(f"{inside}nonmonotonic-poll", description, poll)
             elif previous.get(offset, before) > before:
-                self._wrong(f"{inside}poll-skip", f"{description}, without {previous[offset]}", poll)
+                self._wrong(f"{inside}poll-skip", f"{description}, skipping {previous[offset]}", poll)
             before = offset
             send = self._sends.get((key, freeze(message)))
             if send is None or send.invoked > (poll.returned or 0):
@@ -137,7 +139,9 @@ class KafkaChecker:
                 continue
             self._evaluate("nonmonotonic-send")
             if send.result <= before:
-                text = f"process {send.process} was given offset {send.result} of key {send.key} after {before}"
+                text = (
+                    f"process {send.process} was given offset {send.result} of key {send.key} after the offset {before}"
+                )
                 self._wrong("nonmonotonic-send", text, send)
 
     def _judge_final_reads(self) -> None:

@@ -53,7 +53,7 @@ class Request:
 
     def wrong(self, body: Any) -> str:
         """Return a description of how a reply's body violates the schema, or an empty string if it is valid."""
-        prefix = f"it answered {self.kind} with {short(body, SHOWN)}"
+        prefix = f"the node answered {self.kind} with {short(body, SHOWN)}"
         if not isinstance(body, dict) or body.get("type") != f"{self.kind}_ok":
             return f"{prefix}: expected the type {self.kind}_ok"
         for name, kind in self.reply.items():

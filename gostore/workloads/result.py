@@ -16,7 +16,7 @@ from gostore.programs.process import SILENCE_MS
 SHOWN_MAX: Final = 10
 """The maximum number of problems that a printed result lists."""
 UNWATCHED: Final = (
-    f"This system does not show when the program is idle, so it counted as idle after {SILENCE_MS} ms without output. "
+    f"This system does not show when the program is idle, so it was assumed idle after {SILENCE_MS} ms without output. "
     "The run took longer, and may not be reproducible"
 )
 NO_FAULT: Final = "The run ended before the first fault was injected; make it longer, or shorten the fault interval"

@@ -92,11 +92,11 @@ def preference_lists_are_well_formed(ring, rng):
                 raise Wrong(f"{says}: expected a tuple of names")
             if len(set(owners)) < len(owners):
                 raise Wrong(
-                    f"{says}: a node twice",
+                    f"{says}: a node is listed twice",
                     hint="Two replicas on one node fail together. Skip nodes that are already in the list.",
                 )
             if not set(owners) <= set(names(count)):
-                raise Wrong(f"{says}: an unknown node")
+                raise Wrong(f"{says}: an unknown node is listed")
             if len(owners) != min(3, count):
                 small = "The cluster has fewer nodes than replicas, so every node is an owner." if count < 3 else ""
                 gap = (
@@ -117,7 +117,7 @@ def other_orders(ring, rng):
         (lists(ring(dict(reversed(nodes.items())), 3, 32), sample), f"the nodes {HOSTS} are given in reverse order",
          "Can two nodes get the same token, as from 'db-1' + '10' and 'db-11' + '0'? Which node then wins?"),
         (lists(ring(nodes, 3, 32), sample[::-1])[::-1], "the keys are looked up in reverse order", history),
-        (lists(placement, sample), "it is looked up again", history),
+        (lists(placement, sample), "the key is looked up again", history),
     ):  # fmt: skip
         for key, one, other in zip(sample, expected, found, strict=True):
             if one != other:
@@ -185,7 +185,7 @@ def join_moves_keys_only_to_new_node(ring, rng):
         strange = set(new) - set(old) - {"n10"}
         if strange:
             raise Wrong(
-                f"when n10 joined, the copies of {key!r} went from {old} to {new}: {min(strange)} got one, too",
+                f"when n10 joined, the copies of {key!r} went from {old} to {new}: {min(strange)} also got a new copy",
                 hint="A replica moved between two old nodes. Choose all owners by one walk along the ring.",
             )
     for weight in (3.0, 0.5):
@@ -193,7 +193,7 @@ def join_moves_keys_only_to_new_node(ring, rng):
         for key, old, new in zip(sample, lists(before, sample), lists(after, sample), strict=True):
             if strange := set(new) - set(old) - {"n6"}:
                 raise Wrong(f"when n6 joined with weight {weight}, the copies of {key!r} went from {old} to {new}: "
-                            f"{min(strange)} got one, too",
+                            f"{min(strange)} also got a new copy",
                             hint="The tokens of a node must not depend on the weights of other nodes.")  # fmt: skip
     return len(moved) / len(sample)
 
@@ -291,7 +291,7 @@ def shrinking_cluster(ring, rng):
         after = lists(ring(nodes, 3, 64), sample, min(2, len(nodes)))
         for key, old, new in zip(sample, before, after, strict=True):
             if old[0] == gone and new[0] != old[1]:
-                raise Wrong(f"{key!r} is on {old}; when {gone} leaves, {new[0]} is first, not {old[1]}",
+                raise Wrong(f"{key!r} is on {old}; when {gone} leaves, {new[0]} is the first owner, not {old[1]}",
                             hint="The order of the owners matters even if every node is an owner.")  # fmt: skip
         before = after
 

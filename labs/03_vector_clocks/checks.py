@@ -77,7 +77,7 @@ def timestamps_record_the_causal_past(clock, rng):
                 hint=hint,
             )
     if any(before(one, other) or before(other, one) for one in chain):
-        raise Wrong(f"n3 exchanged no message, but its timestamp {other} is ordered with one of {chain}", hint=hint)
+        raise Wrong(f"n3 exchanged no message, but its timestamp {other} is before or after one of {chain}", hint=hint)
 
 
 @check(
@@ -119,9 +119,9 @@ def causes_come_first(clock, rng):
     first, second = n1.event(), n1.event()
     same = "Two events of one node have the same timestamp. Does every event advance the clock?"
     alike = first == second
-    wants(n1, second, first, False, "two events of n1, the second and the first", same if alike else BACKWARDS)
-    wants(n1, first, second, True, "two events of n1, the first and the second", same if alike else EQUAL_ENTRIES)
-    wants(n1, first, first, False, "an event and itself", ITSELF)
+    wants(n1, second, first, False, "n1's second event is compared with its first", same if alike else BACKWARDS)
+    wants(n1, first, second, True, "n1's first event is compared with its second", same if alike else EQUAL_ENTRIES)
+    wants(n1, first, first, False, "an event is compared with itself", ITSELF)
     wants(n1, second, read(node["n4"], second), True, "n1 sent a message, and n4 received it",
           "Receiving is an event that happens after the send. Does its timestamp alone show that?")  # fmt: skip
     n2.event()
@@ -191,7 +191,7 @@ def many(clock, rng):
     hint = f"The nodes are {', '.join(MANY)}. What does your clock assume of their number or their names?"
     later = node[first].event.each([()] * 1250)[249::250]
     for number, (early, late) in enumerate(itertools.pairwise([done[-1], *later])):
-        what = f"the events {1000 + 250 * number} and {1250 + 250 * number} of {first}"
+        what = f"the events {1000 + 250 * number} and {1250 + 250 * number} of {first} are compared"
         wants(node["n1"], early, late, True, what, LARGE)
     letter = later[-1]
     for name, own in zip(others, known, strict=True):
@@ -335,8 +335,8 @@ def order_matches_a_simulated_cluster(clock, rng):
         for b, second in zip(events, stamps):
             expected = a is not b and causality.happens_before(a, b)
             if bool(node["n1"].before(first, second)) != expected:
-                raise Wrong(f"the journal says {expected}: {a.kind} of {a.node} at {a.time_s:.3f} s before {b.kind} of "
-                            f"{b.node} at {b.time_s:.3f} s; yours says {not expected}", time_s=b.time_s)  # fmt: skip
+                raise Wrong(f"before({a.kind} of {a.node} at {a.time_s:.3f} s, {b.kind} of "
+                            f"{b.node} at {b.time_s:.3f} s) should be {expected}", time_s=b.time_s)  # fmt: skip
 
 
 def numbers(stamp):
@@ -382,7 +382,7 @@ def timestamp_size(clock, rng):
     try:
         pack(stamps)
     except TypeError:
-        raise Wrong(f"a timestamp is {stamps[-1]!r:.80}, which cannot be sent") from None
+        raise Wrong(f"a timestamp is {stamps[-1]!r:.80}, which cannot be sent in a message") from None
     most = max(map(numbers, stamps))
     if most > len(NAMES):
         raise Wrong(f"a timestamp holds {most} numbers; {len(NAMES)} are enough")

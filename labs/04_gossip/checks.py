@@ -36,7 +36,7 @@ def start(rumour, rng, nodes=NODES, **options):
     return rumour.simulate(nodes, rng, net=SLOW, **options)
 
 
-MANY = "The other side lacks seventy texts. If you limit a message, do later messages carry the remaining texts?"
+MANY = "One side of a partition lacks seventy texts. If you limit a message's size, do later messages carry the rest?"
 CUT = "This node is partitioned from others. Reply at once, without waiting for any other node."
 
 
@@ -418,7 +418,7 @@ def fewer_than_30_messages_per_text(rumour, rng):
 
         sent = cluster.run(one())
         if sent > 450:
-            raise Wrong(f"{sent} messages for one text among {NODES} nodes",
+            raise Wrong(f"too many messages: {sent} messages for one text among {NODES} nodes",
                         about=cluster.events.of_kind("request")[-1:])  # fmt: skip
     figures = rumour.run(busy, rng)
     if figures["messages"] >= 30:

@@ -133,7 +133,7 @@ MISTAKES = [
     ),
     Mistake(
         "always sends the first fifty", "partition_loses_no_text",
-        "The other side lacks seventy texts. If you limit a message, do later messages carry the remaining texts?",
+        "One side of a partition lacks seventy texts. If you limit a message's size, do later messages carry the rest?",
         ("if key[1] > theirs.get(key[0], 0) and key not in self.hot]", "if key not in self.hot]"),
     ),
     Mistake(

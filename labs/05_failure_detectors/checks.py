@@ -283,7 +283,7 @@ def returning_node_is_listed_again(watch, rng):
             await cluster.faults.restart("n3")
             await cluster.sleep(SOON_S)
             await compare(cluster, [nodes], f"n3 was down for {off_s:g} s and came back {SOON_S:g} s ago", hint)
-            hint = "n3 lost its counters in the restart. Does its news still override older news about it? See me.life."
+            hint = "n3 lost its counters in the restart. Do its new updates override its older ones? See me.life."
 
     async def paused(cluster, nodes):
         others = [node for node in nodes if node != "n3"]
@@ -444,7 +444,7 @@ def rest(watch, rng):
 @check(
     points=1,
     title="The traffic per node does not grow with the cluster",
-    hint="The messages of a node must not grow with the cluster. Probe a fixed number of peers per round.",
+    hint="A node's message rate must not grow with the cluster. Probe a fixed number of peers per round.",
     once=True,
 )
 def traffic_per_node(watch, rng):

@@ -134,7 +134,7 @@ def adaptive(limit):
 MISTAKES = [
     Mistake(
         "everybody pings everybody", "traffic_per_node",
-        "The messages of a node must not grow with the cluster. Probe a fixed number of peers per round.",
+        "A node's message rate must not grow with the cluster. Probe a fixed number of peers per round.",
         source=DIRECT,
     ),
     Mistake(
@@ -172,7 +172,7 @@ MISTAKES = [
     ),
     Mistake(
         "begins anew with old numbers", "returning_node_is_listed_again",
-        "n3 lost its counters in the restart. Does its news still override older news about it? See me.life.",
+        "n3 lost its counters in the restart. Do its new updates override its older ones? See me.life.",
         ("and number >= self.number:", "and number == self.number:"),
     ),
     Mistake(
@@ -230,7 +230,7 @@ MISTAKES = [
     ),
     Mistake(
         "counts from zero after a restart", "returning_node_is_listed_again",
-        "n3 lost its counters in the restart. Does its news still override older news about it? See me.life.",
+        "n3 lost its counters in the restart. Do its new updates override its older ones? See me.life.",
         source=COUNTS.replace("[self.me.life, self", "[1, self"),
         origin="van Renesse, Minsky and Hayden (1998): a restarted member must have a higher count",
     ),

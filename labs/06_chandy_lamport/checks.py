@@ -192,12 +192,12 @@ async def unusual_amounts(cluster, books):
     """Equal, unsorted and zero amounts are in flight, all paid at one instant; then a node pays all that it has."""
     slow = await cluster.faults.delay(1.0, source="n2", target="n1")
     await asyncio.gather(*(books.pay("n2", "n1", amount) for amount in (30, 7, 7, 0, 300, 7)))
-    await books.picture("n3", "Equal amounts, and an amount of 0, were paid at one instant. Is each a payment?")
+    await books.picture("n3", "Equal amounts, and an amount of 0, were paid at one instant. Do you record each one?")
     await cluster.faults.heal(slow)
     await cluster.sleep(2.0)
     await cluster.faults.delay(1.0, source="n1", target="n3")
     await books.pay("n1", "n3", FIRST + 351)
-    await books.picture("n2", "n1 has paid its whole balance, including money that it had received.")
+    await books.picture("n2", "n1 has paid its whole balance, including money that it had received. Do you allow that?")
 
 
 async def long_queue(cluster, books):

@@ -178,7 +178,7 @@ MISTAKES = [
     ),
     Mistake(
         "records equal amounts once", "snapshot_conserves_money",
-        "Equal amounts, and an amount of 0, were paid at one instant. Is each a payment?",
+        "Equal amounts, and an amount of 0, were paid at one instant. Do you record each one?",
         ("if sender in channels:",
          'if sender in channels and message["amount"] not in self.mine[picture][f"{sender}>{self.me.name}"]:'),
     ),

@@ -21,7 +21,7 @@ FIRST = "The lock is free, and no other node wants it. Which message does this n
 LEFT = "A node has released the lock. Does it answer every request that it deferred?"
 INSIDE = "A node that holds the lock must defer other requests until it releases it."
 EQUAL = "Two requests can have the same timestamp. Do all nodes break the tie in the same way?"
-WRAP = "This run has hundreds of entries and very late messages. Do your numbers wrap around, or get reused?"
+WRAP = "This run has hundreds of lock requests and very late messages. Do your counters wrap around, or get reused?"
 BOTH = "Open the diagram. Which node granted both requests?"
 
 VISIT = ["enter", "leave"]
@@ -408,7 +408,7 @@ def messages_per_entry(turn_class, rng):
         cluster.run(play())
         sent = cluster.totals_sync()["sent"] / (3 * NODES)
     if sent > 2 * (NODES - 1):
-        raise Wrong(f"{sent:.1f} messages per entry; {2 * (NODES - 1)} are enough",
+        raise Wrong(f"{sent:.1f} messages per entry into the critical section; {2 * (NODES - 1)} are enough",
                     about=cluster.events.of_kind("request")[-1:])  # fmt: skip
     return sent
 

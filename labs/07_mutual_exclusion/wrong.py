@@ -185,7 +185,7 @@ MISTAKES = [
     ),
     Mistake(
         "timestamps have eight bits", "duplicates_do_no_harm",
-        "This run has hundreds of entries and very late messages. Do your numbers wrap around, or get reused?",
+        "This run has hundreds of lock requests and very late messages. Do your counters wrap around, or get reused?",
         ("self.clock += 1", "self.clock = (self.clock + 1) % 256"),
     ),
     Mistake(

@@ -52,7 +52,7 @@ def shares(cart):
     phone, laptop, elsewhere = cart("phone"), cart("laptop"), cart.in_process_with_other_hashes("laptop")
     phone.add("milk")
     hint = "Two carts share state. Is it in a class attribute or a default argument instead of in __init__?"
-    wants(laptop, [], "milk was added to the phone's cart, and the laptop's cart is new", hint)
+    wants(laptop, [], "milk was added to the phone's cart, and nothing to the laptop's cart", hint)
     state = phone.state()
     for one in (laptop, elsewhere):
         one.merge(state)
@@ -83,8 +83,8 @@ def any_texts(cart):
         for one, what in ((phone, "the phone added"), (laptop, "the laptop merged")):
             if (found := one.items.as_set()) != set(TEXTS[number:]):
                 wrong = min(found ^ set(TEXTS[number:]))
-                raise Wrong(f"{what} unusual items, and after {number} removes {wrong!r:.80} is "
-                            f"{'there' if wrong in found else 'missing'}",
+                raise Wrong(f"{what} unusual items, and after {number} removals the item {wrong!r:.80} is "
+                            f"{'wrongly present' if wrong in found else 'missing'}",
                             hint="Items are any strings. Do you split, trim or convert them?")  # fmt: skip
         laptop.remove(item)
         phone.merge(laptop.state())
@@ -153,7 +153,7 @@ def a_remove_takes_what_it_saw(cart, rng):
     swap(phone, laptop)
     phone.add("tea")
     laptop.merge(phone.state())
-    what = "both removed the same tea, and then the phone added some"
+    what = "both carts removed the same tea, and then the phone added tea again"
     for one in (phone, laptop):
         wants(
             one, ["tea"], what, "Two carts removed the same addition. Does the second remove cancel a later addition?"
@@ -198,7 +198,7 @@ def concurrent_addition_wins(cart, rng):
     laptop.add("milk")
     laptop.remove("milk")
     swap(phone, laptop)
-    what = "both added milk, and the laptop removed its own before it heard of the other"
+    what = "both carts added milk, and the laptop removed its own before it merged the phone's state"
     wants(phone, ["milk"], what)
     wants(laptop, ["milk"], what)
     phone, other = cart("phone"), cart.in_process_with_other_hashes("phone1")
@@ -209,7 +209,7 @@ def concurrent_addition_wins(cart, rng):
     swap(phone, other)
     for one in (phone, other):
         wants(one, ["milk"], "phone added milk eleven times and removed it, and phone1 added milk at the same time",
-              "Addition 1 of phone1 and addition 11 of phone need different tags.")  # fmt: skip
+              "Addition 1 of cart 'phone1' and addition 11 of cart 'phone' need different tags.")  # fmt: skip
 
 
 @check(

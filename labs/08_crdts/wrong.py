@@ -306,7 +306,7 @@ MISTAKES = [
     ),
     Mistake(
         "additions with equal names", "concurrent_addition_wins",
-        "Addition 1 of phone1 and addition 11 of phone need different tags.",
+        "Addition 1 of cart 'phone1' and addition 11 of cart 'phone' need different tags.",
         source=TOMBSTONES.replace("{self.name} {self.count}", "{self.name}{self.count}"),
     ),
     Mistake(

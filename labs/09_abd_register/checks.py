@@ -140,7 +140,7 @@ async def cut_in_two(cluster):
         if writing.done():
             if is_impatient(cluster, "n1"):
                 hint = "n1 replied when a timer expired. Has a majority stored the value?"
-            raise Wrong("n1 can reach n2 only, and its write succeeded", hint=hint,
+            raise Wrong("n1 can reach n2 only, but its write succeeded without a majority", hint=hint,
                         about=[last_fault(cluster, "partition"), asked(cluster, "n1", "write")])  # fmt: skip
     await cluster.faults.heal()
     await healed(cluster, writing)
@@ -153,7 +153,7 @@ async def healed(cluster, writing):
     except (GoStoreError, Wrong):
         raise Wrong(f"n1 was asked to write while it was cut off. The network has worked for {PATIENCE_S:g} s, and "
                     "n1 has not answered yet",
-                    hint="Its messages were lost during the partition. Does it send them again?",
+                    hint="The messages of n1 were lost during the partition. Does n1 send them again?",
                     about=[asked(cluster, "n1", "write"), last_fault(cluster, "heal")]) from None  # fmt: skip
 
 
@@ -467,7 +467,10 @@ def no_stale_reads(register, rng):
                 play(register, rng, one_write),
                 "One client wrote at n1, and another reads at n5. How does n5 learn of the write?",
             ),
-            lambda: in_order(play(register, rng, two_writes), "n2 wrote, and then n1. Which version is higher?"),
+            lambda: in_order(
+                play(register, rng, two_writes),
+                "A write at n2 was followed by a write at n1. Which has the higher version?",
+            ),
             lambda: play(register, rng, cut_in_two),
         )
     in_order(play(register, rng, one_after_the_other, clocks_differ=True),
@@ -477,7 +480,7 @@ def no_stale_reads(register, rng):
 @check(
     points=1,
     title="Acknowledged writes survive a power cut",
-    hint="The power fails right after an acknowledgement. Was the value saved before it was sent?",
+    hint="The power fails right after an acknowledgement. Was the value saved before it was acknowledged?",
     once=True,
 )
 def a_power_cut_loses_nothing(register, rng):

@@ -77,7 +77,7 @@ MISTAKES = [
     ),
     Mistake(
         "answers before it has saved", "a_power_cut_loses_nothing",
-        "The power fails right after an acknowledgement. Was the value saved before it was sent?",
+        "The power fails right after an acknowledgement. Was the value saved before it was acknowledged?",
         (SAVE, """                self.copies[key] = copy
             self.me.send(sender, {"type": "stored", "id": id})
             self.me.save(self.copies)
@@ -85,7 +85,7 @@ MISTAKES = [
     ),
     Mistake(
         "never saves", "a_power_cut_loses_nothing",
-        "The power fails right after an acknowledgement. Was the value saved before it was sent?",
+        "The power fails right after an acknowledgement. Was the value saved before it was acknowledged?",
         ("self.me.save(self.copies)", "pass"),
     ),
     Mistake(

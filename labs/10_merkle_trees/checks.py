@@ -18,7 +18,7 @@ class Line:
         self.questions += 1
         if self.questions > QUESTIONS_MAX:
             raise Wrong(
-                f"{QUESTIONS_MAX:,} questions were not enough",
+                f"{QUESTIONS_MAX:,} questions were not enough to compare the replicas",
                 hint="Does your descent stop at the leaves? One question can also cover many nodes.",
             )
         answer = self.other.answer(question)
@@ -97,7 +97,7 @@ def equal_copies_are_equal(tree, rng):
         "The same pairs were inserted in another order. A digest must not depend on that order.",
     ).bytes
     if other > 2 * same:
-        raise Wrong(f"{same:,} bytes to see that two copies are equal, and {other:,} if the keys came in another order",
+        raise Wrong(f"comparing equal replicas took {same:,} bytes, but {other:,} if the keys came in another order",
                     hint="The same pairs were inserted in another order. "
                     "A digest must not depend on that order.")  # fmt: skip
     compare(tree, {}, {}, "Both replicas are empty. Does an empty tree have a root digest?")
@@ -110,8 +110,8 @@ def small_differences_are_seen(tree, rng):
     one, other = sorted(mine)[:2]
     compare(tree, mine, mine, "The other replica is in another process, where Python's hash() differs. Use hashlib.")
     compare(tree, mine, mine | {"new": "1"}, "Do you also look at keys that only the other replica has?")
-    compare(tree, {}, {"new": "1"}, "Your replica is empty, and the other is not.")
-    compare(tree, mine, {}, "The other replica is empty, and yours is not.")
+    compare(tree, {}, {"new": "1"}, "Your replica is empty, and the other is not. Do you report all its keys?")
+    compare(tree, mine, {}, "The other replica is empty, and yours is not. Do you report all your keys?")
     compare(
         tree,
         mine,
@@ -191,7 +191,7 @@ def measure(tree, mine, theirs, differences, enough, hint=""):
         raise Wrong(f"a question or an answer is {line.unfit}")
     used = line.bytes
     if used > enough:
-        raise Wrong(f"{used:,} bytes to find {differences or 'no'} difference{'s' * (differences != 1)} among "
+        raise Wrong(f"it took {used:,} bytes to find {differences or 'no'} difference{'s' * (differences != 1)} among "
                     f"{KEYS:,} keys; {enough:,} are enough", hint=hint)  # fmt: skip
     return used
 

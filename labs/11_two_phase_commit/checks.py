@@ -94,7 +94,7 @@ class Client:
             raise self.wrong(f"{node} says that its balance is {found!r}", "A balance is a whole number.")
         if found < 0:
             spent = [transfer for transfer in self.transfers if transfer.changes.get(node, 0) < 0]
-            raise self.wrong(f"{node} has a balance of {found}", about=self.facts(spent, [node]))
+            raise self.wrong(f"{node} has a balance of {found}, which is negative", about=self.facts(spent, [node]))
         return found
 
     async def settle(self):
@@ -141,7 +141,9 @@ class Client:
                 continue
             return self.wrong(f"the transfer {transfer} at {transfer.node} {said}; {what}", time_s=transfer.time_s,
                               about=self.facts([transfer], [*done[:1], *missing[:1]]))  # fmt: skip
-        return self.wrong(f"the balances are {after}", about=self.facts(self.transfers, after))
+        return self.wrong(
+            f"the balances are {after}, which the transfers do not explain", about=self.facts(self.transfers, after)
+        )
 
     def times(self, node, change):
         """Transfer -> how often this node applied it, as close to the answers as its balance allows."""
@@ -248,7 +250,7 @@ def no_money_is_created(balances):
     balances = {node: balance for node, balance in balances.items() if balance is not None}
     for node, balance in balances.items():
         if type(balance) is not int or balance < 0:
-            return f"{node} has a balance of {balance!r}"
+            return f"{node} has a balance of {balance!r}; expected a whole number, 0 or more"
         if applied(node, balance) is None:
             return f"{node} had {START} and has {balance}; no subset of the transfers explains it"
     if not can_pay({index for node, balance in balances.items() for index in credited(node, balance)}):

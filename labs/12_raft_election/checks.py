@@ -30,7 +30,7 @@ TWO = "One term has two leaders, although no fault has occurred. Who voted for e
 NOBODY = "No fault has occurred, and there is no leader. Who requested votes, and who granted them?"
 UNKNOWN = "No fault has occurred, and some nodes do not know the leader. How do they learn of it?"
 BELIEVED = "That node does not claim to lead this term. Which message made the other node report it as leader?"
-SAME_TERM = "Another node leads now, and every answer so far has had this term. When does a new term begin?"
+SAME_TERM = "The leader has changed, but the reported term never has. When does a new term begin?"
 IN_VAIN = "A new term begins again and again, and nobody wins. Who votes in it, and how many votes are enough?"
 DEAF = "The old leader has heard from the new one. What does it do with a message of a higher term?"
 SILENT = "All nodes report a leader that they cannot reach. Which node notices its silence, and after how long?"
@@ -332,7 +332,7 @@ def only_a_majority_elects(leader, rng):
         answers = await observer.watch(3.0, nodes[:2])
         for node, answer in answers.items():
             if answer is not None and answer[1] is not None:
-                raise Wrong(f"{node} names {answer[1]} as leader, and only two of five can reach each other",
+                raise Wrong(f"{node} names {answer[1]} as leader, but only two of five can reach each other",
                             hint=observer.hint or TWICE,
                             about=[last_fault(cluster, "partition"), *observer.since(answer)])  # fmt: skip
 
@@ -347,7 +347,7 @@ def only_a_majority_elects(leader, rng):
         await cluster.sleep(90.0)
         for node, answer in (await observer.watch(0.5, pair)).items():
             if answer is not None and answer[1] in pair:
-                raise Wrong(f"{node} names {answer[1]} as leader, and only two of five can reach each other",
+                raise Wrong(f"{node} names {answer[1]} as leader, but only two of five can reach each other",
                             hint=observer.hint,
                             about=[last_fault(cluster, "partition"), *observer.since(answer)])  # fmt: skip
 
@@ -429,7 +429,7 @@ def working_leader_is_not_replaced(leader, rng):
         await cluster.sleep(60.0)
         now = await observer.agreed(nodes)
         if now != first:
-            raise Wrong(f"{first[1]} led term {first[0]}; a minute later it is {now[1]} in term {now[0]}, and no fault "
+            raise Wrong(f"{first[1]} led term {first[0]}; a minute later {now[1]} leads term {now[0]}, and no fault "
                         "had occurred",
                         hint="No fault has occurred. Can an election timeout expire between two heartbeats?",
                         about=observer.since(first, now))  # fmt: skip
@@ -449,9 +449,9 @@ def working_leader_is_not_replaced(leader, rng):
             await cluster.sleep(1.0)
         after = await observer.agreed(nodes)
         if after != now:
-            raise Wrong(f"{alone} was alone for some seconds, ten times; {now[1]}, who led term {now[0]}, was "
+            raise Wrong(f"{alone} was briefly cut off ten times; {now[1]}, who led term {now[0]}, was "
                         f"replaced by {after[1]} in term {after[0]}", about=observer.since(now, after),
-                        hint="It returned and requested votes. Should a node that has a working leader grant one?"
+                        hint="A node returned and requested votes. Should a node that has a working leader grant one?"
                         )  # fmt: skip
 
     async def off(cluster, observer, nodes):
@@ -467,7 +467,7 @@ def working_leader_is_not_replaced(leader, rng):
             if now != first:
                 raise Wrong(f"{follower} was down for {off_s:g} s and came back; {first[1]}, who led term {first[0]}, "
                             f"was replaced by {now[1]} in term {now[0]}", about=observer.since(first, now),
-                            hint="It has just started and knows no leader. Does it wait for a heartbeat first?"
+                            hint="A restarted node knows no leader. Does it wait for a heartbeat first?"
                             )  # fmt: skip
 
     async def one_link(cluster, observer, nodes):
@@ -478,7 +478,7 @@ def working_leader_is_not_replaced(leader, rng):
         await observer.watch(15.0)
         now = await observer.agreed([node for node in nodes if node != follower])
         if now != first:
-            raise Wrong(f"only {follower} could not reach {first[1]}, who led term {first[0]}; now it is {now[1]} in "
+            raise Wrong(f"only {follower} could not reach {first[1]}, who led term {first[0]}; now {now[1]} leads "
                         f"term {now[0]}", about=[last_fault(cluster, "partition"), *observer.since(first, now)],
                         hint="Only one node misses the heartbeats. Why did the others agree to an election?"
                         )  # fmt: skip
@@ -685,7 +685,7 @@ def idle_messages_per_second(leader, rng):
     figures, facts = [], []
     play(leader, rng, script, hint=VOTED)
     if figures[0] > 40:
-        raise Wrong(f"{figures[0]:.0f} messages per second at rest; the limit is 40", about=facts)
+        raise Wrong(f"{figures[0]:.0f} messages per second while idle; the limit is 40", about=facts)
     return figures[0]
 
 

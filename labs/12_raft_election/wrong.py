@@ -80,7 +80,7 @@ MISTAKES = [
     ),
     Mistake(
         "whoever hears a leader says yes to another", "working_leader_is_not_replaced",
-        "It returned and requested votes. Should a node that has a working leader grant one?",
+        "A node returned and requested votes. Should a node that has a working leader grant one?",
         ("            elif not self.calm:\n", "            else:\n"),
         origin="Ongaro: Consensus: Bridging Theory and Practice (2014), section 4.2.3: disruptive servers",
     ),
@@ -161,7 +161,7 @@ MISTAKES = [
     ),
     Mistake(
         "who starts stands at once", "working_leader_is_not_replaced",
-        "It has just started and knows no leader. Does it wait for a heartbeat first?",
+        "A restarted node knows no leader. Does it wait for a heartbeat first?",
         ("    def on_start(self):\n", "    def on_start(self):\n        self.enter(self.term + 1, self.me.name)\n"
          '        self.ask("RequestVote", self.term)\n'),
     ),

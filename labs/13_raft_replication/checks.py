@@ -48,7 +48,7 @@ class Client:
             raise Wrong(
                 f"append({command!r}) was answered with {number!r}",
                 about=[self.cluster.history.latest],
-                hint="request.reply(number), when the command is committed; request.fail(...) where you don't lead.",
+                hint="Call request.reply(number) when the command is committed, or request.fail(...) on a non-leader.",
             )
         if self.answered.get(command, number) != number:
             raise Wrong(f"{command!r} was answered with number {self.answered[command]}, and then, when it was "
@@ -109,8 +109,8 @@ def judge(cluster, client, hint="", answers=True):
                 raise Wrong(f"{node} delivered number {later} and never {number}, which is {there!r} at {other.node}",
                             hint=hint, about=[other, mine[later]])  # fmt: skip
     if client.answered and not at:
-        raise Wrong("commands were answered, and no node delivered any",
-                    hint="me.deliver([number, command]), when the command is committed.",
+        raise Wrong("commands were answered, but no node delivered any",
+                    hint="Call me.deliver([number, command]) when the command is committed.",
                     about=list(client.answers.values())[:1])  # fmt: skip
     for command, number in client.answered.items() if answers else ():
         if at.get(number, ("",))[0] != command:
@@ -430,11 +430,16 @@ def committed_commands_are_never_lost(log, rng):
         play(log, rng, crowded, "A vote arrives late. Does it belong to the present term and round of the election?")
         rng.number += 1
     play(log, rng, by_number, "The entry with this number is committed. Is it still the command of the waiting client?")
-    play(log, rng, power, "The power fails right after an acknowledgement. Was the entry saved before it was sent?")
+    play(
+        log,
+        rng,
+        power,
+        "The power fails right after an acknowledgement. Was the entry saved before it was acknowledged?",
+    )
     play(log, rng, stale, "The new leader lacks a committed entry. Do voters compare the candidate's log with theirs?")
     play(log, rng, longer, "One log is longer, and the other ends in a later term. Which is more up to date?")
     play(log, rng, overtaken, "An old message of the leader arrives late. Does it remove newer entries from the log?")
-    play(log, rng, old_answers, "An acknowledgement arrives late. Which entries had you sent when it was given?")
+    play(log, rng, old_answers, "An acknowledgement arrives late. Does it say which entries it acknowledges?")
 
 
 @check(
@@ -456,7 +461,7 @@ def uncommitted_entries_are_replaced(log, rng):
         await asyncio.gather(*(client.try_once(leader, f"lost {number}") for number in range(10)))
         for delivery in cluster.deliveries:
             if str(delivery.value).find("lost") > 0:
-                raise Wrong(f"{delivery.node} delivered {delivery.value}, which two of five nodes have",
+                raise Wrong(f"{delivery.node} delivered {delivery.value}, which only two of five nodes have",
                             hint="This node has the entry. Does it know that the entry is committed?",
                             about=[last_fault(cluster, "partition"), delivery])  # fmt: skip
         for number in range(4):
@@ -683,7 +688,7 @@ def messages_per_command(log, rng):
     figures, facts = [], []
     play(log, rng, script, answers=False)
     if figures[0] > 10:
-        raise Wrong(f"{figures[0]:.1f} messages per command; the limit is 10, with heartbeats", about=facts)
+        raise Wrong(f"{figures[0]:.1f} messages per command; the limit is 10, including heartbeats", about=facts)
     return figures[0]
 
 
@@ -718,5 +723,5 @@ def messages_to_catch_up(log, rng):
     figures, facts = [], []
     play(log, rng, script, answers=False)
     if figures[0] > 40:
-        raise Wrong(f"{figures[0]} messages until it had caught up; the limit is 40", about=facts)
+        raise Wrong(f"{figures[0]} messages until the follower had caught up; the limit is 40", about=facts)
     return figures[0]

@@ -32,7 +32,7 @@ MISTAKES = [
     ),
     Mistake(
         "acknowledges before it saved", "committed_commands_are_never_lost",
-        "The power fails right after an acknowledgement. Was the entry saved before it was sent?",
+        "The power fails right after an acknowledgement. Was the entry saved before it was acknowledged?",
         ("            self.log = self.log[:after] + new\n            self.save()\n",
          "            self.log = self.log[:after] + new\n            self.me.timer('later', 0.2)\n"),
         ('        if name == "doubt":',
@@ -93,7 +93,7 @@ MISTAKES = [
     ),
     Mistake(
         "an answer counts for the whole log", "committed_commands_are_never_lost",
-        "An acknowledgement arrives late. Which entries had you sent when it was given?",
+        "An acknowledgement arrives late. Does it say which entries it acknowledges?",
         ('max(self.have[sender], message["upto"])', "len(self.log)"), origin=GUIDE,
     ),
     Mistake(

@@ -256,7 +256,14 @@ def an_honest_text_arrives(say, rng):
     play(say, rng, {"n1": "", "n2": "n1: two\nlines, n2", "n3": " Hello", "n4": YES},
          hint="A text may be empty, and may contain any characters.")  # fmt: skip
     for _ in range(5):
-        play(say, rng, {"n2": YES, "n3": NO}, hint="This message was late, or came twice.", jitter_s=0.1, twice=1.0)
+        play(
+            say,
+            rng,
+            {"n2": YES, "n3": NO},
+            hint="Messages are delayed and duplicated in this run. Do you handle both?",
+            jitter_s=0.1,
+            twice=1.0,
+        )
         play(say, rng, {"n1": YES}, hint="A message took seconds. Does your class rely on a timeout?", jitter_s=LATE_S)
         rng.number += 1
     for node in HONEST:

@@ -74,7 +74,7 @@ class Clients:
         latest = self.cluster.history.latest
         if not isinstance(total, int) or isinstance(total, bool):
             raise Wrong(f"add{request} was answered with {total!r}", about=[latest],
-                        hint="request.reply(total), when it is committed; request.fail(...) where you don't lead."
+                        hint="Call request.reply(total) after the commit, or request.fail(...) on a non-leader."
                         )  # fmt: skip
         first = self.answers.setdefault(request, latest)
         if first.result != total:
@@ -150,7 +150,9 @@ class Clients:
         """Why these are not the totals."""
         about = [asked(self.cluster, node, "totals")]
         if found is None:
-            return Wrong(f"{node} does not answer totals()", hint="Every node answers this at once.", about=about)
+            return Wrong(
+                f"{node} does not answer totals()", hint="Every node must answer totals() at once.", about=about
+            )
         for key, total in {**dict.fromkeys(found, 0), **sums}.items():
             if (there := found.get(key, 0)) != total:
                 answers = [answer for request, answer in self.answers.items() if request[2] == key]
@@ -181,7 +183,7 @@ class Clients:
             most = sum(request[2] == key for request in self.begun)
             for total, request, answer in (answers[0], answers[-1]):
                 if not 1 <= total <= most:
-                    raise Wrong(f"{named(request)} was answered with {total}; {most} requests add 1 to {key!r}",
+                    raise Wrong(f"{named(request)} was answered with {total}, but {most} requests add 1 to {key!r}",
                                 hint=self.hint, about=[answer])  # fmt: skip
             for (total, one, answer), (other_total, other, other_answer) in pairwise(answers):
                 if total == other_total:
@@ -287,7 +289,7 @@ SPECIFICATION = gs.Specification(
     always=totals_agree,
     peek="totals",
 )
-NOT_SPECIFIED = "response times and snapshots; a game has too few requests to reach a snapshot"
+NOT_SPECIFIED = "response times and snapshots; an interactive run has too few requests to trigger a snapshot"
 
 
 def replies_agree(history):
@@ -401,7 +403,7 @@ def answered_requests_are_durable(store, rng):
         await only(cluster, clients.nodes[0], others[:2])
         await clients.repeat(clients.request("ann"), clients.nodes[:1], within_s=60.0)
 
-    twice = "Every node was restarted. Which entries does the saved state have already?"
+    twice = "Every node was restarted. Does it apply entries again that its saved state already includes?"
     lost = "Every node was restarted after compacting its log. Was the snapshot saved?"
     play(store, rng, power, "The power fails right after the reply. Had a majority saved the entry?", more=twice)
     play(store, rng, barely, "The power fails right after the reply. Had the leader saved the entry, too?", more=twice)
@@ -463,7 +465,7 @@ def lagging_node_catches_up(store, rng):
         store,
         rng,
         falling,
-        "The totals fell during its partition. Does a snapshot replace its whole state?",
+        "The totals decreased while a follower was cut off. Does a snapshot replace the follower's whole state?",
     )
 
 
@@ -592,7 +594,7 @@ def new_leader_continues(store, rng):
         await clients.try_once(leader, request)
         for node in (leader, friend):
             if "y" in (await clients.totals(node) or {}):
-                raise Wrong(f"{node} shows a total with {named(request)}, which two of five nodes have",
+                raise Wrong(f"{node} shows a total that includes {named(request)}, which only two of five nodes have",
                             hint="This node has the entry. Does it know that the entry is committed?",
                             about=[last_fault(cluster, "partition"), cluster.history.latest])  # fmt: skip
         await clients.repeat(request, others)

@@ -61,7 +61,7 @@ MISTAKES = [
     ),
     Mistake(
         "counts again what the saved state has", "answered_requests_are_durable",
-        "Every node was restarted. Which entries does the saved state have already?",
+        "Every node was restarted. Does it apply entries again that its saved state already includes?",
         ("self.known = self.upto  # up to this number all is decided", "self.known = self.upto = self.first"),
         (NEW, "if True:"), origin=f"{GUIDE}: entries that are already contained within the snapshot",
     ),
@@ -159,7 +159,7 @@ MISTAKES = [
     ),
     Mistake(
         "a snapshot never lowers a total", "lagging_node_catches_up",
-        "The totals fell during its partition. Does a snapshot replace its whole state?",
+        "The totals decreased while a follower was cut off. Does a snapshot replace the follower's whole state?",
         ('self.totals, self.last = message["totals"], message["last"]',
          'self.totals = {key: max(total, self.totals.get(key, total)) for key, total in message["totals"].items()}\n'
          '            self.last = message["last"]'),

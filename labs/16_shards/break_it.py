@@ -48,8 +48,8 @@ def judge(cluster):
             shown = {key: one.result}
             first = answers.setdefault((key, one.result), one)
             if amount > 0 and first.argument["args"][:2] != [client, number]:
-                raise Wrong(f"requests of {first.argument['args'][0]!r} and {client!r} both made {key!r} {one.result}",
-                            about=[first, one])  # fmt: skip
+                raise Wrong(f"requests of {first.argument['args'][0]!r} and {client!r} both set {key!r} to "
+                            f"{one.result}", about=[first, one])  # fmt: skip
         for key, total in shown.items():
             if total > most.get(key, 0):
                 raise Wrong(f"{one.argument['node']} says {total} for {key!r}, and all different requests together "

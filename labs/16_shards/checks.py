@@ -65,7 +65,7 @@ class Clients:
         latest = self.cluster.history.latest
         if not isinstance(total, int) or isinstance(total, bool):
             raise Wrong(f"add{request} was answered with {total!r}", about=[latest],
-                        hint="request.reply(total), when it is committed; request.fail(...) where you can't."
+                        hint="Call request.reply(total) after the commit, or request.fail(...) to refuse."
                         )  # fmt: skip
         first = self.answers.setdefault(request, latest)
         if first.result != total:
@@ -128,8 +128,8 @@ class Clients:
             if answer is not True:
                 raise Wrong(f"move{(number, shard, group)} was answered with {answer!r}",
                             about=[self.cluster.history.latest],
-                            hint="request.reply(True), when the new group has the shard; request.fail(...) where you "
-                            "can't.")  # fmt: skip
+                            hint="Call request.reply(True) when the new group has the shard, or request.fail(...) to "
+                            "refuse.")  # fmt: skip
             return True
 
         what = f"move{(number, shard, group)}"
@@ -179,7 +179,7 @@ class Clients:
         answers = [answer for request, answer in self.answers.items() if request[2] == key]
         about = [*answers[-1:], asked(self.cluster, node, "totals")]
         if key not in sums:
-            text = f"{node} shows {shown[key]} for {key!r}, and group {self.where.get(key[0], 1)} has this shard"
+            text = f"{node} shows {shown[key]} for {key!r}, but group {self.where.get(key[0], 1)} has this shard"
             return Wrong(text, hint=more, about=about)
         text = f"{node} shows {shown.get(key, 0)} for {key!r}, and the requests added {sums[key]}"
         return Wrong(text, hint=more if shown.get(key, 0) > sums[key] else less, about=about)
@@ -205,7 +205,7 @@ class Clients:
             answers.sort(key=lambda one: one[:2])
             for (total, one, answer), (other_total, other, other_answer) in pairwise(answers):
                 if total == other_total:
-                    raise Wrong(f"{named(one)} and {named(other)} both made {key!r} {total}", hint=self.hint,
+                    raise Wrong(f"{named(one)} and {named(other)} both set {key!r} to {total}", hint=self.hint,
                                 about=[answer, other_answer])  # fmt: skip
             first = None  # of those with a higher total, the one that was answered first
             for total, request, answer in reversed(answers):
@@ -329,7 +329,7 @@ def replies_agree(history):
         if (first := replies.setdefault(request, operation.result)) != operation.result:
             return f"{named(request)} was answered with {first}, and its retry with {operation.result}"
         if key not in not_rising and (other := requests.setdefault((key, repr(first)), request)) != request:
-            return f"{named(other)} and {named(request)} both made {key!r} {first}"
+            return f"{named(other)} and {named(request)} both set {key!r} to {first}"
     return None
 
 
@@ -377,7 +377,7 @@ def a_shard_moves(store, rng):
             await clients.exactly("ann", key, 100)
 
     play(store, rng, moved, THERE)
-    play(store, rng, stays, "The move names the present owner of the shard. Who owns the shard afterwards?")
+    play(store, rng, stays, "A shard is moved to the group that already owns it. Who owns it afterwards?")
     play(store, rng, back, "The shard returns to a former owner. Does old state about the shard get in the way?")
     play(store, rng, amounts, "Amounts and totals may be negative or 0. Is the reply the new total of this key?")
     play(store, rng, many_keys, "A shard has all keys with its first letter. Do all of them move, with their clients?")
@@ -478,8 +478,8 @@ def move_completes_despite_faults(store, rng):
         await cluster.sleep(2.0)
         if moving.done():
             await moving
-            raise Wrong("a move to group 2 was answered, and no message can reach group 2",
-                        hint="The old group has given up the shard. Has the new group committed that it takes it?",
+            raise Wrong("a move to group 2 was answered, although no message can reach group 2",
+                        hint="The old group has given up the shard. Has the new group committed the takeover?",
                         about=[last_fault(cluster, "partition"), asked(cluster, None, "move")])  # fmt: skip
         await cluster.faults.heal(wall)
         await moving
@@ -667,7 +667,7 @@ def any_majority_makes_progress(store, rng):
         requests = [clients.request(f"client {number}") for number in range(8)]
         await asyncio.gather(*(clients.try_once(old, request) for request in requests))
         if request := next((one for one in requests if one in clients.answers), None):
-            raise Wrong(f"{old} is cut off from all other nodes, and answered {named(request)}", hint=UNCOMMITTED,
+            raise Wrong(f"{old} is cut off from all other nodes, but answered {named(request)}", hint=UNCOMMITTED,
                         about=[last_fault(cluster, "partition"), clients.answers[request]])  # fmt: skip
         new = await clients.add("ann", nodes=[node for node in GROUPS[1] if node != old])
         for node in GROUPS[1]:
@@ -712,7 +712,7 @@ def any_majority_makes_progress(store, rng):
         deposed,
         "A leader learns of a later term. Does it become a follower that votes and times out again?",
     )
-    play(store, rng, old_answers, "An acknowledgement arrives late. Which entries had you sent when it was given?")
+    play(store, rng, old_answers, "An acknowledgement arrives late. Does it say which entries it acknowledges?")
     play(store, rng, stale, STALE)
     play(store, rng, long_outage, "No majority existed for a long time. How long are your timeouts by now?")
 

@@ -16,7 +16,7 @@ TAKE = '            self.propose(["take", number, shard, content])\n'
 MISTAKES = [
     Mistake(
         "gives a shard to itself", "a_shard_moves",
-        "The move names the present owner of the shard. Who owns the shard afterwards?",
+        "A shard is moved to the group that already owns it. Who owns it afterwards?",
         ("if group == self.group:", "if False:"),
     ),
     Mistake(
@@ -56,7 +56,7 @@ MISTAKES = [
     ),
     Mistake(
         "answers when it has given the shard", "move_completes_despite_faults",
-        "The old group has given up the shard. Has the new group committed that it takes it?",
+        "The old group has given up the shard. Has the new group committed the takeover?",
         ("return shard not in self.given, True", "return True, True"),
     ),
     Mistake(
@@ -154,7 +154,7 @@ MISTAKES = [
     ),
     Mistake(
         "an acknowledgement counts for the whole log", MAJORITY,
-        "An acknowledgement arrives late. Which entries had you sent when it was given?",
+        "An acknowledgement arrives late. Does it say which entries it acknowledges?",
         ('max(self.have[sender], message["upto"])', "self.newest()[1]"),
     ),
     Mistake(

@@ -284,7 +284,9 @@ def judge_reduce_call(cluster, call, jobs):
         return
     about = [request_of(cluster, job), call.delivery]
     if job.function != call.function:
-        raise Wrong(f"{call.worker} reduced with {call.function!r}, which no job names", hint=BAD_CALL, about=about)
+        raise Wrong(
+            f"{call.worker} reduced with {call.function!r}, which is not any job's function", hint=BAD_CALL, about=about
+        )
     key = next(key for key, got in call.data.items() if key not in groups or counted(got) != counted(groups[key]))
     got, due = counted(call.data[key]), counted(groups.get(key, []))
     if foreign := got.keys() - due.keys():
@@ -506,7 +508,7 @@ def few_calls_are_redundant(solution, rng):
             counts.append(len(calls))
             reduces = [call for call in calls if call.phase == "reduce" and call.data]
             if (tasks := len({frozenset(call.data) for call in reduces})) > job.partitions:
-                raise Wrong(f"the job {describe(job)} had {tasks} different reduce tasks",
+                raise Wrong(f"the job {describe(job)} had {tasks} different reduce tasks, more than its partitions",
                             hint="A job has at most R reduce tasks, each of which is one call for a whole partition.",
                             about=[call.delivery for call in reduces[:2]])  # fmt: skip
             for phase, tasks in (("map", len(job.splits)), ("reduce", job.partitions)):

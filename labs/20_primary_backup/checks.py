@@ -31,7 +31,7 @@ LOST = "The new primary lacks an operation. Did the state transfer and every lat
 VIEW_SAVED = "The view service must save the view and its acknowledgement before any node learns of them."
 SUCCESSION = "Only the backup has the state. If it cannot take over, the view service must wait."
 SPURIOUS = "Replace only a primary or backup that has been silent for well over a second, or has restarted."
-GRACE = "After its restart, the view service has not heard from any server yet. That is no failure: give them time."
+GRACE = "After its restart, the view service has not heard from any server yet. Wait before you declare them failed."
 OLD_LIFE = "This heartbeat was sent before the server restarted. Ignore it if you know a later me.life."
 EARLY_ACK = "A view is acknowledged only when the backup has confirmed the state transfer of this very view."
 UNACKNOWLEDGED = "Until a view is acknowledged, the view service may only replace its failed backup."
@@ -63,7 +63,7 @@ EARLIER_LIFE = (
 )
 STALE_READ = "A primary cannot know that it is still the primary. The backup must confirm every get, too."
 FENCE = "A server must reject a forwarded operation unless it is the backup of the same view."
-OLD_CONFIRMATION = "The primary took a late confirmation for that of a later operation. Say which one is confirmed."
+OLD_CONFIRMATION = "The primary matched a late confirmation to the wrong operation. Include the operation's ID."
 NOT_PRIMARY = "Only the primary of its own current view may accept an operation from a client."
 CRITICAL_PATH = "Clients and servers keep the view that they know, and go on while the view service is unreachable."
 ELSEWHERE = "Keys and values go only to servers, and a result only to the client that asked for it."
@@ -124,7 +124,7 @@ class Run:
                 hint = "Reply with a dictionary: number, primary and backup (names or None), acknowledged (a bool)."
                 raise Wrong(f"the view service replied {reply!r:.200}", hint=hint, about=[self.reported])
         if backup is not None and primary in (None, backup):
-            raise Wrong(f"{view} is not valid", hint="The backup is another server than the primary.",
+            raise Wrong(f"{view} is not valid", hint="A backup needs a primary, and the two must be different servers.",
                         about=[self.reported])  # fmt: skip
         if before is None or before.primary is None:
             return view
@@ -135,7 +135,7 @@ class Run:
             hint = SUCCESSION
         else:
             return view
-        raise Wrong(f"{before} was followed by {view}", hint=hint, about=[earlier, self.reported])
+        raise Wrong(f"invalid view change: {before} was followed by {view}", hint=hint, about=[earlier, self.reported])
 
     async def wait_for(self, condition, expected, hint):
         """Return the first view that satisfies ``condition``."""
@@ -363,7 +363,7 @@ def views_wait_for_acknowledgement(cls, rng):
         await run.faults.isolate(view.primary, direction="in")
         alone = await run.crash(view.backup)
         await run.restart(view.backup)
-        await run.stays(alone, 2.0, f"although {view.primary} has not heard of it", UNACKNOWLEDGED)
+        await run.stays(alone, 2.0, f"although {view.primary} has not heard of its view", UNACKNOWLEDGED)
 
     async def first_view(run):
         await run.cut("view", "server1")
