@@ -72,4 +72,4 @@ async def _serve(host: SimNode, machine: Machine, join: tuple[str, ...]) -> None
         await app.wait_ended()
         await app.stop()
     except GoStoreError as error:
-        env.log.info("the copy of %s does not start: %s", machine.name, error.message)
+        env.log.info("the clone of node %s failed to start: %s", machine.name, error.message)

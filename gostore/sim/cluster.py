@@ -130,7 +130,7 @@ class SimCluster(SimulatedCluster, Testbed):
             raise ConfigError(f"nodes must be between 1 and {NODES_MAX}, got {nodes!r}")
         for reserved in _RESERVED:
             if reserved in (settings or {}):
-                raise ConfigError(f"{reserved}: the simulation sets it for each node")
+                raise ConfigError(f"{reserved}: the simulation sets it for each node; remove it from your settings")
         world = options.world()
         runner = SimRunner(world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max)
         super().__init__(options, world, runner)
@@ -428,4 +428,4 @@ def _call_admin(app: Node, function: str) -> Any:
     except StopIteration as end:
         return end.value
     coroutine.close()
-    raise NotSupported(f"admin.{function} waits for something; call it as any remote function")
+    raise NotSupported(f"admin.{function} does not return immediately; call it as a remote function instead")

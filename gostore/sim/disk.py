@@ -166,7 +166,7 @@ class SimFile:
         inode = self._open()
         changes = inode.pending.take(inode.pending.number if number is None else number)
         if fails:
-            raise OSError(errno.EIO, "the medium refused the write", self.name)
+            raise OSError(errno.EIO, "the simulated disk failed to write", self.name)
         for change in changes:
             _apply(inode.durable, change)
 
@@ -302,7 +302,7 @@ class SimDisk:
         if life != self.life:
             raise OSError(errno.EIO, "the node lost its disk meanwhile", name)
         if fails:
-            raise OSError(errno.EIO, "the medium refused the write", name)
+            raise OSError(errno.EIO, "the simulated disk failed to write", name)
         for change in node.pending.take(number):
             _apply_names(node.durable, change)
 
@@ -332,7 +332,7 @@ class SimDisk:
         if file is not None:
             file.complete_sync(None, self.failing)
         elif self.failing:
-            raise OSError(errno.EIO, "the medium refused the write", name)
+            raise OSError(errno.EIO, "the simulated disk failed to write", name)
         parts = _parts(name)
         for depth in range(len(parts) + 1):
             if isinstance(node := self._find("/".join(parts[:depth])), _Directory):

@@ -327,7 +327,9 @@ class Network:
 
     def _value_of(self, data: bytes) -> Any:
         if self.message_of is None:
-            raise BadRequest("latency takes 'message', which is known only with protocol=...; leave it out")
+            raise BadRequest(
+                "the latency function takes 'message', which is known only with protocol=...; remove that parameter"
+            )
         return self.message_of(data)
 
     def _datagram_s(self, link: Link, source: Host, target: Host, data: bytes) -> float:

@@ -187,7 +187,7 @@ class Wal:
     async def _replay(self, number: int, *, last: bool) -> None:
         name, oldest = self._files.name(number), not self._segments
         if not oldest and number - 1 not in self._segments:
-            raise wal_format.corrupt_log_error(self._files.name(number - 1), 0, "as it is missing")
+            raise wal_format.corrupt_log_error(self._files.name(number - 1), 0, "because this segment file is missing")
         file = self._files.open(number)
         if last:
             # If the node was killed, its unsynced records are valid but must be synced first. Records of a failed sync
@@ -196,7 +196,9 @@ class Wal:
             file.drop_cache()
         head = wal_format.decode_head(name, file.read(0, wal_format.HEAD_SIZE_BYTES))
         if head.number != number:
-            raise wal_format.corrupt_log_error(name, 0, f"it is segment {head.number} under another name")
+            raise wal_format.corrupt_log_error(
+                name, 0, f"it is segment {head.number} under another name (a renamed file)"
+            )
         scan = Scan(name, head, file.read, file.size(), last=last)
         replay = self._index.replay
         for offset, record in scan:
@@ -373,7 +375,7 @@ class Wal:
             if self._note_timer is not None:
                 self._note_timer.cancel()
             # Failed, cancelled or closed: the waiting calls can no longer succeed.
-            self._failed = self._failed or "it is closed"
+            self._failed = self._failed or "the log is closed"
             while self._waiting:
                 self._waiting.popleft()[1](self._unusable(definite=False))
 

@@ -155,11 +155,11 @@ class GroupIndex:
         Raises ``ValueError`` if ``outline`` is not valid output of :meth:`outline`.
         """
         if not outline or len(outline) % _PAIR.size:
-            raise ValueError("not an outline")
+            raise ValueError("not an outline (a group's index summary): malformed record")
         (end, _), *runs = _PAIR.iter_unpack(outline)
         starts = [start for start, _ in runs]
         if end < first or (starts[:1] or [first]) != [first] or (end > first) != bool(runs) or starts != sorted(starts):
-            raise ValueError("not an outline")
+            raise ValueError("not an outline (a group's index summary): malformed record")
         group = cls(first)
         group._locations = array("Q", [MISSING]) * (end - first)
         group._lengths = array("I", [0]) * (end - first)
@@ -289,7 +289,7 @@ class LogIndex:
         if oldest and entries is None:
             self.groups[record.group] = GroupIndex.from_outline(record.index, record.payload)
         elif entries is None or (entries.first, entries.outline()) != (record.index, record.payload):
-            raise ValueError(f"group {record.group} does not match its outline record")
+            raise ValueError(f"group {record.group} does not match its outline record (the summary of its log index)")
 
     def _count(self, location: int, length: int, sign: int) -> None:
         # Neither a missing nor a buffered entry takes space in a segment.

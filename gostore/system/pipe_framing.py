@@ -51,10 +51,10 @@ def _rest(read: Callable[[int], bytes], prefix: bytes, size_bytes_max: int) -> b
     """Read the rest of a message and return its payload. ``prefix`` holds its first bytes, including the length."""
     (size,) = LENGTH.unpack_from(prefix)
     if size > size_bytes_max:
-        raise ValueError(f"a message of {size:,} bytes; at most {size_bytes_max:,} are read")
+        raise ValueError(f"a message of {size:,} bytes; at most {size_bytes_max:,} are read, so it is rejected")
     data = prefix[_LENGTH_BYTES:]
     if len(data) > size:
-        raise ValueError(f"a message of {size:,} bytes, and {len(data) - size:,} more after it")
+        raise ValueError(f"a message of {size:,} bytes, and {len(data) - size:,} more after it that were not expected")
     return data if len(data) == size else data + _exactly(read, size - len(data))
 
 

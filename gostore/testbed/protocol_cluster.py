@@ -336,7 +336,9 @@ class ProtocolCluster(Cluster):
 
     def instances(self) -> dict[str, Any]:
         """Return the user's protocol objects, by node. Only a simulation supports this."""
-        raise NotSupported("the objects are in the nodes' processes: use attributes(), or gs.simulate(...)")
+        raise NotSupported(
+            "cannot read protocol objects in the nodes' processes: use attributes(), or gs.simulate(...)"
+        )
 
     def always(self, function: Invariant | Sequence[Invariant]) -> None:
         """Check an invariant over the nodes' protocol objects after every step of a simulation.

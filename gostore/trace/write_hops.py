@@ -224,7 +224,7 @@ class _Narrator:
         if not leader:
             caption = f"{node} knows no online replica of {shard}."
         elif error == "NotOwner":
-            caption = f"{asks}, but {leader} is not its leader."
+            caption = f"{asks}, but {leader} is not the shard's leader."
         elif not reached:
             caption = f"{node} asks {self._named([leader])} for {shard}, and gets no answer."
         elif error == "Unavailable":

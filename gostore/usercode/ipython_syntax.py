@@ -28,7 +28,10 @@ _IPYTHON_ONLY: Final = re.compile(rf"[%!?/,;]|\A(?:\s*\n)*(?:[ \t]|>>>|{_PROMPT.
 def parse(text: str) -> ast.Module:
     """Parse a cell, allowing top-level ``await``. Every kind of failure is raised as ``SyntaxError``."""
     if _PROMPT.match(text):
-        raise SyntaxError("a prompt of IPython", ("<cell>", 1, 1, text.strip().partition("\n")[0]))
+        raise SyntaxError(
+            "the cell begins with an IPython prompt; remove the prompt",
+            ("<cell>", 1, 1, text.strip().partition("\n")[0]),
+        )
     try:
         return syntax_trees.parse(text, "<cell>", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
     except ValueError as error:  # null bytes

@@ -47,7 +47,7 @@ def parts(path: str, size_bytes_max: int = PATH_SIZE_BYTES_MAX) -> tuple[str, ..
             continue
         if name == "..":
             if not names:
-                raise BadRequest(f"path = {path!r:.100} leads above the root")
+                raise BadRequest(f"path = {path!r:.100} leads above the root: it has too many '..'")
             names.pop()
             continue
         names.append(name)

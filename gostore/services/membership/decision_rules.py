@@ -137,7 +137,8 @@ def apply(view: View, event: NodeEvent) -> View:
     """
     if not fits(view, event):
         raise Fenced(
-            f"event {event.epoch} of {event.master} does not continue epoch {view.epoch} here", epoch=view.epoch
+            f"membership event {event.epoch} of {event.master} does not follow local epoch {view.epoch}",
+            epoch=view.epoch,
         )
     known = view.cache.known(view.cluster, event.epoch, event.digest)
     if known is not None:
@@ -529,5 +530,5 @@ def _depart(draft: _Draft, depart: DepartureRequest) -> None:
     if depart.state in (NodeState.LEAVING, NodeState.LEFT):
         new = _without_seat(new)
     if not is_legal(member, new):
-        raise BadRequest(f"{depart.name} is {member.state}; from there it cannot be {depart.state}")
+        raise BadRequest(f"{depart.name} is {member.state}; its state cannot change from that to {depart.state}")
     draft.take(new)

@@ -137,7 +137,7 @@ class JoinProcedure:
             if error.details.get("removed"):
                 self._left()
             else:
-                state.env.fatal(f"cannot join again: {error.message}")
+                state.env.fatal(f"cannot join the cluster again: {error.message}")
 
     def _known(self) -> list[str | Address]:
         """Return the nodes to send join requests to: the voters of the membership Raft group, other members in random

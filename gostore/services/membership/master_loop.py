@@ -341,7 +341,7 @@ class MasterLoop:
                 *(state.endpoint.call(name, "admin", "status") for name in view.online if name != state.name)
             )
         except GoStoreError as error:
-            state.env.log.info("%s could not ask all members for ring.replicas: %s", state.name, error)
+            state.env.log.info("%s could not ask all members for their ring.replicas setting: %s", state.name, error)
             self._asked = None
             self._try_again()
             return

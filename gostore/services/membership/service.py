@@ -159,7 +159,7 @@ class MembershipService:
             await self.leave()
         except (GoStoreError, TimeoutError) as error:
             # The requester retries, which resumes the departure.
-            self.env.log.warning("%s has not left yet: %s", self.name, error or "it still holds data")
+            self.env.log.warning("%s has not left the cluster yet: %s", self.name, error or "it still holds data")
         else:
             self.on_left()
 
@@ -192,7 +192,7 @@ class MembershipService:
             try:
                 self.group.transfer()
             except GoStoreError as error:
-                self.env.log.info("%s could not hand over: %s", self.name, error)
+                self.env.log.info("%s could not hand over leadership: %s", self.name, error)
             await self._wait_group(lambda: self.group.leader not in (self.name, None))
 
     async def _wait_group(self, condition: Callable[[], bool]) -> None:
@@ -336,7 +336,7 @@ class MembershipService:
         if isinstance(error, AlreadyExists):
             error = self._admission.refused(error)
         if isinstance(error, AlreadyExists | BadRequest):
-            self.env.fatal(f"cannot join again: {error.message}")
+            self.env.fatal(f"cannot join the cluster again: {error.message}")
 
     @remote
     async def depart(self, call: Call, incarnation: int, state: str) -> int:
@@ -347,7 +347,7 @@ class MembershipService:
         leads = self._state.leads
         if state == NodeState.LEFT and leads and self.group.configuration.is_voter(call.source):
             # The masters' group could not continue if its last voter left.
-            raise Unavailable(f"{call.source} still votes among the masters; ask again")
+            raise Unavailable(f"{call.source} cannot leave while it is a voter of the masters' group; try again")
         return await self._leader.decide(call, DepartureRequest(call.source, incarnation, NodeState(state)))
 
     @remote
@@ -625,7 +625,7 @@ class MembershipService:
             self._expelled = False
             self.on_left()
         elif was_member and me is not None and not ours:
-            self.env.fatal(f"{self.name} has another data directory now, at {me.address}: this one was replaced")
+            self.env.fatal(f"{self.name} was replaced by a node at {me.address} with another data directory")
         elif was_member and me is not None and me.live and me.incarnation > mine:
             self.env.fatal(f"another node has taken the name {self.name}: it is at {me.address}")
         elif was_member:

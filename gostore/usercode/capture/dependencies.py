@@ -285,7 +285,9 @@ class Collector:
                     replacements[decorator] = "lambda it: it"
         definition = substitute_expressions(definition, replacements) if replacements else definition
         for name in sorted(late & definition_time_names(definition.node)):
-            raise PolicyError(f"{thing.__name__} is made with {name!r}, which holds it; use a dictionary or list there")
+            raise PolicyError(
+                f"{thing.__name__} is defined using {name!r}, which refers back to it; use a dictionary or list there"
+            )
         return definition
 
     def _add_bases(self, cls: type, node: Any, scope: dict[str, Any]) -> None:
@@ -297,7 +299,7 @@ class Collector:
                 self.define(base)
             elif isinstance(text, ast.Name) and text.id == base.__name__ and scope.get(text.id) is not base:
                 if any(text.id in function.__code__.co_names for function in functions_of(cls)):
-                    raise PolicyError(f"{cls.__name__} was made from an older {text.id}; run its definition again")
+                    raise PolicyError(f"{cls.__name__} inherits from an older {text.id}; run its definition again")
                 scope[text.id] = base
 
     def _closure(self, function: Any, name: str, text: str, closed: Mapping[str, Any]) -> str:
@@ -556,7 +558,7 @@ def _used_by(definition: Definition) -> frozenset[str]:
 def _why_undefined(name: str, definition: Definition) -> str:
     """Return the part of an error message that explains why ``name`` is undefined."""
     if name in definition.variables:
-        return "a variable of the function around it, which has ended; define it outside of that function"
+        return "a variable of an enclosing function that has returned; define it outside of that function"
     why = why_missing(name)
     return f"which is not defined; {why or f'define it before the class{_self_hint(name, definition.node)}'}"
 

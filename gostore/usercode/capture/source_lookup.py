@@ -379,7 +379,7 @@ def why_missing(name: str) -> str:
                 parse(text)
             except SyntaxError as error:
                 return f"the cell that defines it has an error in line {error.lineno}: {error.msg}"
-            return "the cell that defines it has ended with an error before it did so; run it again"
+            return "the cell that defines it has ended with an error before the definition; run the cell again"
     return ""
 
 

@@ -95,7 +95,7 @@ UNREAD: Final = "# Not read: {}, {}\n"
 def describe_user_error(error: BaseException, source: str = "") -> str:
     """Return a description of ``error`` without its location, adding a hint for common mistakes."""
     if isinstance(error, SystemExit):
-        return f"it called exit({error.code if error.code is not None else ''}); a node runs until it is killed"
+        return f"it called exit({error.code if error.code is not None else ''}); a node must not end its own process"
     if isinstance(error, GoStoreError):
         return error.message
     if isinstance(error, MemoryError):

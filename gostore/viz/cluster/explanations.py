@@ -231,7 +231,10 @@ def _gauge(name: str, moment: DisplayState) -> Words:
     if name != "missing":
         counts = {node["name"]: int((node.get("counters") or {}).get(name, 0)) for node in nodes}
         first, count = max(counts.items(), key=lambda item: item[1], default=("", 0))
-        return "Which node does the most?", f"{first}, with {count:,} since its start." if count else "None so far."
+        return (
+            "Which node has the highest count?",
+            f"{first}, with {count:,} since its start." if count else "None so far.",
+        )
     if not moment.missing:
         return "Are copies missing?", "No: every chunk has as many copies as it should."
     down = [f"{node['name']} ({node.get('chunks', 0):,})" for node in nodes if moment.states[node["name"]] == "down"]

@@ -56,7 +56,10 @@ def _story(moment: DisplayState) -> tuple[str, str]:
         head = f"{number_of(len(online)).capitalize()} node{_s(online)} {_is(online)} online"
         lacks = f"{_count(len(leaderless), 'group').lower()} {'has' if len(leaderless) == 1 else 'have'} no leader"
         stuck = any(group["state"] == "no quorum" for group in leaderless)
-        return f"{head}, but {lacks}.", f"Writes there wait {'for a majority' if stuck else 'for an election'}.{away}"
+        return (
+            f"{head}, but {lacks}.",
+            f"Writes to such a group wait {'for a majority' if stuck else 'for an election'}.{away}",
+        )
     if moment.master is None:
         return head.replace(", all healthy", f" {_is(online)} online"), f"A master is being elected.{away}"
     return head, f"{moment.master} is the master: it keeps the list of members.{away}"

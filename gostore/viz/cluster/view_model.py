@@ -283,7 +283,7 @@ def _summary(moment: DisplayState) -> list[list[str]]:
         total = sum(data.get("bytes", 0) for data in nodes)
         facts.append(["chunks", f"{sum(chunks):,} copies · {format_bytes(total)}"])
     if repair := about.get("repair"):
-        facts.append(["repair", f"{copies(moment.missing)} missing · {repair.get('copied', 0):,} made"])
+        facts.append(["repair", f"{copies(moment.missing)} missing · {repair.get('copied', 0):,} restored"])
     return facts
 
 

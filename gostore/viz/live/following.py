@@ -70,5 +70,7 @@ class Following:
 
     def _store_method(self, name: str) -> Any:
         if not hasattr(self._source, name):
-            raise NotSupported("only a cluster that runs the store has writes and rumours; use cluster.space_time()")
+            raise NotSupported(
+                "only a cluster that runs the store has writes and gossip to follow; use cluster.space_time()"
+            )
         return getattr(self._source, name)

@@ -55,7 +55,9 @@ def shown_mark(mark: Mark | None, picture: Mapping[str, Any]) -> Mark | None:
     away = {node["id"] for node in picture["nodes"] if node["look"] == "gone"}
     owners = [owner for owner in mark["owners"] if owner not in away]
     ticks = [{**tick, "owners": [owner for owner in tick["owners"] if owner not in away]} for tick in mark["ticks"]]
-    parts = f", in {mark['chunks']:,} chunks; the numbers are for the first" if mark.get("chunks", 1) > 1 else ""
+    parts = (
+        f", in {mark['chunks']:,} chunks; the ranks shown are for the first chunk" if mark.get("chunks", 1) > 1 else ""
+    )
     words = f"{name} is on {names_of(owners, len(owners))}{parts}" if owners else f"No running node holds {name}"
     return {"words": words, "owners": owners, "ranks": mark["ranks"], "ticks": ticks}
 

@@ -298,7 +298,7 @@ def _play_two(stage: DemoContext) -> Ending:
     count = stage.readable(STUCK_TIMEOUT_S)
     right = 0 if count == FILES else 1 if count else 2
     if right == 0:
-        return right, f"All {FILES}: a majority was left in every group that knows these files."
+        return right, f"All {FILES} can be read: every Raft group with their metadata still has a majority."
     for victim in pair:
         stage.cluster.faults.restart_sync(victim)
     stage.cluster.wait_settled_sync()
@@ -322,8 +322,8 @@ def _play_tokens(stage: DemoContext) -> Ending:
     stage.cluster.install_sync("placement", HundredTokens)
     with_hundred = stage.spread()
     return 0 if with_one < 2 else 1 if with_one <= 4 else 2, (
-        f"{with_one:.1f} times as large. Now each of the {number_of(len(stage.names))} nodes has a hundred tokens: "
-        f"{with_hundred:.1f} times."
+        f"The largest share was {with_one:.1f} times the smallest. "
+        f"Now each of the {number_of(len(stage.names))} nodes has a hundred tokens: {with_hundred:.1f} times."
     )
 
 

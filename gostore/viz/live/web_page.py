@@ -134,7 +134,7 @@ class LiveViewServer:
 
     async def _events(self, request: web.Request) -> web.StreamResponse:
         if len(self._readers) >= READERS_MAX:
-            raise web.HTTPServiceUnavailable(text=f"{READERS_MAX} pages are open already")
+            raise web.HTTPServiceUnavailable(text=f"{READERS_MAX} pages are open already; close one of them")
         response = web.StreamResponse(headers={"Content-Type": "text/event-stream", "Cache-Control": "no-store"})
         await response.prepare(request)
         queue: asyncio.Queue[str | None] = asyncio.Queue(BACKLOG_MAX)

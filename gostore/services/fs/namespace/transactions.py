@@ -147,7 +147,7 @@ class Transactions:
             in_doubt = not error.definite
             if request is not None and error.details.get("key") == self._given_up(request):
                 raise Conflict(
-                    "another node has refused this write, and ended its attempts: write it again", ended=True
+                    "another node has refused this write, so it is not retried: send the write again", ended=True
                 ) from None
             raise
         finally:
@@ -213,7 +213,9 @@ class Transactions:
         if not writes or self._sealing >= SEALS_MAX:
             return False
         try:
-            self._env.tasks.start(self._seal(request_id, own, writes[0]), name="seal a commit in doubt")
+            self._env.tasks.start(
+                self._seal(request_id, own, writes[0]), name="resolve a commit whose outcome is unknown"
+            )
         except RuntimeError:  # the node is stopping
             return False
         self._sealing += 1
@@ -236,7 +238,7 @@ class Transactions:
                 except (Conflict, Forgotten):  # Forgotten: the ID is older than the log remembers, so it is decided
                     return
                 except GoStoreError as error:
-                    self._env.log.info("a commit stays in doubt: %s", error)
+                    self._env.log.info("the outcome of a commit is still unknown: %s", error)
                 await asyncio.sleep(pause_s)
                 pause_s = min(2 * pause_s, pause_max_s)
         finally:

@@ -87,7 +87,7 @@ async def write_file_batch(shop: WriterContext, files: Sequence[SmallFile], requ
     except GoStoreError as error:
         if not error.definite:
             raise
-        shop.env.log.info("%d files are not written together: %s", len(files), error)
+        shop.env.log.info("%d files could not be written as one batch: %s", len(files), error)
     return await batch.end_attempts()
 
 
@@ -166,7 +166,7 @@ class _BatchWrite:
     def _give_up(self, intent: Intent | None) -> None:
         if intent is not None:
             with suppress(RuntimeError):  # the node is stopping; a later collection deletes the intent
-                self._shop.env.tasks.start(self._given_up(intent), name="give up an intent")
+                self._shop.env.tasks.start(self._given_up(intent), name="release the chunks reserved for a write")
 
     async def _given_up(self, intent: Intent) -> None:
         await self._shop.intents.give_up(intent)

@@ -277,7 +277,7 @@ class Writer:
                 except (NotFound, NotADirectory):
                     same = False
                 if not same:
-                    raise Conflict(f"{self.path} was changed meanwhile") from None
+                    raise Conflict(f"{self.path} was changed meanwhile by another writer") from None
             if isinstance(error, Corrupt):
                 raise damaged_file_error(self.path, error) from None
             raise
@@ -413,7 +413,7 @@ class Writer:
         if storing is None and self._intent is None:
             return
         with contextlib.suppress(RuntimeError):  # the node is stopping; a later collection deletes the intent
-            self._shop.env.tasks.start(self._give_up(storing), name="give up an intent")
+            self._shop.env.tasks.start(self._give_up(storing), name="release the chunks reserved for a write")
 
     async def _give_up(self, storing: asyncio.Task[list[Chunk] | GoStoreError] | None) -> None:
         if storing is not None:

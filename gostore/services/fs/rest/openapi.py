@@ -19,7 +19,7 @@ _ERRORS: Final = {
     "401": "The token is missing or wrong",
     "403": "A page of another origin sent the request",
     "404": "There is no such file or directory",
-    "409": "Another entry is in the way, the directory is not empty, or concurrent changes keep conflicting",
+    "409": "The path exists or has the wrong type, the directory is not empty, or concurrent changes keep conflicting",
     "411": "The request has neither Content-Length nor chunked transfer encoding",
     "412": "A precondition of the request does not hold; nothing was changed",
     "413": "The body or the file is too large",
@@ -36,7 +36,7 @@ def _query(name: str, description: str, schema: dict[str, Any]) -> dict[str, Any
 def _part(*values: str) -> dict[str, Any]:
     return _query(
         "part",
-        "the aspect of the file that the request addresses",
+        "which part of the file the request applies to, such as its content (`data`)",
         {"type": "string", "enum": list(values), "default": values[0]},
     )
 
@@ -75,23 +75,23 @@ _WRITE: Final[dict[str, Any]] = {
         _query("type", "MIME type; guessed from the name by default", {"type": "string", "examples": ["text/plain"]}),
         _query("off", "write the body at this offset; `end` appends", {"anyOf": [_OFFSET, {"const": "end"}]}),
         _query("cut", "with `off`: truncate the file after the new bytes", _FLAG),
-        _query("move", "instead of a body: the path to move here", {"type": "string"}),
-        _query("copy", "instead of a body: the path to copy here", {"type": "string"}),
-        _query("restore", "instead of a body: the previous version to restore", _OFFSET),
-        _query("overwrite", "with `move` and `copy`: replace a file that is here", _FLAG),
-        _query("recursive", "with `copy`: a directory with everything in it", _FLAG),
+        _query("move", "source path to move to this path; send no body", {"type": "string"}),
+        _query("copy", "source path to copy to this path; send no body", {"type": "string"}),
+        _query("restore", "number of the previous version to restore; send no body", _OFFSET),
+        _query("overwrite", "with `move` and `copy`: replace an existing file at this path", _FLAG),
+        _query("recursive", "with `copy`: copy a directory with everything in it", _FLAG),
     ],
     "requestBody": {"content": {"application/octet-stream": {}, "application/json": {}, "multipart/form-data": {}}},
     "responses": _answers(
         "400", "401", "403", "404", "409", "411", "412", "413", "503", "504",
-        s200=("Updated; the new header", _JSON), s201=("Created; the new header", _JSON),
+        s200=("Updated; returns the new metadata", _JSON), s201=("Created; returns the new metadata", _JSON),
     ),
 }  # fmt: skip
 _DELETE: Final[dict[str, Any]] = {
     "description": "Delete a file or directory",
     "parameters": [
         _part("data", "versions"),
-        _query("recursive", "a directory with everything in it", _FLAG),
+        _query("recursive", "delete a directory with everything in it", _FLAG),
         _query("keep", "with `part=versions`: previous versions to keep", {"type": "integer", "minimum": 0}),
     ],
     "responses": _answers("400", "401", "403", "404", "409", "412", "503", "504", s204=("Deleted", None)),
@@ -125,7 +125,7 @@ DOCUMENT: Final[dict[str, Any]] = {
     "info": {
         "title": "GoStore's file system",
         "version": "1",
-        "description": "Every node serves every path. Files may have any path: `part` selects all other resources.",
+        "description": "Every node serves every path. No path is reserved: `?part=` selects other resources.",
     },
     "security": [{"bearer": []}, {"basic": []}],
     "paths": {"/": _operations("root"), "/{path}": {"parameters": [_NAME], **_operations("path")}},

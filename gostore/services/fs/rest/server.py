@@ -208,7 +208,7 @@ class RestServer:
             return
         if urlsplit(origin).netloc != request.headers.get("Host"):
             raise HttpStatusError(
-                HTTPStatus.FORBIDDEN, f"a page of {origin:.100} may not change files here with your password"
+                HTTPStatus.FORBIDDEN, f"cross-origin request: {origin:.100} may not change files with your password"
             )
 
     def _shared(self, request: web.BaseRequest) -> dict[str, str]:

@@ -7,8 +7,8 @@ const KEYS = [
   ["Space", "play or pause"], ["G", "go to a step by its number"], ["S", "go to the step that sent this message"],
   ["V, T", "go to the violation, or to the step that made it unavoidable (the turning point)"], ["/", "search; Enter or N finds the next match, with Shift the previous"],
   ["C", "show only the causes of this step"], ["E", "show only the steps that explain the failure, or the selected ones"], ["+ −", "zoom, also with Ctrl and the wheel"],
-  ["X", "switch between state and code"], ["O", "continue interactively from this step"], ["B, U", "in a game: next branch, one step back"], ["F", "full screen"],
-  ["Esc", "clear the search and all filters"], ["Tab, Enter", "focus and press a button"],
+  ["X", "switch between state and code"], ["O", "continue interactively from this step"], ["B, U", "when you choose the steps: switch to the next branch (B), go one step back (U)"], ["F", "full screen"],
+  ["Esc", "clear the search and all filters"], ["Tab, Enter", "move to the next button (Tab), press it (Enter)"],
 ];
 
 class Debugger {
@@ -51,11 +51,11 @@ class Debugger {
     this.root.append(
       make("div", { class: "gd-bar" }, this.title,
         button("analyse", "Find the turning point", "Find the step after which the violation was unavoidable", () => this.request({ type: "analyse" }, "Looking for the turning point …")),
-        button("take-over", "Take over from here", "Choose the messages, timeouts and crashes yourself from this step on (O)", () => this.request({ type: "branch", step: this.trace.stepAt(this.cursor) }, "Starting the game …")),
+        button("take-over", "Take over from here", "Choose the messages, timeouts and crashes yourself from this step on (O)", () => this.request({ type: "branch", step: this.trace.stepAt(this.cursor) }, "Starting interactive mode …")),
         button("search-failure", "Find a counterexample", "Search the interleavings for a short violation", () => this.request({ type: "search" }, "Searching …")),
-        button("again", "Restart", "Discard all branches", () => this.request({ type: "again" })),
-        button("return", "Back to the run", "Leave the game", () => this.request({ type: "return" })),
-        button("save", "Save", "Save as one HTML file that works without the notebook", () => ((this.isSaving = true), this.say("Writing the page …"), this.model.send({ type: "save" }))),
+        button("again", "Restart", "Discard all steps that you chose, and start again", () => this.request({ type: "again" })),
+        button("return", "Back to the run", "Stop choosing steps, and return to the recorded run", () => this.request({ type: "return" })),
+        button("save", "Save", "Save as one HTML file that works without the notebook", () => ((this.isSaving = true), this.say("Saving the HTML file …"), this.model.send({ type: "save" }))),
         button("full", "Full screen", "Use the whole screen (F)", () => (document.fullscreenElement ? document.exitFullscreen() : this.root.requestFullscreen())),
         button("help", "?", "Keys (?)", () => (this.help.hidden = !this.help.hidden))),
       make("div", { class: "gd-bar" },

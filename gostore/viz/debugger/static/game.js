@@ -36,8 +36,8 @@ class Moves {
     this.drawBranches();
     const notice = (text, look = "gd-notice") => this.options.replaceChildren(make("p", { class: look, role: "status" }, text));
     if (isCurrent && game.wrong) notice(`${game.wrong}. ${game.says.match(/You reached a violation in .*/)?.[0] ?? ""}`, "gd-wrong");
-    else if (trace.offline) notice("This is a saved page. Continuing the game needs the notebook.");
-    else if (position < 0) notice("This step was recorded before the game begins.");
+    else if (trace.offline) notice("This is a saved page. To choose further steps, open the debugger in the notebook.");
+    else if (position < 0) notice("This step belongs to the recorded run, before the point where you took over.");
     else if (isCurrent) this.drawOptions();
     if (hadFocus && !hadFocus.isConnected) (this.options.querySelector(`[data-node="${column}"] button:enabled`) ?? this.options.querySelector("button:enabled") ?? this.app.root).focus({ preventScroll: true });
   }

@@ -127,7 +127,7 @@ class Inspector {
       return make("div", { class: "gd-change" }, toCode, verb, value("del", old), old !== undefined && now !== undefined ? " → " : "", value("ins", now));
     });
     if (found.length <= most) return lines;
-    const more = this.unfolded.has(fold) ? "and more, highlighted in the state" : this.link(fold, "more changes", "Show more", () => (this.unfolded.add(fold), this.draw()));
+    const more = this.unfolded.has(fold) ? "further changes are highlighted in the node's state" : this.link(fold, "more changes", "Show more", () => (this.unfolded.add(fold), this.draw()));
     return [...lines, make("div", { class: "gd-leaf gd-key" }, more)];
   }
 
@@ -274,7 +274,7 @@ class Inspector {
       for (const line of folded) line.remove();
     }
     const isUnused = name !== undefined && !uses.length;
-    this.body.replaceChildren(...(isUnused ? [notice(`No line of this step names ${name}. It has changed through another reference to it.`)] : []), code);
+    this.body.replaceChildren(...(isUnused ? [notice(`No line of this step names ${name}. The value was changed through an alias (another reference to the same object).`)] : []), code);
     const target = uses.findLast((line) => assignsAttribute(line.textContent, name)) ?? uses.at(-1) ?? lines[Math.max(...ran) - 1];
     this.body.scrollTop = isUnused ? 0 : target?.offsetTop - (uses.length ? 0.5 : 0.8) * this.body.clientHeight;
   }

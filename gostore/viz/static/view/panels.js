@@ -103,7 +103,7 @@ class Detail {
     say(this.title, node ? node.label : picture.mode === "cluster" ? "Cluster" : "Nodes");
     this.element.style.setProperty("--c", node ? node.color : "transparent");
     let facts = node ? node.facts : picture.summary;
-    if (!node) facts = [...facts, ["nodes", picture.nodes.length ? "click one, or use Tab and the arrow keys" : "none yet"]];
+    if (!node) facts = [...facts, ["nodes", picture.nodes.length ? "click a node, or use Tab and the arrow keys" : "none yet"]];
     const text = JSON.stringify(facts);
     if (text !== this.text) {
       this.text = text;

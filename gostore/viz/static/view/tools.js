@@ -22,12 +22,12 @@ extend(
         // The kernel handles requests only between cells. The event stream is not affected, as it has its own thread.
         clearTimeout(this.askTimer);
         this.askTimer = setTimeout(() => {
-          if (this.answer.textContent === "asking…") say(this.answer, "asking… waiting for the running cell");
+          if (this.answer.textContent === "asking…") say(this.answer, "asking… waiting for the running notebook cell to finish");
         }, ASK_MS);
         this.model.send({ type: "locate", text: this.input.value });
       });
       this.answer = html("output", { class: "gs-answer" });
-      const unmark = html("button", { class: "gs-button gs-close gs-unmark", "aria-label": "Remove the mark", title: "Remove the mark" }, "×");
+      const unmark = html("button", { class: "gs-button gs-close gs-unmark", "aria-label": "Stop highlighting the nodes that hold this key or file", title: "Stop highlighting the nodes that hold this key or file" }, "×");
       unmark.addEventListener("click", () => this.model.send({ type: "locate", text: "" }));
       this.stage.element.append(html("div", { class: "gs-marked" }, this.answer, unmark));
     }
@@ -35,13 +35,13 @@ extend(
     // Build the buttons that inject a fault into the selected node, so that a lecture needs no code.
     buildActions() {
       this.target = html("span", { class: "gs-target", role: "status" });
-      const words = { kill: "Kill the process at once, as a crash would", restart: "Restart it with its data", cut: "Block all messages to and from it", heal: "Heal all network faults" };
+      const words = { kill: "Kill the process at once, as a crash would", restart: "Restart this node with its data", cut: "Block all messages to and from this node", heal: "Heal all network faults" };
       this.buttons = Object.entries(words).map(([what, about]) => {
         const found = html("button", { class: "gs-button", "data-act": what, title: `${about} (key ${KEY_OF[`[data-act=${what}]`]})` }, what === "cut" ? "Isolate" : what[0].toUpperCase() + what.slice(1));
         found.addEventListener("click", () => this.request(`${what === "cut" ? "isolate" : what}${what === "heal" ? "" : ` ${this.selected}`}…`, { type: "act", what, node: this.selected }));
         return found;
       });
-      const ask = html("button", { class: "gs-button gs-ask-why", title: "Explain its state (key w)" }, "Why?");
+      const ask = html("button", { class: "gs-button gs-ask-why", title: "Explain this node's state (key w)" }, "Why?");
       ask.addEventListener("click", () => this.askWhy());
       this.actions = html("section", { class: "gs-actions", "aria-label": "Faults of the selected node" }, this.target, ask, ...this.buttons);
     }

@@ -36,7 +36,7 @@ const WORDS = {
   term: ["term", glossary("term", "A highlighted term has just begun.")],
   commit: ["committed", glossary("commit index")],
   stands: ["candidate", "The node has not heard from a leader for a while, and has started an election."],
-  quiet: ["idle", "All copies are equal and nothing is written, so the group sends no messages."],
+  quiet: ["idle", "All replicas are up to date and no writes arrive, so the group sends no messages."],
   lag: ["lag", "The replication lag: this many log entries have not reached this copy yet. The leader sends them."],
   changes: ["membership changes of a group", "A replica moves in two steps: the new one catches up on the log as a learner (+), then replaces the one that leaves."],
   learner: ["learner", glossary("learner")],
@@ -78,7 +78,7 @@ class Answer {
     this.title = html("h3", { tabindex: -1 });
     this.text = html("p", { "aria-live": "polite" });
     this.meaning = html("p", { class: "gs-meaning" });
-    this.close = html("button", { class: "gs-button gs-close", "aria-label": "Close the answer", title: "Close (Esc)" }, "×");
+    this.close = html("button", { class: "gs-button gs-close", "aria-label": "Close the explanation", title: "Close (Esc)" }, "×");
     this.close.addEventListener("click", () => this.hide(onClose));
     this.element = html("aside", { class: "gs-why", hidden: "", "aria-label": "Why?" }, html("div", { class: "gs-row" }, this.title, this.close), this.text, this.meaning);
   }
