@@ -87,7 +87,7 @@ def bench_launch(peers: Sequence[str], *, rounds: int, progress: Callable[[str],
 
     cases = compared("5 nodes ready", "s", 0)
     cases.append(_case("20 nodes ready", "s", _time_start(OURS.format(nodes=20))))
-    progress("20 nodes: done; now memory and idle cost")
+    progress("measured the startup of 20 nodes; now measuring memory and idle CPU use")
     memory_mb, idle_percent = _memory_and_idle()
     cases.append(_case(f"memory per node ({_MEMORY}), 5 nodes", "MB", memory_mb))
     cases.append(_case("idle 5 nodes, of one core", "%", idle_percent))

@@ -48,7 +48,7 @@ class SkippedState(NamedTuple):
     def __str__(self) -> str:
         return (
             f"the invariant {self.invariant} was not evaluated while {self.node} was not running; "
-            f"let it test `{self.node!r} in nodes` first"
+            f"make the invariant test `{self.node!r} in nodes` first"
         )
 
 

@@ -27,7 +27,8 @@ from gostore.core.errors import BadRequest
 @click.option(
     "--full",
     is_flag=True,
-    help="For sim: also measure memory growth and 1,000 members (half an hour). For explore: also 12 managers. "
+    help="For sim: also measure memory growth and 1,000 members (half an hour). "
+    "For explore: also two-phase commit with 12 resource managers. "
     "For journal: a million events.",
 )
 @command
@@ -50,7 +51,7 @@ def bench(what: str, vs: str, rounds: int, full: bool) -> None:
         from gostore.bench.debugger import bench_debugger
 
         if peers:
-            raise BadRequest(f"--vs {vs}: `bench debugger` compares with its targets; leave it out")
+            raise BadRequest(f"--vs {vs}: `bench debugger` has no other system to compare with; leave it out")
         cases = bench_debugger(rounds=rounds, progress=say)
     elif what == "journal":
         from gostore.bench.journal import bench_journal

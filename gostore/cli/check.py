@@ -57,7 +57,9 @@ def unreadable() -> Iterator[None]:
     "--diagram", metavar="FILE", type=click.Path(dir_okay=False, path_type=Path),
     help="Draw a violation in this .svg, .png or .pdf file.",
 )  # fmt: skip
-@click.option("--steps", default=2_000_000, show_default=True, type=click.IntRange(min=1), help="Search limit per key.")
+@click.option(
+    "--steps", default=2_000_000, show_default=True, type=click.IntRange(min=1), help="Step limit for each key."
+)
 @click.option("--strict", is_flag=True, help="Check strict serializability: transactions must respect real-time order.")
 @click.option(
     "--refused-cas", is_flag=True,

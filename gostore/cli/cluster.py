@@ -60,7 +60,9 @@ def demo(nodes: int, path: Path | None, kill: str | None) -> None:
 
 @click.command()
 @click.option(
-    "--nodes", type=click.IntRange(1, 64), help="Number of node processes.  [default: 5, or as many as PATH holds]"
+    "--nodes",
+    type=click.IntRange(1, 64),
+    help="Number of node processes.  [default: 5, or as many as the cluster in PATH has]",
 )
 @click.option(
     "--path", default=".gostore", show_default=True, type=click.Path(path_type=Path), help="The data directory."
@@ -277,7 +279,7 @@ def remove(name: str, at: str, accept_lost_files: bool) -> None:
     client(at, retire)
     mark_left(Path(at) / name)  # A node that is down cannot write this marker itself.
     report({"removed": name}, title="removed")
-    say("The other nodes may still copy what it held. Stop none of them before `gostore status` exits with 0.")
+    say("The other nodes may still be copying its data. Stop none of them before `gostore status` exits with 0.")
 
 
 def _refuse_loss(name: str, files: list[dict[str, Any]]) -> None:

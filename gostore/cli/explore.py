@@ -58,14 +58,19 @@ from gostore.core.errors import BadRequest
     "May be repeated.",
 )  # fmt: skip
 @click.option(
-    "--peek", metavar="REQUEST", help="Pass each node's reply to this request to the functions, instead of its object."
+    "--peek",
+    metavar="REQUEST",
+    help="Send this request to every node, and pass the replies to --always and the other predicates in place of "
+    "the nodes' objects.",
 )
 @click.option(
     "--timers", metavar="N|NODE=N,...",
     help="Timeouts per execution: a total, or a budget for each node, as in n1=2,n3=1. The default is 2, or 200 in "
     "the random mode.",
 )  # fmt: skip
-@click.option("--crashes", default=0, show_default=True, type=click.IntRange(0, 50), help="Crashes per execution.")
+@click.option(
+    "--crashes", default=0, show_default=True, type=click.IntRange(0, 50), help="Maximum node crashes per execution."
+)
 @click.option(
     "--channels", default="lossy", show_default=True, type=click.Choice(["lossy", "reliable", "fifo"]),
     help="Lossy channels may lose, reorder and duplicate messages. Reliable ones deliver each message once, in any "
@@ -77,12 +82,15 @@ from gostore.core.errors import BadRequest
 )  # fmt: skip
 @click.option(
     "--clock-resolution", "clock_resolution_s", type=float, metavar="SECONDS",
-    help="The length of a tick, if the class reads its clock. The default is derived from the numbers in the class.",
+    help="The length of a clock tick, if the class reads its clock. By default, each number in the class's code counts "
+    "as a duration, and is tested with ticks of half that length.",
 )  # fmt: skip
 @click.option(
-    "--clock-ticks", type=int, help="Ticks per run, if the class reads its clock. The default is derived too."
+    "--clock-ticks",
+    type=int,
+    help="Maximum clock ticks per execution, if the class reads its clock. By default, the search chooses the number.",
 )
-@click.option("--no-deadlock", is_flag=True, help="Check safety alone: a request may wait for ever.")
+@click.option("--no-deadlock", is_flag=True, help="Do not report a request that waits for ever as a deadlock.")
 @click.option(
     "--symmetric", multiple=True, metavar="NODE,...",
     help="Interchangeable nodes, such as n2,n3,n4. The search verifies the symmetry, and skips the states that differ "

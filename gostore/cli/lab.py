@@ -102,7 +102,7 @@ def lab_run(name: str, folder: str | None) -> None:
 @click.argument("files", type=click.Path(path_type=Path), nargs=-1)
 @click.option("--reference", is_flag=True, help="Grade the reference solution.")
 @click.option("--program", metavar="COMMAND", help="Grade a program in any language (docs/languages.md).")
-@click.option("--break-it", "schedules", is_flag=True, help="Grade the schedules that expose planted bugs.")
+@click.option("--break-it", "schedules", is_flag=True, help="Grade the student's schedules that expose planted bugs.")
 @click.option(
     "--jobs",
     default=0,
@@ -121,7 +121,7 @@ def lab_run(name: str, folder: str | None) -> None:
     help="Replace the automatic grades in nbgrader's gradebook.db, after `nbgrader autograde`.",
 )  # fmt: skip
 @secret_option
-@click.option("--student", metavar="NAME", help="The student's name for --secret, if the file's path lacks it.")
+@click.option("--student", metavar="NAME", help="The student's name, from which --secret derives the seeds.")
 @labs_option
 @seed_option
 @seeds_option
@@ -427,7 +427,7 @@ def lab_wheel(target: Path, folder: str | None) -> None:
 
 @lab.command("export")
 @click.argument("name")
-@click.option("--gradescope", metavar="ZIP", type=FILE, help="Write an autograder, ready for upload.")
+@click.option("--gradescope", metavar="ZIP", type=FILE, help="Write a Gradescope autograder to this zip file.")
 @click.option("--nbgrader", metavar="COURSE", type=FOLDER, help="Write the assignment into this course's folder.")
 @secret_option
 @labs_option
@@ -445,7 +445,7 @@ def lab_export(
         from gostore.lab.lms.gradescope import pack
 
         written, size = gradescope, pack(entry, gradescope, secret)
-        say("Upload it as the autograder of a programming assignment")
+        say("Upload it as the autograder of a programming assignment in Gradescope")
     else:
         from gostore.lab.lms.nbgrader_export import write_assignment
 

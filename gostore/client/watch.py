@@ -177,7 +177,7 @@ class Watch(SyncTwins):
                 )
             since = dict.fromkeys(known, since)
         if missing := [shard for shard in known if shard not in since]:
-            raise BadRequest(f"since = {dict(since)!r:.200}: names no version of shard {missing[0]}")
+            raise BadRequest(f"since = {dict(since)!r:.200}: names no version of shard {missing[0]} to start from")
         for shard, (index, oldest) in known.items():
             if since[shard] > index:
                 raise BadRequest(f"since = {since[shard]}: shard {shard} is only at version {index}")

@@ -132,7 +132,10 @@ class Member:
         if not 0 <= self.rest_port <= 65_535:
             raise ValueError(f"{self.name}: rest_port must be between 0 and 65535, got {self.rest_port}")
         if self.incarnation < 1 or self.joined < 0:
-            raise ValueError(f"{self.name}: incarnation = {self.incarnation}, joined = {self.joined}: too small")
+            raise ValueError(
+                f"{self.name}: incarnation = {self.incarnation}, joined = {self.joined}: too small; "
+                "incarnation must be at least 1, and joined at least 0"
+            )
         if not (math.isfinite(self.weight) and 0.0 < self.weight <= WEIGHT_MAX):
             raise ValueError(f"{self.name}: weight must be above 0 and at most {WEIGHT_MAX}, got {self.weight}")
 

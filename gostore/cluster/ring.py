@@ -353,6 +353,6 @@ PLACEMENT: Final = declare_slot(
         default=HashRing,
         methods=("owners",),
         check=check_placement,
-        doc="which nodes hold a key: built from {name: weight}, replicas and tokens_per_node",
+        doc="decides which nodes hold a key; constructed from {name: weight}, replicas and tokens_per_node",
     )
 )

@@ -380,4 +380,4 @@ def founders_from_wire(wire: Any) -> Founders:
             isinstance(names, list) and all(isinstance(name, str) for name in names) for names in shards
         ):
             return tuple(tuple(names) for names in shards)
-    raise ValueError(f"not founders: {wire!r:.100}; expected a list of names for each shard")
+    raise ValueError(f"invalid initial replicas of the shards: {wire!r:.100}; expected a list of names for each shard")

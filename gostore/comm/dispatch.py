@@ -234,7 +234,7 @@ class Dispatcher:
                 task = asyncio.current_task()
                 if task is None or task.cancelling():
                     raise  # the node is stopping
-                cancelled = RuntimeError("a task that it awaited was cancelled")
+                cancelled = RuntimeError("a task that the remote function awaited was cancelled")
                 cancelled.__cause__ = error
                 answer = self._failed(job, cancelled)
             finally:

@@ -464,7 +464,7 @@ class Endpoint:
     def _route(self, service: str, function: str) -> bytes:
         route = f"{service}.{function}".encode()
         if len(route) > 255:
-            raise BadRequest(f"{service}.{function}: longer than 255 bytes")
+            raise BadRequest(f"{service}.{function}: this name must not be longer than 255 bytes")
         if len(self._routes) < ROUTES_CACHED_MAX:
             self._routes[service, function] = route
         return route

@@ -224,13 +224,13 @@ class RpcServer:
         frame = job.frame
         if job.session is None:
             self._dispatcher.fail(
-                job, InternalError(f"{job.function.name}: a cast cannot be redirected", definite=True)
+                job, InternalError(f"{job.function.name}: a one-way message cannot be redirected", definite=True)
             )
         elif to == self._name:
             self._dispatcher.fail(job, Unavailable(f"{job.function.name}: {to} redirected to itself"))
         elif frame.hops >= REDIRECTS_MAX:
             message = (
-                f"{job.function.name}: redirected more than {REDIRECTS_MAX} times; ask again when the view is settled"
+                f"{job.function.name}: redirected more than {REDIRECTS_MAX} times; retry after the membership settles"
             )
             self._dispatcher.fail(job, Unavailable(message))
         else:

@@ -161,7 +161,7 @@ def remote(function: F) -> F:
     """
     name = getattr(function, "__name__", repr(function))
     if name.startswith("_") or not name.isascii():
-        raise TypeError(f"remote function {name}: a name that peers call is ASCII and starts with a letter")
+        raise TypeError(f"remote function {name}: its name must be ASCII and start with a letter")
     setattr(function, _REMOTE, _parameters(name, function))
     return function
 
@@ -181,7 +181,7 @@ def service(name: str) -> Callable[[C], C]:
             raise TypeError(f"service {name!r}: {cls.__name__} has no method with @remote")
         for key in functions:
             if len(f"{name}.{key}") > ROUTE_SIZE_BYTES_MAX:
-                raise TypeError(f"{name}.{key}: longer than {ROUTE_SIZE_BYTES_MAX} characters")
+                raise TypeError(f"{name}.{key}: this name must not be longer than {ROUTE_SIZE_BYTES_MAX} characters")
         setattr(cls, _SERVICE, name)
         return cls
 
@@ -208,7 +208,7 @@ def _parameters(name: str, function: Callable[..., Any]) -> tuple[Parameter, ...
         raise TypeError(f"remote function {name} must be `async def`, or return None")
     signature = list(inspect.signature(function).parameters.values())
     if len(signature) < 2:
-        raise TypeError(f"remote function {name} takes (self, call, ...)")
+        raise TypeError(f"remote function {name} takes too few parameters; expected (self, call, ...)")
     try:
         hints = typing.get_type_hints(function)
     except NameError as error:

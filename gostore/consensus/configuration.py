@@ -59,7 +59,7 @@ class Configuration:
         if len(dict.fromkeys(deciding)) != len(deciding) or len(dict.fromkeys(self.outgoing)) != len(self.outgoing):
             raise ValueError(f"a name appears twice: voters {self.voters}, learners {self.learners}")
         if len(self.members) > MEMBERS_MAX:
-            raise ValueError(f"{len(self.members)} members; at most {MEMBERS_MAX}")
+            raise ValueError(f"the Raft group has {len(self.members)} members; at most {MEMBERS_MAX} are allowed")
         if not self.voters and (self.learners or self.outgoing):
             raise ValueError("a group without voters cannot decide anything")
 

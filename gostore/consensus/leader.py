@@ -139,11 +139,11 @@ class Leadership:
         for payload in payloads:
             if len(payload) > self._tunables.entry_size_bytes_max:
                 size_max = self._tunables.entry_size_bytes_max
-                raise TooLarge(f"an entry of {len(payload)} bytes; at most {size_max} are allowed: split it")
+                raise TooLarge(f"the log entry has {len(payload)} bytes; at most {size_max} are allowed: split it")
         if self._uncommitted_size and self._uncommitted_size + size > self._tunables.uncommitted_size_bytes_max:
             raise Unavailable(
-                f"{self._uncommitted_size} bytes wait for their commit, at most "
-                f"{self._tunables.uncommitted_size_bytes_max} may: try again later"
+                f"{self._uncommitted_size} bytes wait for their commit, and the limit is "
+                f"{self._tunables.uncommitted_size_bytes_max}: try again later"
             )
         return self._append(COMMAND, map(bytes, payloads), now_s)
 

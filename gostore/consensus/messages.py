@@ -49,7 +49,7 @@ ORIGIN: Final = Point(0, 0)
 
 def _number(value: Any) -> int:
     if type(value) is not int or not 0 <= value <= NUMBER_MAX:
-        raise ValueError(f"not a number of the protocol: {value!r:.50}")
+        raise ValueError(f"expected an integer from 0 to {NUMBER_MAX} in a Raft message, got {value!r:.50}")
     return value
 
 
@@ -66,7 +66,9 @@ def _point(value: Any) -> Point:
 
 def _bytes(value: Any, size_max: int | None = None) -> bytes:
     if not isinstance(value, bytes) or (size_max is not None and len(value) > size_max):
-        raise ValueError(f"not bytes, or more than {size_max}: {value!r:.50}")
+        raise ValueError(
+            f"a field of a Raft message is not bytes, or exceeds its size limit ({size_max}): {value!r:.50}"
+        )
     return value
 
 
@@ -133,22 +135,23 @@ class Append:
     def from_fields(cls, term: Any, previous: Any, entries: Any, commit: Any) -> Append:
         point = _point(previous)
         if not isinstance(entries, list) or len(entries) > APPEND_ENTRIES_MAX:
-            raise ValueError(f"not a list of at most {APPEND_ENTRIES_MAX} entries")
+            raise ValueError(f"the entries of a Raft message are not a list of at most {APPEND_ENTRIES_MAX} entries")
         parsed, previous_term = [], point.term
         _number(term)
         for index, (entry_term, kind, payload) in enumerate(entries, point.index + 1):
             if type(entry_term) is not int or not previous_term <= entry_term <= term or entry_term == 0:
                 raise ValueError(
-                    f"entry {index} of term {entry_term!r:.50} after term {previous_term}, sent in term {term}"
+                    f"log entry {index} has the invalid term {entry_term!r:.50}: the previous entry has term "
+                    f"{previous_term}, and the message has term {term}"
                 )
             previous_term = entry_term
             if type(kind) is not int or not 0 <= kind <= NUMBER_MAX or type(payload) is not bytes:
-                raise ValueError(f"entry {index} is of kind {kind!r:.50} and holds {payload!r:.50}")
+                raise ValueError(f"log entry {index} has an invalid kind ({kind!r:.50}) or payload ({payload!r:.50})")
             if kind == CONFIGURATION and not Configuration.unpack(payload).voters:
                 raise ValueError(f"entry {index} is a configuration without voters")
             parsed.append(LogEntry(entry_term, index, kind, payload))
         if previous_term > term:
-            raise ValueError(f"it follows term {previous_term} and is sent in term {term}")
+            raise ValueError(f"a Raft message of term {term} refers to an entry of the later term {previous_term}")
         return cls(term, point, tuple(parsed), _number(commit))
 
 
@@ -260,10 +263,10 @@ class Chunk:
         members, snapshot_point = Configuration.from_wire(configuration), _point(point)
         if not members.voters or snapshot_point.index == 0 or not 0 < snapshot_point.term <= _number(term):
             raise ValueError(
-                f"not the point of a snapshot, or without voters: {snapshot_point}, term {term}, {members}"
+                f"a snapshot has an invalid index or term, or no voters: {snapshot_point}, term {term}, {members}"
             )
         if _flag(done) and data != b"":
-            raise ValueError("the end of a snapshot with data")
+            raise ValueError("the message that ends a snapshot must not carry data")
         fragment = _bytes(data, CHUNK_SIZE_BYTES_MAX)
         return cls(term, _number(snapshot), snapshot_point, members, _number(number), fragment, done)
 
@@ -377,7 +380,7 @@ def message_from_wire(wire: Any) -> Message:
     """Build a Raft message from the output of its ``to_wire``. Raises ``ValueError`` for any invalid input."""
     kind: Any = _BY_TAG.get(wire[0]) if type(wire) is list and wire and type(wire[0]) is int else None
     if kind is None:
-        raise ValueError(f"not a message of the protocol: {wire!r:.100}")
+        raise ValueError(f"not a valid Raft message: {wire!r:.100}")
     try:
         message: Message = kind.from_fields(*wire[1:])
     except (ValueError, TypeError) as error:

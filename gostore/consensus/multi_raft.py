@@ -390,9 +390,9 @@ class Groups:
             self._syncs += 1
         except Exception as caught:  # not re-raised: the write-ahead log would treat it as a disk error
             # A core may not know of this sync, and would never acknowledge its entries. The node stops.
-            self._fatal(f"the groups cannot go on: {type(caught).__name__}: {caught}{_recovery_advice(caught)}")
+            self._fatal(f"Raft cannot go on: {type(caught).__name__}: {caught}{_recovery_advice(caught)}")
             if not isinstance(caught, GoStoreError):
-                self._loop.call_exception_handler({"message": "the groups cannot go on", "exception": caught})
+                self._loop.call_exception_handler({"message": "the Raft groups cannot go on", "exception": caught})
 
     def _report(self, synced: _Unsynced, now_s: float) -> None:
         """Tell a group's Raft instance that its writes are on disk, and queue the messages that waited for the sync."""
@@ -445,7 +445,7 @@ class Groups:
         except GoStoreError as error:
             self.env.log.warning("%d messages to %s are not sent: %s", len(batch.items), to, error.message)
         except Exception as error:  # Raft tolerates lost messages, and the turn must still write the entries
-            self._loop.call_exception_handler({"message": "messages of the groups are lost", "exception": error})
+            self._loop.call_exception_handler({"message": "Raft messages could not be sent", "exception": error})
         finally:
             if token is not None:
                 current_cause.reset(token)

@@ -232,7 +232,7 @@ class Raft:
         else:
             raise NotOwner(f"{self.name} knows of no leader: try again later, or elsewhere", owner=None)
         if not accepted:
-            raise Unavailable(f"{self._tunables.reads_max} reads wait for their index: try again later")
+            raise Unavailable(f"{self._tunables.reads_max} reads wait for the leader already: try again later")
 
     def campaign(self, now_s: float) -> bool:
         """Start an election without waiting for a timeout. Return False if this replica is the leader or not a voter.

@@ -35,7 +35,7 @@ def join_fragments(found: Iterable[bytes]) -> list[bytes]:
         end = offset + _LENGTH.size
         size = _LENGTH.unpack_from(stream, offset)[0] if end <= len(stream) else len(stream)
         if end + size > len(stream):
-            raise Corrupt(f"a snapshot of {len(stream)} bytes ends within its piece at {offset}")
+            raise Corrupt(f"a snapshot of {len(stream)} bytes is truncated: it ends within its piece at {offset}")
         pieces.append(bytes(stream[end : end + size]))
         offset = end + size
     return pieces

@@ -132,7 +132,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         "The write-ahead log has synced records to disk.",
         {
             "records": ("count", "records covered by this sync"),
-            "bytes": ("bytes", "their size in the log"),
+            "bytes": ("bytes", "size of the synced records in the log"),
             "duration_s": ("s", "duration of the sync, which ends with this event"),
         },
     ),
@@ -142,7 +142,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         {
             "records": ("count", "records found"),
             "segments": ("count", "log files read"),
-            "torn_bytes": ("bytes", "removed from the end of the log: an incomplete write, left by a crash"),
+            "torn_bytes": ("bytes", "bytes removed from the end of the log: an incomplete write, left by a crash"),
         },
     ),
     "disk_failed": (
@@ -212,7 +212,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
     ),
     "shard_primary": (
         "db",
-        "The leader of a shard (also called its primary) serves with these replicas.",
+        "The leader of a shard (also called its primary) has begun to serve the shard with the listed replicas.",
         {
             "shard": ("number", "the shard"),
             "generation": ("number", "the leader's generation: the term of its Raft group"),
@@ -241,7 +241,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
             "write": ("id", "id of the write; a retry at another node publishes an event with the same id"),
             "repeated": ("flag", "whether this is a retry by the client"),
             "done_before": ("flag", "whether an earlier attempt had already written the file"),
-            "commit": ("number", "version of its commit, equal in all events of this write; 0 without a client"),
+            "commit": ("number", "version of the write's commit, the same in its retries; 0 if no client sent it"),
             "duration_s": ("s", "time from the first byte to the commit, which ends with this event"),
         },
     ),
@@ -263,7 +263,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
     "repair_started": (
         "repair",
         "Some chunks have too few copies, and this node starts to replicate them.",
-        {"epoch": ("number", "epoch of the view"), "missing": ("count", "copies to make")},
+        {"epoch": ("number", "epoch of the view"), "missing": ("count", "number of copies to make")},
     ),
     "chunk_copied": (
         "repair",
@@ -280,7 +280,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         {
             "epoch": ("number", "epoch of the view"),
             "copied": ("count", "copies made"),
-            "bytes": ("bytes", "their total size"),
+            "bytes": ("bytes", "total size of the copies made"),
         },
     ),
     "chunk_collected": (
@@ -291,7 +291,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
     # the steps of a write, published only while one is followed
     "shard_asked": (
         "write",
-        "The node passes a request to the node that it takes for the leader of a shard, which may be itself.",
+        "The node passes a request to the node that it believes to be the shard's leader, which may be itself.",
         {
             "shard": ("number", "the shard"),
             "function": ("name", "what is requested: get, commit, prepare, ..."),
@@ -409,7 +409,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         {
             "fault": (
                 "word",
-                "kill, partition, heal, ...; `link` is the part of a network fault that one node performs",
+                "kill, partition, heal, ...; `link`: one node applies a network fault to its own links",
             ),
             "arguments": ("map", "the affected nodes (node, nodes, groups, ...) and the parameters"),
         },

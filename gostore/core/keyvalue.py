@@ -158,7 +158,7 @@ class RequestId(NamedTuple):
             case [str(client), int(sequence), int(settled)] if client and sequence >= settled >= 0:
                 return cls(client, sequence, settled)
         raise BadRequest(
-            f"request_id = {wire!r:.100}: expected [client, sequence] or [client, sequence, first sequence not settled]"
+            f"request_id = {wire!r:.100}: expected [client, sequence] or [client, sequence, oldest pending sequence]"
         )
 
 

@@ -96,7 +96,7 @@ class LinkFault:
     def from_wire(cls, *released: float, others: dict[str, Any] | None) -> LinkFault:
         """Deserialize the output of :meth:`to_wire`. Raises :class:`BadRequest` for unknown or invalid fields."""
         if unknown := sorted(set(others or {}) - set(cls.__slots__)):
-            raise BadRequest(f"this node cannot inject {unknown[0]!r}: start it with the release of the client")
+            raise BadRequest(f"this node cannot inject {unknown[0]!r}: run the same GoStore release as the client")
         return cls(**dict(zip(_RELEASED, released, strict=True)), **(others or {}))
 
 

@@ -264,7 +264,7 @@ def _accessors(path: Any) -> Path:
         raise BadRequest(f"path: expected a list or tuple of names and numbers, not {kind_of(path)}")
     for part in path:
         if not isinstance(part, (str, int)) or isinstance(part, bool):
-            raise BadRequest(f"path: an accessor is a name or a number, not {kind_of(part)}")
+            raise BadRequest(f"path: each element must be a name or a number, not {kind_of(part)}")
     return tuple(path)
 
 

@@ -100,7 +100,7 @@ class RecordFileReader:
         """Read and verify the next record, a list whose first element is its kind."""
         size, check = FRONT.unpack(self._take(FRONT.size))
         if size > RECORD_SIZE_BYTES_MAX:
-            raise self._wrong(f"a record of {size} bytes")
+            raise self._wrong(f"a record of {size} bytes exceeds the size limit")
         payload = self._take(size)
         if crc32(payload) != check:
             raise self._wrong(f"record {self._records} does not match its checksum")

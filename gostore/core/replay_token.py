@@ -24,7 +24,7 @@ class TokenKind(Enum):
 _USAGE: Final = {
     TokenKind.SIMULATION: "a run of `gostore sim`; replay it with gs.replay(token)",
     TokenKind.COUNTEREXAMPLE: "a counterexample of gs.explore; replay it with gs.replay(token, YourClass)",
-    TokenKind.SWEEP_ROW: "a row of a sweep; run it again with gs.rerun(function, token)",
+    TokenKind.SWEEP_ROW: "one result row of a parameter sweep; run it again with gs.rerun(function, token)",
 }
 
 _ARRAY_OF_FOUR: Final = b"\x94"
@@ -51,7 +51,7 @@ def data_of(text: str, prefix: str, size_bytes_max: int) -> bytes:
     except zlib.error as error:
         raise ValueError(error) from None
     if not decompressor.eof:
-        raise ValueError("it ends too early, or is too large")
+        raise ValueError("the token is truncated or too large")
     return data
 
 

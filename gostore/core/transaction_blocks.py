@@ -120,7 +120,9 @@ async def _run_step(transaction: Transaction, step: Any, variables: dict[str, Va
         case ["return", [*names]] if all(isinstance(name, str) for name in names):
             return list(names)
         case _:
-            raise BadRequest(f"{step!r:.200} is none of let, get, set, add, delete, return with its arguments")
+            raise BadRequest(
+                f"{step!r:.200} is invalid: expected let, get, set, add, delete or return with its arguments"
+            )
     return results
 
 
@@ -143,5 +145,5 @@ def _value(operand: Any, variables: dict[str, Value]) -> Value:
 def _key(operand: Any, variables: dict[str, Value]) -> str:
     key = _value(operand, variables)
     if not isinstance(key, str):
-        raise BadRequest(f"a key is a string, not {key!r:.50}")
+        raise BadRequest(f"a key must be a string, not {key!r:.50}")
     return key

@@ -70,16 +70,16 @@ def describe_path(path: Path) -> str:
 def check_path(path: Path) -> None:
     """Raise ``BadRequest`` if a path into a nested value is too long or has an array index out of range."""
     if len(path) > DEPTH_MAX:
-        raise BadRequest(f"a path of {len(path)} accessors; at most {DEPTH_MAX} are allowed")
+        raise BadRequest(f"the path has {len(path)} elements; at most {DEPTH_MAX} are allowed")
     for part in path:
         if isinstance(part, int) and not 0 <= part <= ARRAY_INDEX_MAX:
-            raise BadRequest(f"accessor {part}: array positions go from 0 to {ARRAY_INDEX_MAX}")
+            raise BadRequest(f"path element {part}: array positions go from 0 to {ARRAY_INDEX_MAX}")
 
 
 def _wrong(met: Value, path: Path, depth: int) -> WrongType:
     part = path[depth]
     wanted = "an array" if isinstance(part, int) else "a map"
-    return WrongType(f"accessor {part!r} needs {wanted}, but {describe_path(path[:depth])} is {kind_of(met)}")
+    return WrongType(f"path element {part!r} needs {wanted}, but {describe_path(path[:depth])} is {kind_of(met)}")
 
 
 def get_at(root: Value, path: Path) -> Value:
@@ -265,7 +265,7 @@ def _fault(item: Value) -> str:
     if isinstance(item, dict):
         for key in item:
             if not isinstance(key, str):
-                return f"the keys of a map are strings, not {kind_of(key)}: {key!r:.50}"
+                return f"the keys of a map must be strings, not {kind_of(key)}: {key!r:.50}"
             if not _is_utf8(key):
                 return f"a key of the map is not valid UTF-8: {key!a:.50}"
     elif isinstance(item, str):

@@ -26,7 +26,7 @@ def test_a_sweep_token_of_a_release_is_not_taken_for_a_counterexample():
     token = json.loads(RELEASED_ROWS.read_text().splitlines()[0])["token"]
     assert token.startswith(TokenKind.COUNTEREXAMPLE.value)
     for arguments in ((), (Open,)):
-        with pytest.raises(BadRequest, match=r"a row of a sweep; run it again with gs.rerun"):
+        with pytest.raises(BadRequest, match=r"one result row of a parameter sweep; run it again with gs.rerun"):
             gs.replay(token, *arguments)
 
 

@@ -100,9 +100,9 @@ def test_a_number_makes_an_array_and_a_name_a_map() -> None:
 @pytest.mark.parametrize(
     ("root", "path", "said"),
     [
-        ([1], ("a",), "accessor 'a' needs a map, but the root is an array"),
-        ({"a": {}}, ("a", 0), "accessor 0 needs an array, but .a is a map"),
-        ({"a": [7]}, ("a", 0, "b"), "accessor 'b' needs a map, but .a[0] is an integer"),
+        ([1], ("a",), "path element 'a' needs a map, but the root is an array"),
+        ({"a": {}}, ("a", 0), "path element 0 needs an array, but .a is a map"),
+        ({"a": [7]}, ("a", 0, "b"), "path element 'b' needs a map, but .a[0] is an integer"),
         (True, (0,), "the root is a boolean"),
     ],
 )
@@ -201,7 +201,7 @@ def test_packed_values_are_plain_msgpack() -> None:
         ([0, numpy.array([1])], [1], r"numpy.ndarray cannot be stored; store x.tolist"),
         ([[float("nan")]], [0, 0], "NaN"),
         ([1 << 70], [0], "2\\^64"),
-        ({"a": {7: 1}}, ["a"], "keys of a map are strings, not an integer: 7"),
+        ({"a": {7: 1}}, ["a"], "keys of a map must be strings, not an integer: 7"),
         ({"a": "\ud800"}, ["a"], "not valid UTF-8"),
     ],
 )

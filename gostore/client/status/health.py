@@ -103,7 +103,7 @@ def _members(
             )
             detected.append(Problem(f"offline {name}", f"{name} is offline", action))
         elif state in ("joining", "connecting"):
-            action = "its log says what it waits for"
+            action = "see the node's log for what it is waiting for"
             detected.append(Problem(f"joining {name}", f"{name} is {state}", action, passing=True))
         elif state in ("disconnecting", "leaving"):
             reason = f"{name} {'stops' if state == 'disconnecting' else 'gives its data to other nodes'}"

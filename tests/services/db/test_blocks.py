@@ -48,7 +48,7 @@ def test_variables_and_several_results(machine_store: Any, interleave: Any) -> N
             [["let", "a", ["value", 1]], ["let", "b", ["var", "c", []]]],
             "operation 1 .*'c' is not defined; defined variables: a",
         ),
-        ([["get", "a", "t", ["value", 7], []]], "a key is a string"),
+        ([["get", "a", "t", ["value", 7], []]], "a key must be a string"),
         ([["let", "a", 7]], "neither"),
         ([["set", "t", ["value", "k"], [[]], ["value", 1]]], "path"),
         ([["return", []]] * (BLOCK_STEPS_MAX + 1), "at most"),
