@@ -163,7 +163,7 @@ class Node(StoppableNode):
         await self._run(self.user.start, self.user.stop)
         env.events.publish("node_started", incarnation=self.endpoint.incarnation)
         if recovered is not None and recovered.lost:  # Skip a node that joined only after the recovery.
-            env.log.warning("%s went through the recovery %s from a lost majority", env.name, recovered.id)
+            env.log.warning("%s took part in recovery %s after the loss of a majority", env.name, recovered.id)
             env.events.publish(
                 "lost_majority", recovery=recovered.id, groups=list(recovered.groups), lost=list(recovered.lost)
             )

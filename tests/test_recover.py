@@ -235,12 +235,12 @@ def test_a_majority_that_lives_is_not_touched() -> None:
             with pytest.raises(BadRequest, match="every group has a majority among n1, n2, n3, n4: there is nothing"):
                 await recovered(cluster, ("n1", "n2", "n3", "n4"), ("n5",))
             with pytest.raises(
-                BadRequest, match=r"n[1-5] votes in it: give its data directory, or declare it permanently lost"
+                BadRequest, match=r"n[1-5] votes in this group: give its data directory, or declare it permanently lost"
             ):
                 await recovered(cluster, THREE, ("n5",))
             with pytest.raises(BadRequest, match="n3 is named as lost, but its data directory is given"):
                 await recovered(cluster, THREE, ("n3", "n4", "n5"))
-            with pytest.raises(BadRequest, match="there was no node 'n9'; there were n1, n2, n3, n4, n5"):
+            with pytest.raises(BadRequest, match="there was no node 'n9'; the members were n1, n2, n3, n4, n5"):
                 await recovered(cluster, THREE, ("n4", "n5", "n9"))
             # Some shards have lost their majority and the masters have not: only those shards are touched.
             gone = tuple(held[:2])
@@ -485,7 +485,7 @@ def test_a_shard_that_an_unnamed_node_may_have_is_not_given_up() -> None:
             survivors = tuple(name for name in cluster.nodes if name != master)[:1]
             unnamed = next(name for name in cluster.nodes if name != master and name not in survivors)
             lost = tuple(name for name in cluster.nodes if name not in (unnamed, *survivors))
-            with pytest.raises(BadRequest, match=f"{unnamed} may have it, .*: give its data directory"):
+            with pytest.raises(BadRequest, match=f"{unnamed} may have this group's log, .*: give its data directory"):
                 await recovered(cluster, survivors, lost, accept_empty_shards=True)
             assert (await recovered(cluster, survivors, (*lost, unnamed), accept_empty_shards=True))[0].empty
 

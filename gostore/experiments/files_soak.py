@@ -42,7 +42,7 @@ class SoakPlan(NamedTuple):
         return run_one(seed, self)
 
     def reusable_rows(self, file: Path) -> list[Row]:
-        rows = read_rows(file, FIELDS, "expected a run as this command writes it")
+        rows = read_rows(file, FIELDS, "expected a run's result row, as this command writes it")
         same = [row for row in rows if (row["code"], row["seconds"]) == (code_hash(), self.seconds)]
         return [row for row in same if row["faults"] == self.profile(row["seed"])]
 
@@ -78,13 +78,15 @@ def _print_failure(row: Row) -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--first", type=int, default=1, help="the first seed")
-    parser.add_argument("--new", action="store_true", help="seeds that depend on the commit, instead of --first")
+    parser.add_argument(
+        "--new", action="store_true", help="derive the first seed from the Git commit, instead of using --first"
+    )
     parser.add_argument("--seeds", type=int, default=100)
     parser.add_argument("--seconds", type=float, default=3.0, help="virtual seconds per run")
     parser.add_argument(
         "--faults",
         choices=["power", *generators.PROFILES],
-        help="the fault profile; by default, seeds alternate between two",
+        help="the fault profile; by default, seeds alternate between two profiles",
     )
     parser.add_argument("--jobs", type=int, default=1, help="processes")
     parser.add_argument("--tally", type=Path, default=Path(".soak/files.jsonl"))

@@ -286,8 +286,8 @@ class Replay(ReplayResult):
         The model checker that finds this step searches only user-defined protocols.
         """
         raise BadRequest(
-            "a run of `gostore sim` has no turning point, because the model checker searches only protocol classes; "
-            "diagram() shows the causes of the violation"
+            "a run of `gostore sim` has no turning point (the step that made the violation unavoidable), because the "
+            "model checker searches only protocol classes; diagram() shows the causes of the violation"
         )
 
     @property

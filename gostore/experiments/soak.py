@@ -113,7 +113,7 @@ def run_one(seed: int, plan: SoakPlan, *, hashed: bool = True) -> dict[str, Any]
 
 def read_tally(file: Path) -> list[Row]:
     """Return the rows, one per run, of a ``gostore sim`` result file. Raises :class:`BadRequest` for any other file."""
-    return read_rows(file, FIELDS, "expected a run as `gostore sim --results` writes it")
+    return read_rows(file, FIELDS, "expected a run's result row, as `gostore sim --results` writes it")
 
 
 def soak(

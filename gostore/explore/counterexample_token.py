@@ -143,7 +143,7 @@ class Token:
             )
             properties = TokenProperties.from_wire(dict(*more))
             if not all(0 <= ask.node < len(classes) for client in requests for ask in client):
-                raise ValueError("a request has no node")
+                raise ValueError("a request is addressed to a node that does not exist")
             return cls(
                 int(nodes), channels, Network(network), answers, requests, check, parsed_steps, what, kind,
                 dict(classes), properties,

@@ -63,4 +63,7 @@ class Trace:
 
     def _require_token(self) -> None:
         if self.continued is not None:
-            raise BadRequest("these steps begin in the middle of a run (start=): use steps or space_time()")
+            raise BadRequest(
+                "there is no replay token, as these steps begin in the middle of a run (start=): "
+                "use steps or space_time()"
+            )

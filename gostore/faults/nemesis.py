@@ -57,7 +57,7 @@ def _check_step(step: Step, nodes: Collection[str]) -> None:
         raise BadRequest("it must begin at 0 or later and end after it has begun")
     if step.word in ("partition", "one_way"):
         if list(step.arguments) != ["group"]:
-            raise BadRequest("its one argument is `group`, the nodes of one side")
+            raise BadRequest("its one argument is `group`, the nodes of one side of the partition")
     elif step.word in WORDS:
         inspect.signature(getattr(Faults, step.word)).bind(None, **step.arguments)
     else:

@@ -29,7 +29,9 @@ from gostore.usercode.runtime.error_reports import line_below
 CALLBACKS_MAX: Final = 100_000
 """The limit on callbacks in one run, which stops message floods. The largest lab's solution needs a fraction of it."""
 
-TOO_SLOW: Final = "This check did not run. Which of your methods does the most work?"
+TOO_SLOW: Final = (
+    "This check did not run. The grader's CPU time limit was reached. Which of your methods does the most work?"
+)
 
 QUESTION_S: Final = 1e-3
 """The virtual time, in seconds, that passes between two requests to a class that is not a protocol."""

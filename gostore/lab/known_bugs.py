@@ -55,7 +55,10 @@ class Mistake:
             return self.source
         for before, after in self.changes:
             if before not in reference:
-                raise BadRequest(f"mistake {self.name!r}: the reference has no {before!r}")
+                raise BadRequest(
+                    f"mistake {self.name!r}: the reference has no {before!r} in its source code, "
+                    "so this bug cannot be planted"
+                )
             reference = reference.replace(before, after)
         return reference
 

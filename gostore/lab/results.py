@@ -76,7 +76,10 @@ class CheckResult(Verdict):
     def space_time(self, **options: Any) -> Any:
         """Return the space-time diagram of the check's run. Raises :class:`BadRequest` if there is none to draw."""
         if self.draw is None:
-            raise BadRequest(f'this result keeps no run; use gs.lab(LAB).show(CLASS, "{self.name}", seed={self.seed})')
+            raise BadRequest(
+                "there is no diagram, because this result keeps no run; "
+                f'use gs.lab(LAB).show(CLASS, "{self.name}", seed={self.seed})'
+            )
         return self.draw(**options)
 
     @property

@@ -77,11 +77,11 @@ def find_wider_bounds(lab: Lab, check: Check, buggy: str, correct: Submission, s
         number, search = found
         changed = [f"{name}={search[name]!r}" for name, more in (("timers", timers), ("crashes", crashes)) if more]
         bounds = ", ".join([*changed, f"max_states={limit_for(search['states']):_}"])
-        return f"search {number} of {check.name} finds it after {search['states']:,} states; use {bounds}"
+        return f"search {number} of {check.name} finds the bug after {search['states']:,} states; use {bounds}"
     timers, crashes = (max(more) for more in zip(*MORE_FAULTS, strict=True))
     return (
-        f"the searches of {check.name} do not find it with up to {timers} more timers, {crashes} more crashes and "
-        f"{STATES_MAX:,} states, unless the reference fails too; change their requests or nodes, or pass start="
+        f"the searches of {check.name} do not find the bug with up to {timers} more timers, {crashes} more crashes "
+        f"and {STATES_MAX:,} states, unless the reference fails too; change their requests or nodes, or pass start="
     )
 
 

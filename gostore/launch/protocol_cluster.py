@@ -83,11 +83,14 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         if unknown := [node for node in self._others_run if node not in self.nodes]:
             raise ConfigError(f"others: node {unknown[0]!r} does not exist; existing nodes: {', '.join(self.nodes)}")
         if self._given_names and set(self._given_names) != set(self.nodes):
-            raise ConfigError(f"{place.root} holds the nodes {', '.join(self.nodes)}; give these names")
+            raise ConfigError(f"{place.root} holds the nodes {', '.join(self.nodes)}; give these names as nodes=")
         if (roles := self._roles) and Counter(role_of(node, roles.roles) for node in self.nodes) != Counter(
             role_of(node, roles.roles) for node in roles.names
         ):
-            raise ConfigError(f"{place.root} holds the nodes {', '.join(self.nodes)}; give the roles these counts")
+            raise ConfigError(
+                f"the node counts of the roles differ from the saved cluster: {place.root} holds the nodes "
+                f"{', '.join(self.nodes)}; give the roles these counts"
+            )
 
     def _first_names(self, count: int) -> list[str]:
         if self._roles is None:

@@ -293,7 +293,7 @@ class ProtocolNode(StoppableNode):
         Pending requests fail, and the process exits once the error is in the cluster's event journal.
         """
         self.status_code = EXIT_FAILED
-        self.env.log.error("the class raised", exc_info=error)
+        self.env.log.error("the class raised an exception", exc_info=error)
         self.env.tasks.start(self._end(), name="end")
 
     async def _end(self) -> None:

@@ -121,7 +121,7 @@ class Supervisor(ABC):
         try:
             do = self._do.get(request["do"])
             if do is None:
-                raise BadRequest(f"do = {request['do']!r}: known are {', '.join(self._do)}")
+                raise BadRequest(f"do = {request['do']!r}: unknown command; known are {', '.join(self._do)}")
             answer = do(request)
         except GoStoreError as error:
             answer = {"error": error.to_wire()}

@@ -152,7 +152,7 @@ class Game:
                 self.at = child
                 return self.now
         if len(self.positions) >= POSITIONS_MAX:
-            raise BadRequest(f"{POSITIONS_MAX:,} steps were tried; begin a new game")
+            raise BadRequest(f"{POSITIONS_MAX:,} steps were tried, the limit for one game; begin a new game")
         parent = self.at
         position = self._safely(lambda: self._after(self.positions, parent, told))
         self.positions[parent].children.append(position.number)

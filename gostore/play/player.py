@@ -374,7 +374,9 @@ def play_recording(
     loaded = recording.recording if isinstance(recording, RecordingReplay) else as_recording(recording)
     if loaded.missing:
         node, why = next(iter(loaded.missing.items()))
-        raise BadRequest(f"this run can be replayed, but not played, as the inputs of {node} are missing: {why}")
+        raise BadRequest(
+            f"this run can be replayed, but not played interactively, as the inputs of {node} are missing: {why}"
+        )
     spec = specification_of(protocol, check=check, always=always, others=others)
     if isinstance(recording, RecordingReplay):
         spec = completed_by_replay(spec, recording.spec)

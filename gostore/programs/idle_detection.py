@@ -157,7 +157,7 @@ class IdleDetector:
         number, arguments = int(words[0]), [int(word, 16) for word in words[1:7]]
         if number == _NANOSLEEP:
             if self._seconds(arguments[0]) < STEAL_S:
-                raise ValueError("it looks for work")
+                raise ValueError("the thread is polling for work")
             return None  # the runtime's monitor thread: programs themselves use clock_nanosleep
         if number == _READ and arguments[0] == 0:
             return NEVER
@@ -172,7 +172,7 @@ class IdleDetector:
         if number in _TIMESPEC:
             return self._wakes_s(arguments[_TIMESPEC[number]])
         if stat_of(f"{self.pid}/task/{name}")[0] != "S":
-            raise ValueError("it waits for a disk")
+            raise ValueError("the thread is waiting for disk I/O")
         return NEVER
 
     def _wakes_s(self, pointer: int, moment: bool = False, wall: bool = False) -> float:

@@ -181,7 +181,7 @@ class TimestampOracle(Service):
 
     def answer(self, sender: str, body: dict[str, Any]) -> Any:
         if body["type"] != "ts":
-            return 10, f"there is no request {body['type']}; there is ts"
+            return 10, f"there is no request {body['type']}; this service supports only the request ts"
         self.next += 1
         return {"type": "ts_ok", "ts": self.next - 1}
 

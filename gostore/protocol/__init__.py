@@ -123,4 +123,4 @@ def refuse_store_options(**options: Any) -> None:
     """
     for name, value in options.items():
         if value:
-            raise ConfigError(f"{name}: a cluster with protocol=... runs only that class and does not have this")
+            raise ConfigError(f"{name}: a cluster with protocol=... runs only that class and does not have this option")

@@ -75,14 +75,16 @@ def read(disk: Disk) -> Fence | None:
         match json.loads(disk.read_bytes(FILE)):
             case {"version": int(version)} if version != FORMAT_VERSION:
                 raise NotSupported(
-                    f"{FILE} has format version {version}; this release reads version {FORMAT_VERSION}: run the "
-                    "release that wrote it"
+                    f"the file {FILE} has format version {version}; this release reads version {FORMAT_VERSION}: "
+                    "run the release that wrote it"
                 )
             case {"version": int(), "id": str(identity), "groups": [*groups], "lost": [*lost]}:
                 return Fence(identity, tuple(map(str, groups)), tuple(map(str, lost)))
     except ValueError:
         pass
-    raise Corrupt(f"{FILE} cannot be read: move this data directory away and let the node join with an empty one")
+    raise Corrupt(
+        f"the file {FILE} cannot be read: move this data directory away and let the node join with an empty one"
+    )
 
 
 async def write(env: Env, fence: Fence) -> None:
@@ -102,7 +104,7 @@ async def write(env: Env, fence: Fence) -> None:
         env.disk.rename(temporary, FILE)
         await env.disk.sync_dir("")
     except OSError as error:
-        raise Unavailable(f"{FILE} could not be written: {error.strerror}", definite=False) from error
+        raise Unavailable(f"the file {FILE} could not be written: {error.strerror}", definite=False) from error
 
 
 async def pass_fence(env: Env, secret: str) -> Fence | None:

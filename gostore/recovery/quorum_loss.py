@@ -176,10 +176,10 @@ async def examine(
         raise BadRequest(f"{both[0]} is named as lost, but its data directory is given: leave out one of the two")
     view = _newest_view(wals, cluster)
     if unknown := [name for name in lost if name not in view.members]:
-        raise BadRequest(f"there was no node {unknown[0]!r}; there were {', '.join(view.members)}")
+        raise BadRequest(f"there was no node {unknown[0]!r}; the members were {', '.join(view.members)}")
     for name in wals:
         if name not in view.members:
-            raise BadRequest(f"{name} was never a member; there were {', '.join(view.members)}")
+            raise BadRequest(f"{name} was never a member; the members were {', '.join(view.members)}")
         if owner := other_owner(view, name, read_disk_id(envs[name])):
             raise BadRequest(f"the data directory given for {name} is that of {owner.name}: name it {owner.name}")
     _refuse_other_policies(wals, len(view.founders))
@@ -317,7 +317,7 @@ def _judge(
     # disk.)
     nodes = members if best is None else tuple(dict.fromkeys(map(node_of, voters)))
     if missing := [name for name in nodes if name not in (*survivors, *lost)]:
-        why = "may have it, and none of the survivors has" if best is None else "votes in it"
+        why = "may have this group's log, which no survivor has" if best is None else "votes in this group"
         raise BadRequest(
             f"{group}: {missing[0]} {why}: give its data directory, or declare it permanently lost "
             f"(--lost {missing[0]})"

@@ -63,6 +63,6 @@ def set_aside(data_dir: Path) -> Path | None:
         data_dir.rename(destination)
     except OSError as error:  # for example, the directory may be a mount point
         raise ConfigError(
-            f"data_dir = {str(data_dir)!r}: a removed node was here; empty it ({error.strerror})"
+            f"data_dir = {str(data_dir)!r}: holds a removed node's files; empty it ({error.strerror})"
         ) from None
     return destination

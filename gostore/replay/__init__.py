@@ -93,7 +93,7 @@ def replay(
 
         return replay_steps(cast(str, token), spec)
     if protocol is not None:
-        raise BadRequest("this token is from `gostore sim`, which runs no class of yours: gs.replay(token)")
+        raise BadRequest("this token is from `gostore sim`, which runs no class of yours; call just gs.replay(token)")
     if initial is not FROM_HISTORY or any(
         value is not None for value in (check, always, others, kinds, sometimes, eventually, consistency)
     ):

@@ -187,7 +187,7 @@ def test_what_a_new_leader_does_not_know_is_never_skipped() -> None:
         cluster.db.create_container_sync("t")
         with cluster.db.watch("t", key="k", timeout_s=3.0) as watch:
             watch._since[0] = (1_000_000, 0)
-            with pytest.raises(Compacted, match="knows nothing of 1000000: open a new watch"):
+            with pytest.raises(Compacted, match="has no log entry 1000000: open a new watch"):
                 next(watch)
 
 

@@ -83,7 +83,7 @@ def test_the_suggested_bounds_catch_the_bug(tmp_path, change, first, wider):
 
 def test_no_bounds_are_suggested_for_a_change_that_is_no_bug(tmp_path):
     [mistake] = proved(tmp_path, ("self.last += 1", "self.last += 2"), BOUNDS).mistakes
-    assert "do not find it" in mistake.suggestion
+    assert "do not find the bug" in mistake.suggestion
 
 
 @pytest.mark.parametrize(("states", "limit"), [(0, 1_000), (501, 2_000), (12_345, 30_000), (500_000, 1_000_000)])

@@ -191,7 +191,9 @@ def test_children_that_end_all_at_once_are_all_told(tmp_path: Path, method: str)
 def test_bad_requests_are_answered(tmp_path: Path) -> None:
     async def main() -> None:
         async with zygote(tmp_path) as z:
-            with pytest.raises(BadRequest, match="do = 'dance': known are bind, start, signal, release"):
+            with pytest.raises(
+                BadRequest, match="do = 'dance': unknown command; known are bind, start, signal, release"
+            ):
                 await z.control.request("dance")
             with pytest.raises(BadRequest, match="n9 is not running"):
                 await z.control.request("signal", node="n9", signal=9)

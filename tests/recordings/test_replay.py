@@ -189,7 +189,9 @@ def test_a_node_without_notes_is_named_and_the_others_are_repeated(both_inside: 
     assert (again.violation, again.diverged_at) == ("n1 and n2 both hold the lock", None)
     assert list(again.cluster.instances()) == ["n1", "n2"]
     assert "no data from n3" in repr(recording)
-    with pytest.raises(BadRequest, match="not played, as the inputs of n3 are missing: its release takes no notes"):
+    with pytest.raises(
+        BadRequest, match="not played interactively, as the inputs of n3 are missing: its release takes no notes"
+    ):
         gs.play(recording, Always)
     with pytest.raises(ConfigError, match="n3 has not started"):
         gs.explore(Always, 3, start=again)

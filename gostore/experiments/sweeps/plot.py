@@ -138,7 +138,7 @@ def plot(
     ax = ax if ax is not None else _new_axes(look)
     layers = add_layer(ax, layer)
     if layer.open_ends:
-        layer.phrases.append(f"too few runs for {layer.open_ends} of the intervals")
+        layer.phrases.append(f"too few runs for {layer.open_ends} of the confidence intervals")
     _finish(ax, layers, look)
     _caption(ax, layers, look)
     if earlier or len(layer.series) > 1 or named or label or theory is not None or published is not None:

@@ -65,7 +65,7 @@ class Records:
                     raise BadRequest(
                         f"{self._path}: another sweep writes to this file; wait for it, or use another"
                     ) from None
-                rows, _ = rows_in(self._file, self._path, FIELDS, "not a row of a sweep")
+                rows, _ = rows_in(self._file, self._path, FIELDS, "not a row of a sweep's result file")
                 self.rows = {key_of(row["settings"], row["seed"], row["source"]): row for row in rows}
                 self._stack = stack.pop_all()
         return self

@@ -269,7 +269,10 @@ def rerun(function: Callable[..., Any], row: Any, **settings: Any) -> Any:
     arguments = {**labels, **settings}
     missing = [key for key in unknown if key not in settings]
     if missing:
-        raise BadRequest(f"{missing[0]} was {unknown[missing[0]]}: give it again, as {missing[0]}=...")
+        raise BadRequest(
+            f"the token stores only the name of this setting; {missing[0]} was {unknown[missing[0]]}: "
+            f"give it again, as {missing[0]}=..."
+        )
     now = source_of(function, *filter(_is_code, arguments.values()))
     if source not in (now.digest, now.digest[:FORMER_DIGITS], now.elsewhere):
         warnings.warn(f"{name} has changed since this row was made: the result may differ", stacklevel=2)
@@ -462,7 +465,10 @@ def parse_token(text: str) -> tuple[str, dict[str, Any], int, str]:
     text = text.strip()
     replay_token.reject_other_kinds(text, TokenKind.SWEEP_ROW)
     if replay_token.kind_of(text) is None:
-        raise BadRequest(f"{text[:40]!r} is not the token of a sweep's row; a token starts with {PREFIX!r}")
+        raise BadRequest(
+            f"{text[:40]!r} is not the token of a sweep's row; a token starts with {PREFIX!r}. "
+            "Copy it from the `token` column of the table that gs.sweep returns"
+        )
     try:
         data = replay_token.data_of(text[len(PREFIX) :], "", TOKEN_SIZE_BYTES_MAX)  # Old rows have another prefix.
         name, labels, seed, source = msgpack.unpackb(data, ext_hook=lambda _, digits: int(digits))

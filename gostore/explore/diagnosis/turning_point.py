@@ -232,8 +232,9 @@ def turning_point(
     """
     if token.kind == "eventually":
         raise BadRequest(
-            "a turning point is defined for violations of safety, not of eventually=; the result's summary "
-            "names the step after which it is stuck, or the steps that repeat"
+            "a turning point (the step that made a violation unavoidable) is defined for violations of safety, "
+            "not of eventually=; the result's summary names the step after which the execution is stuck, "
+            "or the steps that repeat"
         )
     found = replace(found, spec=found.spec.without("prune"))  # a pruned state is not the end of an execution
     what = (violation or token.what).partition("\n")[0]

@@ -170,7 +170,7 @@ class CycleSearch:
                 raise _Restart
         elif doubt := doubt_about(self.model, entry, cycle):
             self._doubts += 1
-            self._give_up(f"a cycle violates it only if {doubt}, which may be impossible in a real run")
+            self._give_up(f"a cycle violates the property only if {doubt}, which may be impossible in a real run")
         else:
             raise _Found(stem + cycle)
 

@@ -121,7 +121,7 @@ class CounterexampleReplay(ReplayResult):
         :class:`BadRequest` if there is no violation.
         """
         if not self._is_failure:
-            raise BadRequest("these steps have no violation, so they have no turning point")
+            raise BadRequest("these steps have no violation, so they have no turning point (the step that causes one)")
         if self._turning is None or not self._turning.complete:
             director = self._director
             self._turning = turning_point(

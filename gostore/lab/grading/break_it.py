@@ -219,7 +219,7 @@ def game_of(lab: Lab) -> Game:
     known = {mistake.name: mistake for mistake in mistakes_of(lab)}
     missing = [name for name in module.PLANTED if name not in known]
     if missing:
-        raise BadRequest(f"{file}: wrong.py has no mistake {missing[0]!r}")
+        raise BadRequest(f"{file}: wrong.py has no mistake {missing[0]!r}, but PLANTED lists a bug of that name")
     planted = tuple((known[name], schedule) for name, schedule in module.PLANTED.items())
     return Game(lab, module.NODES, module.PROMISE, planted, module.judge, getattr(module, "POLL", ""))
 

@@ -144,7 +144,7 @@ class _WorkerSubject(ProtocolSubject):
     """
 
     def program_of_processes(self) -> NoReturn:
-        raise NotSupported("only the grader starts real nodes")
+        raise NotSupported("a parallel worker cannot start node processes; only the grader starts real nodes")
 
 
 def _prepare(run: Run, pickled: bytes, source: PolicySource) -> Callable[[_Job], dict[str, _PassedCheck]]:

@@ -36,7 +36,7 @@ _UPLOADED: Final = ("Identifier", "Grade", "Last modified (grade)", "Feedback co
 _OTHER_TABLES: Final = {
     "Submission ID": "a table of scores from Gradescope, which gets its marks from an autograder: "
     "`gostore lab export NAME --gradescope ZIP` writes one",
-    "student_id": "a table of grades from nbgrader, which cannot be read back there. `--csv FILE` writes a new table",
+    "student_id": "a table of grades from nbgrader, which nbgrader cannot import. `--csv FILE` writes a new table",
     "Last downloaded from this course": "an export of the gradebook. Download the worksheet from the assignment's page",
 }
 """Descriptions of tables that teachers mistake for the worksheet, keyed by a column that identifies each."""

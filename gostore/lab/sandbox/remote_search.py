@@ -177,7 +177,7 @@ class RemoteCallbacks:
                     short(drawn, 600),
                     tuple((float(seconds), float(low), float(high)) for seconds, low, high in ranges),
                 )
-        raise ValueError("not the result of a callback")
+        raise ValueError("the reply is not the result of a callback")
 
 
 def _pairs(answer: Any, *kinds: type) -> list[Any]:

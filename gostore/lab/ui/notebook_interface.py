@@ -147,7 +147,7 @@ class OpenLab:
             line.clear()
         remarks, wanted = [*result.remarks], self.lab.class_name
         if modules := ", ".join(Path(module.file).name for module in read(source.source) if module.file):
-            remarks.append(f"{modules} will be missing: {ALONE}")
+            remarks.append(f"{modules} will be missing when your class is graded: {ALONE}")
         if source.name != wanted:
             remarks.append(f"this class is named {source.name}; the one that you hand in must be named {wanted}")
         return NotebookGrade(

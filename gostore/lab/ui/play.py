@@ -119,7 +119,8 @@ def take_over(
     history = cluster.events.states()
     if history.has_prologue:
         raise BadRequest(
-            "a counterexample that continues a simulation cannot be taken over; start a game with lab.play"
+            "a counterexample that continues a simulation cannot be taken over and stepped through interactively; "
+            "start a game with lab.play"
         )
     # The sandbox has ended, and a game runs the student's class in this process.
     own = prepare(source)

@@ -207,14 +207,18 @@ class AdminService(ControlService):
         metrics: dict[str, tuple[str, float, str]] = {
             "members_online": ("gauge", len(view.online), "Members that are online, according to this node."),
             "members_offline": ("gauge", states.count(NodeState.OFFLINE), "Members that are offline."),
-            "shards_without_leader": ("gauge", db["leaderless"], "Shards held here whose leader is unknown here."),
+            "shards_without_leader": ("gauge", db["leaderless"], "Shards on this node whose leader it does not know."),
             "copies_missing": ("gauge", fs["repair"]["missing"], "Copies of chunks that this node has to make."),
             "copies_damaged_total": (
                 "counter",
                 fs["repair"]["damaged"],
                 "Damaged copies of chunks found here: the disk may be failing.",
             ),
-            "chunks_lost": ("gauge", fs["repair"]["lost"], "Chunks damaged here of which no node has an intact copy."),
+            "chunks_lost": (
+                "gauge",
+                fs["repair"]["lost"],
+                "Chunks damaged on this node, with no intact copy anywhere.",
+            ),
             "disk_refuses_files": ("gauge", bool(fs["disk"]["refuses"]), "1 when the disk is too full for new files."),
             "memory_refuses_objects": (
                 "gauge",
@@ -296,7 +300,7 @@ class AdminService(ControlService):
         ``PolicyError`` if its class is invalid.
         """
         if slot != "placement":
-            raise NotFound(f"slot {slot!r} cannot be changed while the cluster runs; `placement` can")
+            raise NotFound(f"slot {slot!r} cannot be changed while the cluster runs; only the `placement` policy can")
         try:
             source = PolicySource.from_wire(policy) if policy is not None else None
         except ValueError as error:

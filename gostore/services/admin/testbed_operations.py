@@ -68,7 +68,7 @@ class ControlService:
                     if subscriber == call.source:
                         await feed.flush()
         except TimeoutError:
-            raise Timeout("the events have not been acknowledged in time") from None
+            raise Timeout("the subscriber has not acknowledged this node's events in time") from None
 
     async def delivered(self, timeout_s: float) -> None:
         """Wait until every event subscriber has acknowledged all of this node's events so far, but at most

@@ -247,7 +247,7 @@ class Catalogue:
                     replaced.append(staged)
                 continue  # An earlier call did this, and its reply was lost.
             if not new.found or new.value["dropping"]:
-                raise NotFound(f"the container {staged!r} is not staged: start the restore again")
+                raise NotFound(f"the container {staged!r} is not staged for a restore: start the restore again")
             if old.found and not replace:
                 raise AlreadyExists(f"the container {name!r} exists: drop it, or restore with replace=True (--replace)")
             reads += PointRead(SYSTEM, staged, new.version), PointRead(SYSTEM, name, old.version)
@@ -381,7 +381,7 @@ class Catalogue:
                 return await self._admit(name)
             except Conflict:
                 continue  # A container, perhaps this one, was dropped meanwhile.
-        raise Unavailable(f"the container {name!r} cannot be admitted while others are being dropped: try again")
+        raise Unavailable(f"the container {name!r} cannot be registered while others are being dropped: try again")
 
     async def _admit(self, name: str) -> Container:
         """Make one attempt to register (*admit*) a container (key-value collection) as existing in all shards, and

@@ -151,7 +151,9 @@ class Pins:
     def _pin(self, cut: str, shard: int) -> _Pin:
         pin = self._cuts.get(cut, {}).get(shard)
         if pin is None:
-            raise NotFound(f"shard {shard} is no longer kept here for the backup {cut!r}: start the backup again")
+            raise NotFound(
+                f"the snapshot of shard {shard} is no longer kept here for the backup {cut!r}: start the backup again"
+            )
         self._touch(cut)
         return pin
 
@@ -168,7 +170,7 @@ async def take_cut(env: Env, ask_all: AskAll, name: str, deadline_s: float) -> t
     must be unique. Raises ``Unavailable`` (definite) if no attempt succeeds in time.
     """
     loop = asyncio.get_running_loop()
-    pause_s, why = PAUSE_S[0], "there was no time"
+    pause_s, why = PAUSE_S[0], "the deadline had already passed"
     for attempt in range(ATTEMPTS_MAX):
         if loop.time() >= deadline_s:
             break
@@ -176,7 +178,7 @@ async def take_cut(env: Env, ask_all: AskAll, name: str, deadline_s: float) -> t
         until_s = min(deadline_s, loop.time() + HOLD_S)
         try:
             holders = await _collect_twice(ask_all, cut, until_s)
-            why = "transactions that had begun before were not decided in time"
+            why = "transactions in progress did not commit or abort in time"
         except GoStoreError as error:
             why = error.message
         finally:

@@ -282,7 +282,7 @@ class Coordinator:
         try:
             await self._decide_undriven(transaction, self._now() + DECIDE_TIMEOUT_S)
         except GoStoreError as error:
-            self._env.log.info("%s is still pending: %s", transaction, error.message)
+            self._env.log.info("transaction %s is still pending: %s", transaction, error.message)
             return  # The next leader retries. Until then, a participant in doubt may ask.
         if self._serves():
             self._finish(transaction)
@@ -441,7 +441,7 @@ class Coordinator:
         try:
             await self._shard.propose(["forget", transaction], self._now() + DECIDE_TIMEOUT_S)
         except GoStoreError as error:
-            self._env.log.debug("%s is not forgotten: %s", transaction, error.message)
+            self._env.log.debug("could not discard the record of transaction %s: %s", transaction, error.message)
             return False
         return True
 
@@ -511,7 +511,7 @@ class Coordinator:
             if answer[0] == "decided":
                 await self._shard.propose(["decide", transaction, answer[1]], self._now() + DECIDE_TIMEOUT_S)
         except GoStoreError as error:
-            self._env.log.debug("%s stays in doubt: %s", transaction, error.message)
+            self._env.log.debug("transaction %s stays in doubt: %s", transaction, error.message)
 
     def _now(self) -> float:
         return asyncio.get_running_loop().time()

@@ -190,7 +190,9 @@ class RaftReplication:
     async def read_barrier(self, deadline_s: float) -> None:
         if self._group.role != LEADER:
             leader = self.primary
-            raise self._refer(NotOwner(f"shard {self._shard.shard}: its leader is {leader}", owner=leader))
+            raise self._refer(
+                NotOwner(f"shard {self._shard.shard}: not the leader; its leader is {leader}", owner=leader)
+            )
         if not self._has_witness():
             await self._group.read_barrier(deadline_s)
 
@@ -211,7 +213,7 @@ class RaftReplication:
             if not (raft.serves and raft.settled):
                 return Reply([raft.leader, 0, []])
             return Reply([raft.leader, raft.term, list(raft.configuration.members)])
-        raise BadRequest(f"shard {self._shard.shard}: not a message of raft: {message!r:.100}")
+        raise BadRequest(f"shard {self._shard.shard}: not a message of the Raft protocol: {message!r:.100}")
 
     # Moving replicas
 
@@ -350,7 +352,7 @@ class RaftReplication:
         try:
             reply = await self._shard.send(name, ["members"], b"", ASK_TIMEOUT_S)
         except GoStoreError as error:
-            self._shard.env.log.debug("shard %d is kept: %s", self._shard.shard, error.message)
+            self._shard.env.log.debug("keeping shard %d, removal unconfirmed: %s", self._shard.shard, error.message)
             return False
         match reply.value:
             case [_, int(), [*members]]:

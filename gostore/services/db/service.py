@@ -605,7 +605,7 @@ class DbService:
         holds = [status.shard for status in statuses]
         unsettled = []
         if self._complained and self._complained == self._cls.view.epoch:
-            unsettled.append("cannot know who should hold the shards: the placement raises")
+            unsettled.append("cannot assign shards to nodes: the placement raises an exception")
         for status in statuses:
             if status.role == "recovering":
                 unsettled.append(f"takes over shard {status.shard}: {status.details['obstacle']}")
@@ -690,7 +690,10 @@ def _check_not_files(container: str) -> None:
     not change it.
     """
     if container in FILES:
-        raise BadRequest(f"container = {container!r}: it holds the directory of all files; change files with fs")
+        raise BadRequest(
+            f"container = {container!r}: cannot be changed through db, because it holds the directory of all files; "
+            "change files with fs"
+        )
 
 
 def _check_writable(writes: Iterable[Write]) -> None:

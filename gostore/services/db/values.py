@@ -44,8 +44,8 @@ class EvaluationBudget:
         self._left -= size_bytes
         if self._left < 0:
             raise TooLarge(
-                f"a transaction that writes to places inside objects of more than {self._size_bytes_max} bytes in "
-                "all: split it into several"
+                f"the transaction is too large: it updates parts of objects that total more than "
+                f"{self._size_bytes_max} bytes; split it into several"
             )
 
 

@@ -149,7 +149,7 @@ class Watches:
         if index > machine.applied:
             # If this leader was not deposed, changes that were already delivered have been lost.
             raise Compacted(
-                f"shard {number} at {self._shard.name} ends at index {machine.applied} and knows nothing of {index}",
+                f"shard {number} at {self._shard.name} ends at index {machine.applied} and has no log entry {index}",
                 ahead=True,
             )
         written = machine.store.written(poll.container, poll.start, poll.end, index)
@@ -238,7 +238,7 @@ class Polls:
                         f"since: {position!r:.100} is not [shard, index, skip] of {len(self._shards)} shards"
                     )
         if not positions:
-            raise BadRequest("since = []: name a shard, as [shard, index, skip]")
+            raise BadRequest("since = []: must not be empty; name a shard, as [shard, index, skip]")
         return positions
 
     async def _run(self, poll: Poll, until_s: float, deadline_s: float) -> list[Answer]:
@@ -264,7 +264,7 @@ class Polls:
         if error is None and shard.replication.role != "primary":
             # This node lost the leadership during the read barriers of the poll's other shards.
             owner = shard.replication.primary
-            error = NotOwner(f"shard {shard.number}: its leader is {owner}", owner=owner)
+            error = NotOwner(f"shard {shard.number}: not the leader; its leader is {owner}", owner=owner)
         return shard.watches.answer(poll) if error is None else [shard.number, error.to_wire()]
 
     async def _without_gap(self, poll: Poll, answers: list[Answer]) -> list[Answer]:

@@ -191,9 +191,9 @@ class FileSystem:
         if not repair.idle:
             unsettled.append(f"repair: {repair.missing} copies are missing, {repair.pending} chunks to look at")
         if not self.collector.idle:
-            unsettled.append("collector: chunks wait to be collected")
+            unsettled.append("collector: chunks wait for garbage collection")
         if self._transactions.sealing:
-            unsettled.append(f"commits: nobody knows yet what became of {self._transactions.sealing}")
+            unsettled.append(f"commits: {self._transactions.sealing} with an outcome that is still unknown")
         return {
             "chunks": chunks,
             "bytes": size_bytes,
@@ -524,7 +524,7 @@ class FileSystem:
 
     async def find_local(self, path: str) -> Header:
         if self._local is None:
-            raise NotSupported(f"{self._env.name} cannot read only its own replica of db")
+            raise NotSupported(f"{self._env.name} does not support reads from its local replica of db")
         header = await self.tree.find_local(path, self._local)
         if header is None:
             raise NotFound(f"{self._env.name} holds no replica of {path}")

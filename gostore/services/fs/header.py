@@ -204,7 +204,7 @@ class Header:
                     raise Corrupt(f"{path}: its former versions are not an array: {former!r:.100}")
                 past = tuple(cls.from_value(path, version_value) for version_value in former)
                 return cls(path, mtime, type_, version, write_id, content, attributes=attributes, past=past)
-        raise Corrupt(f"{path}: its entry in db is not a header: {value!r:.200}")
+        raise Corrupt(f"{path}: its entry in db is not a header (valid file metadata): {value!r:.200}")
 
     def to_wire(self) -> dict[str, Any]:
         """Serialize this file or directory metadata for a client, without a small file's inline content.

@@ -225,7 +225,7 @@ class Placeholder:
         return self
 
     def __next__(self, *_: object) -> NoReturn:
-        raise TypeError(f"an invariant cannot advance {self.text}: keep what it needs in an attribute")
+        raise TypeError(f"an invariant cannot advance {self.text}: keep the values it needs in a node's attribute")
 
     def __getattr__(self, name: str) -> Any:
         if name not in ("send", "throw", "close", "asend", "athrow", "aclose", "__anext__"):

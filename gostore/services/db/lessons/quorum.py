@@ -212,13 +212,13 @@ class Quorum:
         shard, name = self._group.shard, self._group.name
         if name not in self._owners:
             owner = self._owners[0] if self._owners else None
-            raise NotOwner(f"shard {shard}: {name} is no replica of it, {owner} is", owner=owner)
+            raise NotOwner(f"shard {shard}: {name} is not a replica of this shard; ask {owner}", owner=owner)
         if not self._ready:
             raise Unavailable(f"shard {shard}: {name} is catching up: {self._obstacle}")
         if len(self._owners) < needed:
             raise Unavailable(
                 f"shard {shard}: a {what} needs {needed} replicas, and {len(self._owners)} are online: start "
-                "the other nodes again, or try again when the ring has others"
+                "the other nodes again, or try again when other nodes have taken over the shard"
             )
         if self._in_flight >= IN_FLIGHT_MAX:
             raise Unavailable(f"shard {shard}: {IN_FLIGHT_MAX} messages are in flight already: try again later")
@@ -242,8 +242,8 @@ class Quorum:
         log, shard = self._log, self._group.shard
         if len(log.entries) >= LOG_ENTRIES_MAX or log.size_bytes + len(payload) > LOG_SIZE_BYTES_MAX:
             raise TooLarge(
-                f"shard {shard} is full: {len(log.entries)} commands, {log.size_bytes} bytes. The policy quorum is a "
-                "lesson and never compacts its log: start a new cluster, or use raft"
+                f"shard {shard} is full: {len(log.entries)} commands, {log.size_bytes} bytes. The policy quorum is "
+                "meant for teaching and never compacts its log: start a new cluster, or use raft"
             )
         stamp = self._clock.last = tag_timestamp(self._clock.tick(self._group.env.wall_ms()), self._group.name)
         return TimestampedEntry(stamp, self._origin, log.count(self._origin) + 1, payload)
@@ -262,7 +262,8 @@ class Quorum:
             raise Timeout(f"{why} in time: the write is not undone and may still reach other replicas") from None
         if not written:
             raise Unavailable(
-                f"{why}, but {tally.got}: the write is not undone and may still reach other replicas", definite=False
+                f"{why}, only by {tally.got}: the write is not undone and may still reach other replicas",
+                definite=False,
             )
 
     async def _sync(self, tally: _Tally) -> None:
@@ -381,7 +382,7 @@ class Quorum:
                     self._check(1, "read")
                 heads, payloads = to_wire(self._log.lacking(vector))
                 return Reply([heads, self._log.vector], payloads)
-        raise BadRequest(f"shard {self._group.shard}: not a message of quorum: {message!r:.100}")
+        raise BadRequest(f"shard {self._group.shard}: not a message of the quorum protocol: {message!r:.100}")
 
     # The log and the state
 
@@ -469,7 +470,7 @@ class Quorum:
 
     async def _catch_up(self) -> bool:
         """Exchange log entries with all other online replicas, and return whether this one can now serve requests."""
-        owners, self._obstacle = self._owners, "the other replicas are being asked"
+        owners, self._obstacle = self._owners, "exchanging log entries with the other replicas"
         if not await self._exchange_all(self._online) or self._owners != owners:
             return False
         self._ready = True

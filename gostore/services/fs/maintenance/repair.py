@@ -359,7 +359,7 @@ class Repair:
         except GoStoreError as error:
             if error.definite:  # a timeout may be specific to this chunk, so it does not exclude the owner
                 refused[owner] = None
-            self._env.log.info("repair: chunk %s to %s: %s", key, owner, error)
+            self._env.log.info("repair: could not copy chunk %s to %s: %s", key, owner, error)
             return
         self._missing -= 1
         self.copied += 1

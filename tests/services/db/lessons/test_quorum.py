@@ -305,7 +305,7 @@ def test_a_full_shard_refuses_and_says_why(monkeypatch: pytest.MonkeyPatch) -> N
             for number in range(20):
                 await cluster.db.set("t", f"k{number}", number)
 
-        with pytest.raises(TooLarge, match="lesson and never compacts") as caught:
+        with pytest.raises(TooLarge, match="meant for teaching and never compacts") as caught:
             await fill()
         assert caught.value.definite
         assert await cluster.db.get("t", "k0") == 0
