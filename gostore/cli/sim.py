@@ -31,7 +31,8 @@ from gostore.core.verdict import EXIT_STATUS
     default="swarm",
     show_default=True,
     help="The fault profile: none, crash, network, promised (only faults that cause no false suspicion), "
-    "swarm (a random subset for each seed), disks, busy or full.",
+    "swarm (a random subset for each seed), disks (lost and copied disks), busy (nodes starved of CPU) "
+    "or full (swarm with power failures, failed syncs and flipped bits).",
 )
 @click.option(
     "--replication", default="raft", show_default=True, type=click.Choice(["raft", "primary_backup", "quorum"]),

@@ -462,9 +462,7 @@ class Group:
             async with asyncio.timeout_at(deadline_s):
                 await self._changed.wait()
         except TimeoutError:
-            raise Timeout(
-                f"{self.name}: timed out waiting for the Raft group to change; its status is {self.status}"
-            ) from None
+            raise Timeout(f"{self.name}: nothing has changed in time; it is {self.status}") from None
 
     def transfer(self, to: str | None = None) -> str:
         """Start a leadership transfer and return the successor's node name. Raises as :meth:`Raft.transfer` does."""
@@ -652,7 +650,7 @@ class Group:
                 self._publish_committed(entry)
             future.set_result(outcome)
         else:
-            lost = f"{self.name}: entry {entry.index} was lost in a failover: ask again"
+            lost = f"{self.name}: entry {entry.index} was lost with the lead: ask again"
             fail_future(future, NotOwner(lost, owner=self.leader))
 
     def _answer(self, read: ReadState) -> None:
@@ -662,7 +660,7 @@ class Group:
             if read.index is not None:
                 future.set_result(None)
             else:
-                fail_future(future, NotOwner(f"{self.name}: leadership has moved: ask again", owner=self.leader))
+                fail_future(future, NotOwner(f"{self.name}: the lead has changed: ask again", owner=self.leader))
 
     def _notify(self) -> None:
         changed, self._changed = self._changed, asyncio.Event()

@@ -96,7 +96,9 @@ class DeterminismResult(Verdict):
 
     def space_time(self, **options: Any) -> NoReturn:
         """Raise :class:`BadRequest`, because this check keeps no cluster."""
-        raise BadRequest("a check of determinism keeps no run to draw; call cluster.space_time() in your function")
+        raise BadRequest(
+            "a determinism check stores no events for a diagram; call cluster.space_time() in your function"
+        )
 
     def __repr__(self) -> str:
         return "\n".join([self.summary, *self.violation.splitlines()[1:]])

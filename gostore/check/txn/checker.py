@@ -228,7 +228,7 @@ def _in_every_order(found: Dependencies, budget: Budget) -> Iterator[Anomaly]:
         try:
             order = contradiction(found.graph, inside, found.later, budget)
         except OutOfSteps:
-            found.doubts.append("the search for an order of the appends that no read saw has reached steps_max")
+            found.doubts.append("the order of the unread appends is unknown, because its search reached steps_max")
             return
         if order:
             graph = {node: {to: dict(kinds) for to, kinds in found.graph[node].items()} for node in inside}

@@ -381,7 +381,7 @@ class Catalogue:
                 return await self._admit(name)
             except Conflict:
                 continue  # A container, perhaps this one, was dropped meanwhile.
-        raise Unavailable(f"the container {name!r} cannot be registered while others are being dropped: try again")
+        raise Unavailable(f"the container {name!r} cannot be admitted while others are being dropped: try again")
 
     async def _admit(self, name: str) -> Container:
         """Make one attempt to register (*admit*) a container (key-value collection) as existing in all shards, and

@@ -190,9 +190,7 @@ class RaftReplication:
     async def read_barrier(self, deadline_s: float) -> None:
         if self._group.role != LEADER:
             leader = self.primary
-            raise self._refer(
-                NotOwner(f"shard {self._shard.shard}: not the leader; its leader is {leader}", owner=leader)
-            )
+            raise self._refer(NotOwner(f"shard {self._shard.shard}: its leader is {leader}", owner=leader))
         if not self._has_witness():
             await self._group.read_barrier(deadline_s)
 

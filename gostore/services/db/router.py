@@ -168,7 +168,7 @@ class Router:
         caller may have retried through another node, and the shard may have forgotten that retry.
         """
         if self._loop.time() >= deadline_s:
-            raise Unavailable(f"shard {shard} ({function}) was not asked: the request's deadline has passed")
+            raise Unavailable(f"shard {shard} ({function}) was not asked: the time for this request is over")
         attempt_s, pause_s = ATTEMPT_S[0], PAUSE_S[0]
         repeated, hops, turn = False, 0, 0
         last: GoStoreError | None = None

@@ -422,7 +422,7 @@ class Shard:
         Raises ``NotOwner`` if this node has no replica.
         """
         if self.replication.role == "idle":
-            raise NotOwner(f"shard {self.number}: {self._env.name} has no replica", owner=self.replication.primary)
+            raise NotOwner(f"shard {self.number}: {self._env.name} holds none of it", owner=self.replication.primary)
         return self.read(container, key, path, None)
 
     def read(self, container: str, key: str, path: Path, at: int | None) -> list[Any]:
@@ -487,7 +487,7 @@ class Shard:
         if at is None:
             return self.machine.applied
         if at > self.machine.applied:
-            raise Conflict(f"shard {self.number} is at log index {self.machine.applied} and has not reached {at}")
+            raise Conflict(f"shard {self.number} is at index {self.machine.applied} and has not reached {at}")
         return at
 
     async def _commit(self, request: Any, reads: Any, writes: Any, deadline_s: float) -> Outcome:
@@ -593,7 +593,7 @@ def unwrap_outcome(outcome: Outcome) -> int:
         case ["dropped", str(container)]:
             raise NotFound(f"the container {display_name(container)!r} was dropped", dropped=container)
         case ["forgotten"]:
-            raise Forgotten("the outcome of this request id is no longer kept: read its keys to see if it committed")
+            raise Forgotten("the outcome of this request id is no longer kept: read what it wrote to find out")
     raise InternalError(f"an unexpected outcome: {outcome!r:.100}")
 
 

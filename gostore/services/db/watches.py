@@ -264,7 +264,7 @@ class Polls:
         if error is None and shard.replication.role != "primary":
             # This node lost the leadership during the read barriers of the poll's other shards.
             owner = shard.replication.primary
-            error = NotOwner(f"shard {shard.number}: not the leader; its leader is {owner}", owner=owner)
+            error = NotOwner(f"shard {shard.number}: its leader is {owner}", owner=owner)
         return shard.watches.answer(poll) if error is None else [shard.number, error.to_wire()]
 
     async def _without_gap(self, poll: Poll, answers: list[Answer]) -> list[Answer]:

@@ -129,7 +129,9 @@ class FsService(FileSystem):
         request: ClientRequest | None = None,
     ) -> Writer:
         if place is not None and len(place) != 2:
-            raise BadRequest(f"place = {place!r:.50}: expected [offset, cut], or null for the whole file")
+            raise BadRequest(
+                f"place = {place!r:.50}: expected [offset, whether to truncate], or null for the whole file"
+            )
         position = _place(*place) if place is not None else None
         return self.writer(path, type_, *parse(options), place=position, request=request)
 

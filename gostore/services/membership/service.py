@@ -347,7 +347,7 @@ class MembershipService:
         leads = self._state.leads
         if state == NodeState.LEFT and leads and self.group.configuration.is_voter(call.source):
             # The masters' group could not continue if its last voter left.
-            raise Unavailable(f"{call.source} cannot leave while it is a voter of the masters' group; try again")
+            raise Unavailable(f"{call.source} still votes among the masters; ask again")
         return await self._leader.decide(call, DepartureRequest(call.source, incarnation, NodeState(state)))
 
     @remote

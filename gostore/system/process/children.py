@@ -151,4 +151,4 @@ def describe_process_limit() -> str:
 
         limit = resource.getrlimit(resource.RLIMIT_NPROC)[0]
         shown = "unlimited" if limit == resource.RLIM_INFINITY else limit
-        return f" (ulimit -u: {shown}; a container has its own, pids.max)"
+        return f" (ulimit -u: {shown}; a container may set a lower process limit, pids.max)"

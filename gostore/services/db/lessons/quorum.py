@@ -212,13 +212,13 @@ class Quorum:
         shard, name = self._group.shard, self._group.name
         if name not in self._owners:
             owner = self._owners[0] if self._owners else None
-            raise NotOwner(f"shard {shard}: {name} is not a replica of this shard; ask {owner}", owner=owner)
+            raise NotOwner(f"shard {shard}: {name} is no replica of it, {owner} is", owner=owner)
         if not self._ready:
             raise Unavailable(f"shard {shard}: {name} is catching up: {self._obstacle}")
         if len(self._owners) < needed:
             raise Unavailable(
                 f"shard {shard}: a {what} needs {needed} replicas, and {len(self._owners)} are online: start "
-                "the other nodes again, or try again when other nodes have taken over the shard"
+                "the other nodes again, or try again when the ring has others"
             )
         if self._in_flight >= IN_FLIGHT_MAX:
             raise Unavailable(f"shard {shard}: {IN_FLIGHT_MAX} messages are in flight already: try again later")
@@ -262,8 +262,7 @@ class Quorum:
             raise Timeout(f"{why} in time: the write is not undone and may still reach other replicas") from None
         if not written:
             raise Unavailable(
-                f"{why}, only by {tally.got}: the write is not undone and may still reach other replicas",
-                definite=False,
+                f"{why}, but {tally.got}: the write is not undone and may still reach other replicas", definite=False
             )
 
     async def _sync(self, tally: _Tally) -> None:
@@ -470,7 +469,7 @@ class Quorum:
 
     async def _catch_up(self) -> bool:
         """Exchange log entries with all other online replicas, and return whether this one can now serve requests."""
-        owners, self._obstacle = self._owners, "exchanging log entries with the other replicas"
+        owners, self._obstacle = self._owners, "the other replicas are being asked"
         if not await self._exchange_all(self._online) or self._owners != owners:
             return False
         self._ready = True

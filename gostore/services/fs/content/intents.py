@@ -170,4 +170,4 @@ class Intents:
 
 
 def _given_up(part: _Part) -> Unavailable:
-    return Unavailable(f"the upload {part.key} was given up, because its writer seemed dead; write the file again")
+    return Unavailable(f"the intent {part.key} was given up, because its writer seemed dead; write the file again")

@@ -147,7 +147,7 @@ class Transactions:
             in_doubt = not error.definite
             if request is not None and error.details.get("key") == self._given_up(request):
                 raise Conflict(
-                    "another node has refused this write, so it is not retried: send the write again", ended=True
+                    "another node has refused this write, and ended its attempts: write it again", ended=True
                 ) from None
             raise
         finally:

@@ -277,7 +277,7 @@ class Writer:
                 except (NotFound, NotADirectory):
                     same = False
                 if not same:
-                    raise Conflict(f"{self.path} was changed meanwhile by another writer") from None
+                    raise Conflict(f"{self.path} was changed meanwhile") from None
             if isinstance(error, Corrupt):
                 raise damaged_file_error(self.path, error) from None
             raise
