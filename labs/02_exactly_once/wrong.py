@@ -172,7 +172,7 @@ MISTAKES = [
     ),
     Mistake(
         "takes one answer for all before it", "every_text_arrives",
-        "The sender stopped retransmitting this text. Did it take the acknowledgement of another text for this one?",
+        "The sender stopped retransmitting this text. Did it misread another text's acknowledgement?",
         ("self.open[sender].pop(number, None)",
          "self.open[sender] = {n: text for n, text in self.open[sender].items() if n > number}"),
         origin="RFC 9293 (TCP): an acknowledgement is cumulative, so it must name the first gap",

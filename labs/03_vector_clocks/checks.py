@@ -191,7 +191,7 @@ def many(clock, rng):
     hint = f"The nodes are {', '.join(MANY)}. What does your clock assume of their number or their names?"
     later = node[first].event.each([()] * 1250)[249::250]
     for number, (early, late) in enumerate(itertools.pairwise([done[-1], *later])):
-        what = f"the events {1000 + 250 * number} and {1250 + 250 * number} of {first} are compared"
+        what = f"the events {1000 + 250 * number} and {1250 + 250 * number} of node {first} are compared"
         wants(node["n1"], early, late, True, what, LARGE)
     letter = later[-1]
     for name, own in zip(others, known, strict=True):

@@ -303,7 +303,7 @@ def bursts(rumour, rng):
         cluster.run(play())
 
 
-GAP = "Some node still has this text. Can your anti-entropy overlook a gap in the texts of a node?"
+GAP = "Some node still has this text. Can your anti-entropy overlook a gap in a sender's sequence numbers?"
 
 
 class Texts(Target):

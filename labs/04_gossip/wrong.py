@@ -91,7 +91,7 @@ MISTAKES = [
     ),
     Mistake(
         "the highest number stands for all before it", "everybody_hears_everything",
-        "Some node still has this text. Can your anti-entropy overlook a gap in the texts of a node?",
+        "Some node still has this text. Can your anti-entropy overlook a gap in a sender's sequence numbers?",
         ("                while (teller, self.upto.get(teller, 0) + 1) in self.texts:\n"
          "                    self.upto[teller] = self.upto.get(teller, 0) + 1\n",
          "                self.upto[teller] = max(number, self.upto.get(teller, 0))\n"),

@@ -116,7 +116,7 @@ SPECIFICATION = gs.Specification(
     always=only_names_of_nodes,
     peek="alive",
 )
-NOT_SPECIFIED = "whether the lists are right: that depends on time, and here you can delay any message for ever"
+NOT_SPECIFIED = "whether the lists of live nodes are right: that depends on time, and here any delay is possible"
 
 
 @check(points=2, title="Every node detects a crash", hint=NOTICE, once=True, starter_passes=True)

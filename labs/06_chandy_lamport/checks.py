@@ -234,7 +234,7 @@ def snapshot_conserves_money(bank, rng):
         picture = asyncio.create_task(
             books.picture(
                 "n1",
-                "Money went from n2 to n3 and on to n4. Is every payment that was received in the snapshot also sent?",
+                "Money went from n2 to n3 and on to n4. Does the snapshot show a payment as received but not sent?",
             )
         )
         await cluster.sleep(0.5)

@@ -168,7 +168,7 @@ MISTAKES = [
     ),
     Mistake(
         "closes each book once", "snapshot_conserves_money",
-        "Money went from n2 to n3 and on to n4. Is every payment that was received in the snapshot also sent?",
+        "Money went from n2 to n3 and on to n4. Does the snapshot show a payment as received but not sent?",
         source=BOOKS.replace("while any(", "while all("),
     ),
     Mistake(

@@ -208,7 +208,7 @@ def concurrent_addition_wins(cart, rng):
     other.add("milk")
     swap(phone, other)
     for one in (phone, other):
-        wants(one, ["milk"], "phone added milk eleven times and removed it, and phone1 added milk at the same time",
+        wants(one, ["milk"], "cart 'phone' added milk eleven times and removed it, while 'phone1' added milk",
               "Addition 1 of cart 'phone1' and addition 11 of cart 'phone' need different tags.")  # fmt: skip
 
 

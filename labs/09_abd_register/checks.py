@@ -434,9 +434,9 @@ def no_stale_reads(register, rng):
         for key, value in written.items():
             found = await ask(cluster, "n3", "read", key)
             if repr(found) != repr(value):
-                raise Wrong(f"n1 wrote {value!r} to {key!r}, and n3 read {found!r} there",
+                raise Wrong(f"n1 wrote {value!r} to {key!r}, and n3 read {found!r} from that key",
                             about=[asked(cluster, "n1", "write", key, value), cluster.history.latest],
-                            hint="A key may be any text, and a value 0, False or empty.")  # fmt: skip
+                            hint="A key may be any string. A value may be 0, False or empty.")  # fmt: skip
 
     play(register, rng, unwritten)
     late = "An old message arrives late. Can it overwrite a newer version?"

@@ -183,11 +183,11 @@ MISTAKES = [
         ("if copy[0] > self.copies.get(key, NOTHING)[0]:", "if copy[0][0] >= self.copies.get(key, NOTHING)[0][0]:"),
     ),
     Mistake(
-        "capitals do not count", "no_stale_reads", "A key may be any text, and a value 0, False or empty.",
+        "capitals do not count", "no_stale_reads", "A key may be any string. A value may be 0, False or empty.",
         ('"key": request.args[0]}', '"key": request.args[0].lower()}'),
     ),
     Mistake(
-        "an empty value is none", "no_stale_reads", "A key may be any text, and a value 0, False or empty.",
+        "an empty value is none", "no_stale_reads", "A key may be any string. A value may be 0, False or empty.",
         ('asked["copy"][1] if request.kind == "read"', 'asked["copy"][1] or None if request.kind == "read"'),
     ),
     Mistake(

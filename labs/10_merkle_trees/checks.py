@@ -19,7 +19,7 @@ class Line:
         if self.questions > QUESTIONS_MAX:
             raise Wrong(
                 f"{QUESTIONS_MAX:,} questions were not enough to compare the replicas",
-                hint="Does your descent stop at the leaves? One question can also cover many nodes.",
+                hint="Does your descent stop at the leaves? One question can also cover many nodes of the tree.",
             )
         answer = self.other.answer(question)
         self.bytes += self.size(question) + self.size(answer)
@@ -126,7 +126,7 @@ def small_differences_are_seen(tree, rng):
     compare(tree, mine | {"": "1"}, mine | {"": "2"}, "The empty string is a key, too. Which leaf holds it?")
     for mark in " =:,;|/\n\0'":
         compare(tree, mine | {f"a{mark}b": "c"}, mine | {"a": f"b{mark}c"},
-                f"Keys and values may contain {mark!r}, so it cannot separate them. "
+                f"Keys and values may contain {mark!r}, so that character cannot separate them. "
                 "Use repr() or a length prefix.")  # fmt: skip
     compare(
         tree,
@@ -142,7 +142,7 @@ def small_differences_are_seen(tree, rng):
         compare(tree, mine | {"a": here}, mine | {"a": there}, hint)
         compare(tree, mine | {here: "a"}, mine | {there: "a"}, hint)
     for value in ("", "None"):
-        compare(tree, mine, mine | {"a": value}, "A key that only the other replica has differs, whatever its value.")
+        compare(tree, mine, mine | {"a": value}, "Report a key that only the other replica has, whatever its value.")
     hint = "Do you combine the hashes of key and value with XOR or +? Hash the pair as a whole."
     compare(tree, mine | {"a": "b"}, mine | {"b": "a"}, hint)
     compare(tree, mine | {"a": "a"}, mine, hint)
@@ -226,7 +226,7 @@ def bytes_for_one_difference(tree, rng):
 @check(
     points=1,
     title="Ten differences cost at most 30,000 bytes",
-    hint="Ten keys differ, so at most ten nodes differ on each level. Ask only for their children.",
+    hint="Ten keys differ, so at most ten tree nodes differ on each level. Ask only for their children.",
     once=True,
 )
 def bytes_for_ten_differences(tree, rng):

@@ -121,12 +121,12 @@ MISTAKES = [
     ),
     Mistake(
         "asks about every place", "bytes_for_ten_differences",
-        "Ten keys differ, so at most ten nodes differ on each level. Ask only for their children.",
+        "Ten keys differ, so at most ten tree nodes differ on each level. Ask only for their children.",
         ("if other != self.digests.get(place)]", "if places != [''] or other != self.digests.get(place)]"),
     ),
     Mistake(
         "a sign between key and value", "small_differences_are_seen",
-        "Keys and values may contain '=', so it cannot separate them. Use repr() or a length prefix.",
+        "Keys and values may contain '=', so that character cannot separate them. Use repr() or a length prefix.",
         (PAIR, 'digest(f"{key}={pairs[key]}")'), *SUMS,
         origin="RFC 8785 (JSON Canonicalization Scheme): what is signed needs one reading",
     ),

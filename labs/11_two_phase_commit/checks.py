@@ -124,7 +124,7 @@ class Client:
             if found is None:
                 told = ", ".join(map(str, self.transfers))
                 return self.wrong(f"{node} had {self.before[node]} and has {after[node]}; no subset of the transfers "
-                                  f"{told} explains it", about=self.facts(self.transfers, [node]))  # fmt: skip
+                                  f"{told} explains this change", about=self.facts(self.transfers, [node]))  # fmt: skip
             for transfer, count in found.items():
                 if count > 1:
                     return self.wrong(f"the transfer {transfer} was applied {count} times at {node}",
@@ -252,7 +252,7 @@ def no_money_is_created(balances):
         if type(balance) is not int or balance < 0:
             return f"{node} has a balance of {balance!r}; expected a whole number, 0 or more"
         if applied(node, balance) is None:
-            return f"{node} had {START} and has {balance}; no subset of the transfers explains it"
+            return f"{node} had {START} and has {balance}; no subset of the transfers explains this change"
     if not can_pay({index for node, balance in balances.items() for index in credited(node, balance)}):
         return f"n1 has {balances['n1']} and n3 has {balances['n3']}, but n2 had only {START} to pay them"
     return None
@@ -292,7 +292,7 @@ SPECIFICATION = gs.Specification(
     always=no_money_is_created,
     peek="balance",
 )
-NOT_SPECIFIED = "whether a decided transfer is done on all its nodes in the end (a liveness property)"
+NOT_SPECIFIED = "whether a decided transfer is eventually completed on all its nodes (a liveness property)"
 
 
 @check(points=2, title="Transfers commit or abort in time", hint=PAYS, once=True)

@@ -25,7 +25,7 @@ TROUBLE = FaultModel(
 
 
 DEPOSED = "A leader learns of a later term. Does it become a follower that votes and times out again?"
-VOTED = "Open the diagram at this moment. Who voted for each of the two?"
+VOTED = "Open the diagram at this moment. Who voted for each of the two leaders?"
 TWO = "One term has two leaders, although no fault has occurred. Who voted for each of them?"
 NOBODY = "No fault has occurred, and there is no leader. Who requested votes, and who granted them?"
 UNKNOWN = "No fault has occurred, and some nodes do not know the leader. How do they learn of it?"
@@ -35,7 +35,7 @@ IN_VAIN = "A new term begins again and again, and nobody wins. Who votes in it, 
 DEAF = "The old leader has heard from the new one. What does it do with a message of a higher term?"
 SILENT = "All nodes report a leader that they cannot reach. Which node notices its silence, and after how long?"
 UNTOLD = "There is a leader, and not every node knows it. Who tells the others, and how often?"
-AHEAD = "A node without a leader is in a later term than the leader. What does each do with the other's messages?"
+AHEAD = "A node without a leader is in a later term than the leader. How do the two handle each other's messages?"
 ONE_VOTE = "n1 and n2 cannot reach each other, and both ask n3. For whom did n3 vote in this term?"
 FEW = "How many votes does this leader have, and how many of five nodes does it need?"
 SAVED_VOTE = "A node voted, restarted, and is asked again in the same term. Did it save its vote?"
@@ -305,7 +305,7 @@ def a_leader_within_three_seconds(leader, rng):
         hint="The nodes' clocks differ. Do you compare times from different nodes?",
         clocks_differ=True,
     )
-    play(leader, rng, long_outage, 3, "Two of three nodes are connected again. How long are their timeouts by now?")
+    play(leader, rng, long_outage, 3, "Two of three nodes are connected again. Did their timeouts grow too long?")
 
 
 @check(

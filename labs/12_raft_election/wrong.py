@@ -124,7 +124,7 @@ MISTAKES = [
     ),
     Mistake(
         "answers before its vote is saved", "model_checking_finds_no_violation",
-        "Open the diagram at this moment. Who voted for each of the two?",
+        "Open the diagram at this moment. Who voted for each of the two leaders?",
         ("            self.enter(term, sender)\n"
          '            self.me.send(sender, {"type": "Vote", "to": kind, "term": term})\n',
          '            self.me.send(sender, {"type": "Vote", "to": kind, "term": term})\n'
@@ -167,7 +167,7 @@ MISTAKES = [
     ),
     Mistake(
         "an old answer counts although the leader has called", "one_leader_per_term",
-        "Open the diagram at this moment. Who voted for each of the two?",
+        "Open the diagram at this moment. Who voted for each of the two leaders?",
         ("                self.leader = None  # whoever led until now does not lead this term\n", ""),
     ),
     Mistake(
@@ -193,7 +193,7 @@ MISTAKES = [
     ),
     Mistake(
         "the election timeout grows without a limit", "a_leader_within_three_seconds",
-        "Two of three nodes are connected again. How long are their timeouts by now?",
+        "Two of three nodes are connected again. Did their timeouts grow too long?",
         ("        self.yes = set()\n", "        self.yes = set()\n        self.failures = 0\n"),
         ("0.5 + 0.5 * self.me.random.random()", "(0.5 + 0.5 * self.me.random.random()) * 1.2 ** self.failures"),
         ('            self.ask("PreVote",', '            self.failures += 1\n            self.ask("PreVote",'),

@@ -86,7 +86,7 @@ def judge(cluster, client, hint="", answers=True):
                         about=[delivery])  # fmt: skip
         number, command = delivery.value
         if command not in wanted:
-            raise Wrong(f"{delivery.node} delivered {command!r}, and no client has asked for that",
+            raise Wrong(f"{delivery.node} delivered {command!r}, which no client has asked to append",
                         hint="A no-op entry of the leader is not a client's command. Do not deliver it.",
                         about=[delivery])  # fmt: skip
         first = at.setdefault(number, (command, delivery))
@@ -96,7 +96,7 @@ def judge(cluster, client, hint="", answers=True):
         life = sum(node == delivery.node and when_s <= delivery.time_s for node, when_s in starts)
         line = lives.setdefault((delivery.node, life), [])
         if line and line[-1].value[0] >= number:
-            raise Wrong(f"{delivery.node} delivered number {number} after number {line[-1].value[0]}",
+            raise Wrong(f"{delivery.node} delivered log entry number {number} after number {line[-1].value[0]}",
                         hint="The application gets commands in the order of their numbers.",
                         about=[line[-1], delivery])  # fmt: skip
         line.append(delivery)
@@ -208,7 +208,7 @@ def one_log(delivered, is_wanted=lambda command: any(command in wanted for wante
                 return f"{node} delivered {entry!r}; expected [number, command]"
             number, command = entry
             if not is_wanted(command):
-                return f"{node} delivered {command!r}, and no client has asked for that"
+                return f"{node} delivered {command!r}, which no client has asked to append"
             first, other = commands.setdefault(number, (command, node))
             if first != command:
                 return f"log position {number} holds {first!r} at {other} and {command!r} at {node}"
@@ -217,7 +217,7 @@ def one_log(delivered, is_wanted=lambda command: any(command in wanted for wante
     for node, entries in delivered.items():
         mine = {number for number, _ in entries}
         if skipped := [number for number in commands if number < max(mine) and number not in mine]:
-            return f"{node} delivered number {max(mine)} and never {skipped[0]}"
+            return f"{node} delivered number {max(mine)} and never {skipped[0]}, an earlier log entry"
     return None
 
 
@@ -315,7 +315,7 @@ def any_majority_makes_progress(log, rng):
         await client.append("second", rest, hint=client.hint)
         await calm_end(cluster, client, nodes)
 
-    play(log, rng, long_outage, "No majority existed for two minutes. How long are your timeouts by now?", nodes=3)
+    play(log, rng, long_outage, "No majority existed for two minutes. Did your timeouts grow too long?", nodes=3)
 
 
 @check(
@@ -511,7 +511,7 @@ def uncommitted_entries_are_replaced(log, rng):
 @check(
     points=2,
     title="Entries of old terms are not committed by counting",
-    hint="An entry of an old term is on a majority. Can it still be overwritten (figure 8)?",
+    hint="An entry of an old term is on a majority. Can it still be overwritten (figure 8 of the Raft paper)?",
     once=True,
 )
 def figure_8(log, rng):
@@ -543,7 +543,7 @@ def figure_8(log, rng):
         log,
         rng,
         script,
-        "An entry of an old term is on a majority. Can it still be overwritten (figure 8)?",
+        "An entry of an old term is on a majority. Can it still be overwritten (figure 8 of the Raft paper)?",
         answers=False,
     )
 
@@ -609,7 +609,7 @@ def a_repeated_command_counts_once(log, rng):
 
     play(log, rng, script)
     play(log, rng, much_later, "This command was committed long ago. Where do you look up its number?", nodes=3)
-    play(log, rng, at_a_deposed_leader, "The entry of this command was replaced. Does other state still refer to it?")
+    play(log, rng, at_a_deposed_leader, "The entry of this command was replaced. Does a table still refer to it?")
 
 
 class Appends(Target):

@@ -14,7 +14,7 @@ IS_NEW = "if not any(entry[1] == command for entry in self.log):"
 MISTAKES = [
     Mistake(
         "commits an old term's entry by counting", "figure_8",
-        "An entry of an old term is on a majority. Can it still be overwritten (figure 8)?",
+        "An entry of an old term is on a majority. Can it still be overwritten (figure 8 of the Raft paper)?",
         (OWN_TERM, ""), (NOTHING_NEW, ""),
     ),
     Mistake(
@@ -156,7 +156,7 @@ MISTAKES = [
     ),
     Mistake(
         "remembers a command whose entry was replaced", "a_repeated_command_counts_once",
-        "The entry of this command was replaced. Does other state still refer to it?",
+        "The entry of this command was replaced. Does a table still refer to it?",
         ("        self.delivered = 0\n", "        self.delivered, self.appended = 0, set()\n"),
         (IS_NEW, f"{IS_NEW[:-1]} and command not in self.appended:\n            self.appended.add(command)"),
     ),
@@ -178,7 +178,7 @@ MISTAKES = [
     ),
     Mistake(
         "the election timeout grows without a limit", "any_majority_makes_progress",
-        "No majority existed for two minutes. How long are your timeouts by now?",
+        "No majority existed for two minutes. Did your timeouts grow too long?",
         ("        self.calm = False\n        self.question,",
          "        self.calm, self.failures = False, 0\n        self.question,"),
         ("0.5 + 0.5 * self.me.random.random()", "(0.5 + 0.5 * self.me.random.random()) * 1.3 ** self.failures"),

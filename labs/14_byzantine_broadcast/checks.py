@@ -307,7 +307,7 @@ def equivocation(say, rng):
         lied(say, rng, {LIAR: YES}, faces, hint=ANY_NODE, faulty=node)
     similar = [Face(LONG + "a", ["n1"], ["n1"]), Face(LONG + "A", ["n2", "n3"], ["n2", "n3"])]
     lied(say, rng, {LIAR: YES}, similar,
-         hint="The two texts differ only in their last letter. Do you count them apart?",
+         hint="The two texts differ only in their last letter. Do you count their echoes separately?",
          slow=[(HONEST, HONEST)])  # fmt: skip
     late = [Face(YES, HONEST, HONEST), Face(NO, HONEST, HONEST, is_late=True)]
     lied(say, rng, {LIAR: YES}, late)
@@ -316,7 +316,7 @@ def equivocation(say, rng):
 @check(
     points=2,
     title="Quorums are large enough",
-    hint="One echo may come from the Byzantine node. How many are needed to exclude a second text?",
+    hint="One echo may come from the Byzantine node. How many echoes are needed to exclude a second text?",
     once=True,
 )
 def quorums_are_large_enough(say, rng):
@@ -341,7 +341,7 @@ def quorums_are_large_enough(say, rng):
 @check(
     points=2,
     title="If one honest node delivers, all do",
-    hint="One node has delivered. Are enough honest nodes ready, so that all others will deliver too?",
+    hint="One node has delivered. Have enough honest nodes sent 'ready' for all others to deliver too?",
     once=True,
 )
 def if_one_delivers_all_do(say, rng):

@@ -55,7 +55,7 @@ MISTAKES = [
     ),
     Mistake(
         "f + 1 echoes are enough", "quorums_are_large_enough",
-        "One echo may come from the Byzantine node. How many are needed to exclude a second text?",
+        "One echo may come from the Byzantine node. How many echoes are needed to exclude a second text?",
         (ECHOES, 'if kind == "echo" and len(votes) > self.liars:'),
     ),
     Mistake(
@@ -70,12 +70,12 @@ MISTAKES = [
     ),
     Mistake(
         "delivers at f + 1 ready", "if_one_delivers_all_do",
-        "One node has delivered. Are enough honest nodes ready, so that all others will deliver too?",
+        "One node has delivered. Have enough honest nodes sent 'ready' for all others to deliver too?",
         (DELIVER, "len(votes) > self.liars"),
     ),
     Mistake(
         "delivers when it is ready", "if_one_delivers_all_do",
-        "One node has delivered. Are enough honest nodes ready, so that all others will deliver too?",
+        "One node has delivered. Have enough honest nodes sent 'ready' for all others to deliver too?",
         (f'kind == "ready" and {DELIVER}', 'kind == "echo" and len(votes) > (len(self.all) + self.liars) / 2'),
     ),
     Mistake(
@@ -137,7 +137,7 @@ MISTAKES = [
     ),
     Mistake(
         "a majority of those that it has heard", "quorums_are_large_enough",
-        "One echo may come from the Byzantine node. How many are needed to exclude a second text?",
+        "One echo may come from the Byzantine node. How many echoes are needed to exclude a second text?",
         (ECHOES, 'known = {node for votes in self.votes.values() for node in votes}\n'
                  '        if kind == "echo" and len(votes) > len(known) / 2 and len(votes) > 1:'),
         origin="Bracha (1987): the quorums are counted among all n nodes",
@@ -165,7 +165,7 @@ MISTAKES = [
     ),
     Mistake(
         "tells texts apart by their beginning", "equivocation",
-        "The two texts differ only in their last letter. Do you count them apart?",
+        "The two texts differ only in their last letter. Do you count their echoes separately?",
         ("setdefault((kind, speaker, text), set())", "setdefault((kind, speaker, text[:64]), set())"),
     ),
     Mistake(

@@ -45,7 +45,7 @@ LONGER = "The old leader has the longer log, and the others have the newer one. 
 OUTAGE = "Two of three nodes are connected after two minutes. Are they a majority, and how long do they wait?"
 TRUNCATED = "An old message of the leader arrives late. Does it remove newer entries from the log?"
 HELD = "The count includes the variables of coroutines that are suspended in an await."
-REPLACED = "The entry of this request was replaced. Does other state still refer to it?"
+REPLACED = "The entry of this request was replaced. Does a table or a waiting client still refer to it?"
 
 
 class Clients:
@@ -445,7 +445,7 @@ def lagging_node_catches_up(store, rng):
             found = await clients.totals(late) or {}
             for key, total in seen.items():
                 if found.get(key, 0) < total:
-                    raise Wrong(f"{late} showed {total} for {key!r}, and later {found.get(key, 0)}",
+                    raise Wrong(f"{late} showed {total} for {key!r}, and later only {found.get(key, 0)}",
                                 hint=clients.hint, about=[answer, cluster.history.latest])  # fmt: skip
             seen, answer = found, cluster.history.latest
             await cluster.sleep(0.05)

@@ -172,7 +172,7 @@ MISTAKES = [
     ),
     Mistake(
         "remembers a request whose entry was replaced", "new_leader_continues",
-        "The entry of this request was replaced. Does other state still refer to it?",
+        "The entry of this request was replaced. Does a table or a waiting client still refer to it?",
         ("        self.waiting = []  # leader: requests\n", "        self.waiting, self.appended = [], {}\n"),
         (f"{IN_LOG}:",
          " and self.appended.get(command[0]) != command:\n            self.appended[command[0]] = command"),

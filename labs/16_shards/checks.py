@@ -378,9 +378,9 @@ def a_shard_moves(store, rng):
 
     play(store, rng, moved, THERE)
     play(store, rng, stays, "A shard is moved to the group that already owns it. Who owns it afterwards?")
-    play(store, rng, back, "The shard returns to a former owner. Does old state about the shard get in the way?")
+    play(store, rng, back, "The shard returns to a former owner. Does that group still use its old state of the shard?")
     play(store, rng, amounts, "Amounts and totals may be negative or 0. Is the reply the new total of this key?")
-    play(store, rng, many_keys, "A shard has all keys with its first letter. Do all of them move, with their clients?")
+    play(store, rng, many_keys, "A shard holds all keys with one first letter. Do all move, with the client sessions?")
 
 
 @check(
@@ -459,7 +459,7 @@ def one_owner_at_a_time(store, rng):
         await moving
 
     play(store, rng, script, "The shard is in transit. Does the old group still serve it?")
-    play(store, rng, together, "This request follows the entry that gave up the shard. May it still be applied?")
+    play(store, rng, together, "This request follows the log entry that gave up the shard. May it be applied?")
 
 
 @check(
@@ -714,7 +714,7 @@ def any_majority_makes_progress(store, rng):
     )
     play(store, rng, old_answers, "An acknowledgement arrives late. Does it say which entries it acknowledges?")
     play(store, rng, stale, STALE)
-    play(store, rng, long_outage, "No majority existed for a long time. How long are your timeouts by now?")
+    play(store, rng, long_outage, "No majority existed for a long time. Did your timeouts grow too long?")
 
 
 class AddsAndMoves(Target):

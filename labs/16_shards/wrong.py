@@ -26,7 +26,7 @@ MISTAKES = [
     ),
     Mistake(
         "refuses a shard that it had before", "a_shard_moves",
-        "The shard returns to a former owner. Does old state about the shard get in the way?",
+        "The shard returns to a former owner. Does that group still use its old state of the shard?",
         (NEWER, NEWER.replace("number > self.moved.get(shard, 0)", "shard not in self.moved")),
     ),
     Mistake(
@@ -45,7 +45,7 @@ MISTAKES = [
     ),
     Mistake(
         "counts what was decided after it gave the shard", "one_owner_at_a_time",
-        "This request follows the entry that gave up the shard. May it still be applied?",
+        "This request follows the log entry that gave up the shard. May it be applied?",
         ("        if self.has(key[0]):\n", "        if True:\n"),
         origin=f"{MIT}: a concurrent re-configuration",
     ),
@@ -112,7 +112,7 @@ MISTAKES = [
     ),
     Mistake(
         "moves only the first key of a shard", "a_shard_moves",
-        "A shard has all keys with its first letter. Do all of them move, with their clients?",
+        "A shard holds all keys with one first letter. Do all move, with the client sessions?",
         (GIVEN, "self.given[shard] = [number, group, [dict(list(content[0].items())[:1]), content[1]]]"),
     ),
     Mistake(
@@ -164,7 +164,7 @@ MISTAKES = [
     ),
     Mistake(
         "the election timeout grows without a limit", MAJORITY,
-        "No majority existed for a long time. How long are your timeouts by now?",
+        "No majority existed for a long time. Did your timeouts grow too long?",
         ("        self.calm = False\n        self.question,",
          "        self.calm, self.failures = False, 0\n        self.question,"),
         ("0.5 + 0.5 * self.me.random.random()", "(0.5 + 0.5 * self.me.random.random()) * 2 ** self.failures"),

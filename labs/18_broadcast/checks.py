@@ -51,7 +51,7 @@ SAME_ID = (
 )
 CONCURRENT = (
     "These messages were broadcast at the same moment. Do their IDs differ? "
-    "If you hold messages back, a receiver may have delivered more than the origin had."
+    "If you hold messages back, allow for a receiver that has delivered more than the origin had when it sent them."
 )
 DETOUR = "The first copy of this message came through a relay. Do you confuse the sender of a copy with its origin?"
 REORDERED = (

@@ -31,7 +31,7 @@ EARLY = "A map task had not finished yet. Start the reduce phase only when every
 TWICE = "A task can return several results. Keep one result per task, and count tasks instead of messages."
 LOST = "Does the shuffle keep every pair of every map task? Splits and values may be equal, None, 0 or empty."
 LEAK = "Data of one job has ended up in another. Does every task and every result say which job it belongs to?"
-CHANGED = "Pass each key with the list of its values, as map returned them. The function may not allow combining."
+CHANGED = "Pass each key with the list of its values, as map returned them. Do not combine values before reduce."
 UNREDUCED = "No worker had reduced this key. Is every key in a partition, and does the reply wait for every partition?"
 DROPPED = "A worker has reduced this key. Does the reply merge all partitions, and keep results such as None and 0?"
 MIXED = "The reply has data that no reduce task of this job returned. Does a result name its job and its phase?"
@@ -624,7 +624,7 @@ def each_task_counts_exactly_once(solution, rng):
 
     async def duplicated(cluster):
         await cluster.faults.duplicate(1.0, **network_of(cluster))
-        await Submitted(cluster, index_job(5, 4)).finish("Every message arrives twice. Does a copy confuse a node?")
+        await Submitted(cluster, index_job(5, 4)).finish("Every message arrives twice. Are duplicates recognized?")
 
     uneven = [[0.2], [NORMAL_S]]
     play(solution, rng, duplicated, plan={"map": uneven, "reduce": uneven})
@@ -647,7 +647,7 @@ def each_task_counts_exactly_once(solution, rng):
 def jobs_do_not_affect_each_other(solution, rng):
     """Directed: jobs follow each other, a result arrives during a later job, and several clients submit at once."""
     old, new = index_job(2, 1, "old"), index_job(2, 1, "new", words=6)
-    hint = "An earlier job has finished. Is any of its state still in the way?"
+    hint = "An earlier job has finished. Does its leftover state affect this job?"
     same_splits = FIRST_JOB._replace(function="group")
     play(solution, rng, jobs_in_turn(index_job(4, 3), old, new, new, FIRST_JOB, same_splits, hint=hint), seconds=0.1)
     overtaken, normal, slow = [LATE_S, 1.0], [1.0], [SLOW_S]
@@ -748,7 +748,7 @@ def random_run(solution, rng):
 
 
 UNFINISHED = (
-    "The faults have ended. Find the last attempt at the unfinished task in the diagram: why is there no other?"
+    "The faults have ended. Find the last attempt at the unfinished task in the diagram: why was it not retried?"
 )
 
 
