@@ -175,7 +175,7 @@ class CommConfig(Section):
     timeout_s: float = setting(5.0, "default timeout of a call", low=0.01, high=3600.0)
     attempt_timeout_s: float = setting(
         0.25,
-        "initial wait for a reply before a request is retransmitted; doubles up to 8 times this, with 20 % jitter",
+        "initial wait before a request is retransmitted; each retry doubles it, up to 8-fold, with 20 % jitter",
         low=0.005,
         high=60.0,
     )
@@ -207,7 +207,7 @@ class ClsConfig(Section):
     profile: str = setting("fast", "timing profile of failure detection, gossip and Raft", choices=("fast", "lan"))
     arrival_s: float = setting(
         2.0,
-        "how long a node with an empty data directory searches for a cluster that knows its name; 0: assume it is new",
+        "how long a node with no data looks for a cluster in which it is already a member; 0: assume the node is new",
         low=0.0,
         high=60.0,
     )
@@ -383,7 +383,7 @@ class NodeConfig(Section):
     fs: FsConfig = field(default_factory=FsConfig)
     rest: RestConfig = field(default_factory=RestConfig)
     policies: dict[str, dict[str, Any]] = setting(
-        doc="user-defined policy classes, as slot -> {name, source}", factory=dict
+        doc="user-defined policy classes, by slot (extension point): {name, source}", factory=dict
     )
     services: tuple[str, ...] = setting((), "user-defined services, as MODULE:CLASS")
 

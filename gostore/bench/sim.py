@@ -111,7 +111,7 @@ def full_cases(progress: Callable[[str], None]) -> list[Case]:
     # Measure this first: memory freed by a thousand members would stay in the allocator and hide any growth.
     growth_mb = memory_growth_mb(MEMORY_SEEDS, progress)
     ready_s, idle_s = members_idle(MEMBERS, "lan")
-    progress(f"{MEMBERS:,} members: ready after {ready_s:.1f} core s, {IDLE_S:g} virtual s in {idle_s:.1f} core s")
+    progress(f"{MEMBERS:,} members: ready after {ready_s:.1f} CPU s; {IDLE_S:g} virtual s took {idle_s:.1f} CPU s")
     name = f"{MEMBERS:,} idle members, {IDLE_S:g} virtual s"
     return [
         _case(f"growth over {MEMORY_SEEDS:,} seeds", "MB", growth_mb, GROWTH_MB_MAX, less_is_better=True),

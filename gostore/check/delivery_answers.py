@@ -85,7 +85,14 @@ def _check_broadcasts(
         return _answer(name, violation, seen)
     if name in (FIFO, CAUSAL_ORDER):
         seen["ordered_pairs"] = broadcasts.ordered_pairs(name)
-        return _answer(name, None, seen, "" if seen["ordered_pairs"] else "no delivered value had to follow another")
+        return _answer(
+            name,
+            None,
+            seen,
+            ""
+            if seen["ordered_pairs"]
+            else "no delivered value had to follow another, so the order of delivery was not tested",
+        )
     return _answer(
         name, None, seen, "" if broadcasts.submissions else "validity was not checked, as no request proposed a value"
     )

@@ -60,7 +60,7 @@ def _why_nothing_judged(history: History, result: HistoryResult) -> str:
         return "every operation that completed was refused, so nothing took effect"
     only_adds = all(one.kind == "add" and one.result is None for one in history if one.known)
     if isinstance(model, BuiltinModel) and model.name in ("set", "counter") and only_adds:
-        return "no read completed, so no result could contradict the additions"
+        return "no read completed, so no result could contradict the add operations"
     return ""
 
 

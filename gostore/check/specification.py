@@ -154,7 +154,9 @@ class Specification:
             object.__setattr__(self, "timers", {node: from_numpy_scalar(most) for node, most in self.timers.items()})
             for node, most in self.timers.items():
                 _validate_budget(f"timers[{node!r}]", most)
-        _validate_budget("the sum of timers" if isinstance(self.timers, Mapping) else "timers", self.timer_budget)
+        _validate_budget(
+            "the sum of timers over all nodes" if isinstance(self.timers, Mapping) else "timers", self.timer_budget
+        )
         if self.partition is None:
             return
         groups = self.partition if isinstance(self.partition, list | tuple) else ()
@@ -295,7 +297,7 @@ class Specification:
         if len(groups) == 1:
             groups.append(set(self.names) - groups[0])
         if not all(groups):
-            raise ConfigError("partition: its only group has all nodes; name those that are cut off from the others")
+            raise ConfigError("partition: its only group has all nodes; list only the nodes to cut off from the rest")
         return tuple(tuple(name for name in self.names if name in group) for group in groups)
 
     @property

@@ -195,7 +195,11 @@ def curl_config(path: Path) -> Path:
 @click.option("--join", multiple=True, metavar="HOST:PORT", help="A member to join through; may be repeated.")
 @click.option("--name", help="The node's name, unique in the cluster.")
 @click.option("--data-dir", help="The node's own data directory.")
-@click.option("--stdio", metavar="FILE.py:CLASS", help="Run a protocol class on JSON lines instead of a store node.")
+@click.option(
+    "--stdio",
+    metavar="FILE.py:CLASS",
+    help="Run a protocol class instead of a store node; messages are JSON lines on stdin and stdout.",
+)
 @command
 def node(
     config_file: Path | None, join: tuple[str, ...], name: str | None, data_dir: str | None, stdio: str | None,

@@ -60,8 +60,8 @@ from gostore.core.errors import BadRequest
 @click.option(
     "--peek",
     metavar="REQUEST",
-    help="Send this request to every node, and pass the replies to --always and the other predicates in place of "
-    "the nodes' objects.",
+    help="A request that reads a node's state. It is sent to every node, and predicates such as --always "
+    "receive the replies instead of the node objects.",
 )
 @click.option(
     "--timers", metavar="N|NODE=N,...",
@@ -82,8 +82,8 @@ from gostore.core.errors import BadRequest
 )  # fmt: skip
 @click.option(
     "--clock-resolution", "clock_resolution_s", type=float, metavar="SECONDS",
-    help="The length of a clock tick, if the class reads its clock. By default, each number in the class's code counts "
-    "as a duration, and is tested with ticks of half that length.",
+    help="The length of a clock tick, if the class reads its clock. By default, the search treats each numeric "
+    "constant in the class as a possible duration, and tries ticks of half that duration.",
 )  # fmt: skip
 @click.option(
     "--clock-ticks",
@@ -101,11 +101,11 @@ from gostore.core.errors import BadRequest
     help="A group of nodes that no message enters or leaves. Repeat the option for another group.",
 )  # fmt: skip
 @click.option(
-    "--prune", metavar="FUNCTION", help="A function in the file: states in which it is True are not expanded."
+    "--prune", metavar="FUNCTION", help="A predicate in the file. The search stops at states where it is True."
 )
 @click.option(
     "--mode", default="exhaustive", show_default=True, type=click.Choice(["exhaustive", "random"]),
-    help="The random mode finds deep bugs in large instances, but never reports that a property holds.",
+    help="The search mode. Random search finds deep bugs in large systems, but cannot prove a property.",
 )  # fmt: skip
 @click.option("--seed", type=int, help="The seed of the random mode. The default is 0.")
 @click.option(

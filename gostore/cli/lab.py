@@ -153,7 +153,7 @@ def lab_grade(
     submissions = [_reference_of(entry)] if reference else submissions_in(files, entry.name)
     _warn_not_graded(left_out(files, submissions))
     if (len(submissions) > 1 and (gradescope or student)) or (student and not secret):
-        raise BadRequest("--gradescope and --student are for one FILE, and --student needs --secret")
+        raise BadRequest("--gradescope and --student are for one FILE only, and --student needs --secret")
     sheet = read_moodle(moodle) if moodle is not None else None
     book = open_gradebook(gradebook) if gradebook is not None else None
     _prepare_reports(table, gradescope, junit)
@@ -375,11 +375,13 @@ def _try_mutants(entry: Any) -> NoReturn:
 
     results = try_mutants(entry, say)
     for name in results.unexplained:
-        click.echo(f"no check catches: {name}")
+        click.echo(f"no check catches this mutant: {name}")
     count, survivors = len(results.caught) + len(results.survivors), len(results.survivors)
     click.echo(f"{entry.name}: {count} mutants, {len(results.caught)} caught, {survivors} survive")
     if results.unexplained:
-        click.echo(f"{len(results.unexplained)} have no explanation yet: add one for each in {results.file}")
+        click.echo(
+            f"{len(results.unexplained)} surviving mutants have no explanation yet: add one for each in {results.file}"
+        )
     print_json({"mutants": count, "caught": len(results.caught), "survivors": results.survivors})
     sys.exit(int(bool(results.unexplained)))
 
@@ -428,7 +430,9 @@ def lab_wheel(target: Path, folder: str | None) -> None:
 @lab.command("export")
 @click.argument("name")
 @click.option("--gradescope", metavar="ZIP", type=FILE, help="Write a Gradescope autograder to this zip file.")
-@click.option("--nbgrader", metavar="COURSE", type=FOLDER, help="Write the assignment into this course's folder.")
+@click.option(
+    "--nbgrader", metavar="COURSE", type=FOLDER, help="Write the assignment into this nbgrader course folder."
+)
 @secret_option
 @labs_option
 @command
@@ -451,7 +455,9 @@ def lab_export(
 
         assert nbgrader is not None
         if secret is not None:
-            raise BadRequest("--secret: in nbgrader students see the seeds; use it with --gradescope")
+            raise BadRequest(
+                "--secret: in nbgrader students see the seeds, so a secret has no use; use it with --gradescope"
+            )
         written = write_assignment(entry, nbgrader)
         size = written.stat().st_size
         say(f"Next, in {nbgrader}: nbgrader generate_assignment {quote_argument(entry.name)}")
@@ -462,7 +468,9 @@ def lab_export(
 @lab.command("new")
 @click.argument("name")
 @click.argument("class_argument", metavar="[CLASS]", required=False)
-@click.option("--class", "--class-name", "class_name", metavar="CLASS", help="The same as the argument CLASS.")
+@click.option(
+    "--class", "--class-name", "class_name", metavar="CLASS", help="The class that students write (or pass CLASS)."
+)
 @click.option("--protocol", is_flag=True, help="Create a lab whose class runs on every node and sends messages.")
 @labs_option
 @command

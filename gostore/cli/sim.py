@@ -30,8 +30,8 @@ from gostore.core.verdict import EXIT_STATUS
     "profile",
     default="swarm",
     show_default=True,
-    help="The fault profile: none, crash, network, promised (only faults that cause no false suspicion), "
-    "swarm (a random subset for each seed), disks (lost and copied disks), busy (nodes starved of CPU) "
+    help="The fault profile: none, crash, network, promised (only faults that never make a live node seem failed), "
+    "swarm (random kinds of faults for each seed), disks (lost and copied disks), busy (nodes starved of CPU) "
     "or full (swarm with power failures, failed syncs and flipped bits).",
 )
 @click.option(

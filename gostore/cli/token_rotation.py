@@ -15,8 +15,8 @@ def change_token(root: Path) -> None:
     record = read_record(root)
     if record is None:
         raise BadRequest(
-            f"--at {root}: there is no cluster.json in it; for nodes with configurations of their own set rest.token "
-            "(GOSTORE_REST__TOKEN) in each, and start them again one by one"
+            f"--at {root}: there is no cluster.json in it; if each node has its own configuration, set rest.token "
+            "(GOSTORE_REST__TOKEN) in each, and restart the nodes one by one"
         )
     try:
         lock = locks.open_locked(root / "lock")

@@ -69,7 +69,9 @@ class CheckedMove(LiteralPaths):
         moves: dict[str, str] = {}
         for source, target in zip(*await self._plan_copy(path1, path2, recursive, maxdepth), strict=True):
             if moves.setdefault(source, target) != target:
-                raise OSError(errno.EINVAL, f"it has two targets, {moves[source]} and {target}; use copy", source)
+                raise OSError(
+                    errno.EINVAL, f"cannot move to two targets, {moves[source]} and {target}; use copy", source
+                )
         if isinstance(path1, list) and not (recursive and isinstance(path2, str)):
             # A copy takes none of the content of these directories. Inner ones come first, to keep their own targets.
             for source in sorted(moves, reverse=True):
@@ -95,7 +97,7 @@ class CheckedMove(LiteralPaths):
             if target in directories or await self._isdir(target):
                 raise IsADirectoryError(errno.EISDIR, f"the file {source} cannot replace a directory", target)
             if target in moves and target != source:
-                reason = f"{source} would replace it, but it is to be moved too; move it first"
+                reason = f"{source} would replace this target, which is to be moved too; move it first"
                 raise FileExistsError(errno.EEXIST, reason, target)
         for directory in sorted(directories):
             if await self._isfile(directory):

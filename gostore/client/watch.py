@@ -173,11 +173,13 @@ class Watch(SyncTwins):
             if len(known) > 1:
                 raise BadRequest(
                     f"since = {since}: this prefix spans {len(known)} shards, each with versions of its own; give the "
-                    "position of another watch"
+                    "position of another watch (its attribute `position`) instead of one version"
                 )
             since = dict.fromkeys(known, since)
         if missing := [shard for shard in known if shard not in since]:
-            raise BadRequest(f"since = {dict(since)!r:.200}: names no version of shard {missing[0]} to start from")
+            raise BadRequest(
+                f"since = {dict(since)!r:.200}: names no version of shard {missing[0]} to start the watch from"
+            )
         for shard, (index, oldest) in known.items():
             if since[shard] > index:
                 raise BadRequest(f"since = {since[shard]}: shard {shard} is only at version {index}")

@@ -40,7 +40,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
             "request": ("number", "number of the request, counted by the caller; the reply carries the same number"),
             "bytes": ("bytes", "size of the frame, without the packet around it"),
             "transport": ("word", "udp or tcp"),
-            "content": ("data", "a small message of a user's protocol, or the text of a large one; otherwise empty"),
+            "content": ("data", "message of a user's protocol (as text if large); empty for other frames"),
         },
     ),
     "recv": (
@@ -103,7 +103,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
             "member": ("node", "the member"),
             "state": ("word", "new state: joining, online, offline, leaving, left, ..."),
             "epoch": ("number", "epoch of the view that contains the change"),
-            "path": ("nodes", "path that the change took, from the master to this node"),
+            "path": ("nodes", "nodes through which the change travelled from the master to this node"),
         },
     ),
     "view": (
@@ -198,7 +198,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         {
             "shard": ("number", "the shard that coordinates the transaction"),
             "transaction": ("name", "id of the transaction"),
-            "outcome": ("word", "commit if that was already decided, otherwise abort"),
+            "outcome": ("word", "`commit` if the commit had already been decided, otherwise `abort`"),
         },
     ),
     "conflict": (
@@ -241,7 +241,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
             "write": ("id", "id of the write; a retry at another node publishes an event with the same id"),
             "repeated": ("flag", "whether this is a retry by the client"),
             "done_before": ("flag", "whether an earlier attempt had already written the file"),
-            "commit": ("number", "version of the write's commit, the same in its retries; 0 if no client sent it"),
+            "commit": ("number", "version at which the write committed, the same for retries; 0 if not from a client"),
             "duration_s": ("s", "time from the first byte to the commit, which ends with this event"),
         },
     ),
@@ -300,7 +300,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
     ),
     "shard_answered": (
         "write",
-        "The attempt that began with `shard_asked` has succeeded, or has failed with an error that allows a retry.",
+        "A request to a shard's leader (see `shard_asked`) has succeeded, or has failed with a retryable error.",
         {
             "shard": ("number", "as in `shard_asked`"),
             "function": ("name", "as in `shard_asked`"),
@@ -342,7 +342,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
     "chunks_sent": (
         "write",
         "The node begins to store chunks of a file on their owners.",
-        {"owners": ("map", "the preference list of each chunk"), "bytes": ("bytes", "total size of the chunks")},
+        {"owners": ("map", "nodes that should hold each chunk"), "bytes": ("bytes", "total size of the chunks")},
     ),
     "chunks_acknowledged": (
         "write",

@@ -38,7 +38,7 @@ class Limits:
         size = size_at_least(value, self.value_size_bytes_max)
         if size > self.value_size_bytes_max:
             raise TooLarge(
-                f"the value has more than {self.value_size_bytes_max} bytes, which db.value_size_bytes_max allows; "
+                f"the value has more than {self.value_size_bytes_max} bytes, the limit set by db.value_size_bytes_max; "
                 "store it as a file (fs.write), or in parts"
             )
         return size
@@ -46,14 +46,14 @@ class Limits:
     def check_operations(self, operations: int) -> None:
         if operations > self.transaction_operations_max:
             raise TooLarge(
-                f"a transaction of {operations} reads and writes; db.transaction_operations_max allows "
+                f"too large: a transaction of {operations} reads and writes; db.transaction_operations_max allows "
                 f"{self.transaction_operations_max}: commit in parts"
             )
 
     def check_size(self, size: int) -> None:
         if size > self.transaction_size_bytes_max:
             raise TooLarge(
-                f"a transaction of more than {self.transaction_size_bytes_max} bytes, which is the limit: "
+                f"a transaction of more than {self.transaction_size_bytes_max} bytes exceeds the size limit: "
                 "commit in parts"
             )
 

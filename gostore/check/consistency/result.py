@@ -123,7 +123,7 @@ class Consistency:
         clients = [operation.process for operation in self.operations if operation.known]
         if not self.fine or len(set(clients)) < len(clients):
             return ""
-        return "but no client completed two operations, so no client's order was tested (see client= of ask)"
+        return "but no client completed two operations, so no client's order was tested (see ask(..., client=))"
 
 
 def _count(number: int, noun: str) -> str:

@@ -68,7 +68,7 @@ def pair_completions(
                 kind = running[entry.process].kind
                 expected = f"the return of process {entry.process}'s {kind} before it invokes anything else"
                 if entry.process == ONE_CLIENT:
-                    expected = "the field process, because operations overlap"
+                    expected = "the field process, because operations overlap and so must come from different clients"
                 raise line_error(name, entry.line, expected, entry.text)
             running[entry.process] = begin(entry)
         elif entry.process not in running:

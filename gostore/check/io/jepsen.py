@@ -210,7 +210,7 @@ def _model(entries: list[HistoryLine], name: str, expected: str, models: tuple[s
     kinds = {entry.f for entry in entries}
     is_map = (entry for entry in entries if isinstance(entry.value, dict))
     if kinds == {"read"} and (read := next(is_map, None)):
-        expected = "a write, or the name of the data model (--model or model=), because reads alone do not show it"
+        expected = "a write, or the name of the data model (--model or model=), because reads alone do not identify one"
         raise line_error(name, read.line, expected, read.text)
     for model in models:
         if kinds <= set(_FAMILIES[model]) and (model != "set" or "add" in kinds):

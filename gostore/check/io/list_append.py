@@ -173,7 +173,7 @@ class _ListVersions:
         for frozen, key in keys.items():
             label = show_value(key).strip('"')
             uses[label] += 1
-            self.labels[frozen] = label if uses[label] == 1 else f"{label} (key {uses[label]} of that name)"
+            self.labels[frozen] = label if uses[label] == 1 else f"{label} (key number {uses[label]} with this name)"
 
     def _result(self, operation: Operation, steps: list[Step]) -> dict[str, Any]:
         reads: dict[tuple[str, int], None] = {}

@@ -228,13 +228,13 @@ def _in_every_order(found: Dependencies, budget: Budget) -> Iterator[Anomaly]:
         try:
             order = contradiction(found.graph, inside, found.later, budget)
         except OutOfSteps:
-            found.doubts.append("the order of the unread appends is unknown, because its search reached steps_max")
+            found.doubts.append("the order of the unread appends is unknown: the search for one reached steps_max")
             return
         if order:
             graph = {node: {to: dict(kinds) for to, kinds in found.graph[node].items()} for node in inside}
             assumed = Dependencies(found.names, graph)
             for edge in order:
-                why = f"both appended to {edge.key}; no read shows their order, but every order has such a cycle"
+                why = f"both appended to {edge.key}; no read shows their order, but every order creates a cycle"
                 assumed.add(replace(edge, why=why))
             yield _anomaly(assumed, nonadjacent_cycle(graph, inside, ALL_KINDS, "rw") or [])
 

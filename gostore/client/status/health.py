@@ -103,7 +103,7 @@ def _members(
             )
             detected.append(Problem(f"offline {name}", f"{name} is offline", action))
         elif state in ("joining", "connecting"):
-            action = "see the node's log for what it is waiting for"
+            action = "see the node's log to learn what the node is waiting for"
             detected.append(Problem(f"joining {name}", f"{name} is {state}", action, passing=True))
         elif state in ("disconnecting", "leaving"):
             reason = f"{name} {'stops' if state == 'disconnecting' else 'gives its data to other nodes'}"
@@ -161,7 +161,7 @@ def _leaderless_remedy(down: list[str], *, lost: bool = False) -> str:
         return f"start {' and '.join(down)} again, or if their disks are lost for good, see gostore recover --help"
     if lost:
         return "a majority of their replicas was on disks that are lost, see gostore recover --help"
-    return "the logs of the nodes say what they wait for"
+    return "see the logs of the nodes to learn what the shards are waiting for"
 
 
 def _masters(answers: Mapping[str, Status], down: list[str]) -> list[Problem]:

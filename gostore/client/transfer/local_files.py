@@ -25,7 +25,7 @@ from gostore.system.files.replacement import DRAFT_NAME_LENGTH, draft_name, rena
 LINK_TYPE: Final = "inode/symlink"
 """The MIME type under which a symbolic link is stored. The file's content is the link's target."""
 
-OF_A_CLUSTER: Final = "it holds a cluster's data; to copy it, stop the cluster and name this directory itself"
+OF_A_CLUSTER: Final = "it holds a cluster's data; to copy it, stop the cluster and give this directory as the source"
 """The reason that is reported when a recursive copy skips the data directory of a cluster."""
 
 NAME_NOT_ALLOWED: Final = "this disk does not allow such a name"

@@ -248,7 +248,7 @@ async def _get_tree(
         child, local, entry = file
         try:
             if os.path.isdir(local) and (not os.path.islink(local) or (not into_cluster and holds_cluster(local))):
-                skipped.add(local, "a local directory has this name")
+                skipped.add(local, "a local directory has this name, so the file cannot be written")
                 return
             if entry.kind == "link":
                 make_link(local, await fs.read(child) if known is None else known[1], entry.attributes())

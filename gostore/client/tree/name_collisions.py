@@ -20,7 +20,7 @@ from gostore.system.files.local_metadata import create_link
 from gostore.system.files.local_paths import is_forbidden_name, is_forbidden_on_windows
 from gostore.system.files.replacement import draft_name
 
-SAME: Final = "this disk cannot tell its name from another name in its directory"
+SAME: Final = "this disk cannot tell its name from another name in its directory (they may differ only in case)"
 NONE: Final = NAME_NOT_ALLOWED
 
 
