@@ -154,7 +154,9 @@ class Node(StoppableNode):
         await self._run(self.endpoint.start, self.endpoint.stop)
         if config.host in ALL and not config.advertise:
             known = self.endpoint.address.host
-            env.log.info("host = %s: others can reach this node at %s; if not, set advertise", config.host, known)
+            env.log.info(
+                "host = %s: others can reach this node at %s; if that is wrong, set advertise", config.host, known
+            )
         await self._run(self.groups.start, self.groups.stop)
         await self._run(self.rest.start, self.rest.stop)
         self.cls.rest_port = self.rest.port

@@ -123,7 +123,7 @@ class Token:
                     schedule = None if steps is None else tuple(Step(*step) for step in steps)
                     settings = dict(*more)
                     return cls(seed, nodes, seconds, profile, schedule, sha256.hex(), versions, settings)
-            raise ValueError("its content has another format")
+            raise ValueError("its content is not in the format of a replay token")
         except (ValueError, TypeError, msgpack.UnpackException) as error:
             raise BadRequest(
                 f"the replay token {text[:24]}... is damaged ({error}): copy the whole token again"

@@ -95,7 +95,7 @@ class MemoryLimit:
         room = max(resource_limits.MEMORY_BYTES_MAX, taken)  # a hash table doubles at once
         self._measured_bytes, self._is_machine_short = taken, available // 2 < room
         if self._max_bytes is None and taken > available:
-            self._reason = f"{_shown(taken)}, half of the available memory; max_memory allows more"
+            self._reason = f"{_shown(taken)}, half of the available memory; a larger max_memory allows more"
         elif available < SPARE_BYTES + taken // 4:
             self._reason = f"{_shown(taken)}, {MACHINE_IS_FULL}"
         else:

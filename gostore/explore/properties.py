@@ -151,7 +151,7 @@ def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchL
         is_void = found[1].kind == "eventually" and config.observed.peek_error
         return findings if is_void else replace(findings, counterexample=found)
     if config.spec.symmetric_groups:
-        findings = findings.with_remark("Symmetry was not used for eventually=.")
+        findings = findings.with_remark("Symmetry reduction was not used for the liveness check (eventually=).")
     if undecided := _why_undecided(search, limits.stopped):
         findings = findings.with_approximation(Cause.UNDECIDED, describe_undecided(predicate, undecided))
     if undecided or limits.stopped:

@@ -142,8 +142,8 @@ def _validate_mode(spec: Specification, mode: str, seed: object, *, restarts: bo
         raise ConfigError("clock_drift cannot be combined with mode='random', whose timers may be late; leave out one")
     if not restarts and (spec.check != RELIABLE_BROADCAST or mode == "random" or spec.predicates):
         raise ConfigError(
-            f"restarts = False: only an exhaustive search with check={RELIABLE_BROADCAST!r} and without sometimes or "
-            "eventually models nodes that stay down; otherwise use crashes=0 for safety, or partition= for liveness"
+            f"restarts = False: only an exhaustive search with check={RELIABLE_BROADCAST!r} and without sometimes= or "
+            "eventually= can model nodes that stay down; otherwise use crashes=0 for safety, or partition= for liveness"
         )
     if mode == "random" and spec.message_invariants:
         raise ConfigError(

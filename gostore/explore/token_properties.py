@@ -85,7 +85,7 @@ class TokenProperties:
                 raise TypeError(f"{item.name} is not of type {expected.__name__}")
         stored._initial_value()
         if not (stored.assumptions or {}).keys() <= ASSUMPTIONS.keys():
-            raise ValueError("the token names an unknown assumption")
+            raise ValueError("the token names an unknown assumption about the system model")
         return stored
 
     def _initial_value(self) -> Any:

@@ -15,7 +15,7 @@ from gostore.explore.search_config import Setup
 NO_EXCEPTION: Final = "no exception"
 """The name of the property that every search checks: no callback of the class raises an exception."""
 
-PRUNED_START: Final = "prune= is true in the initial state, so no step was taken"
+PRUNED_START: Final = "prune= is true in the initial state, so the search took no step"
 
 _PEEK_EVENT: Final = Event("request", PEEK)
 
@@ -108,4 +108,4 @@ class SearchCoverage:
         if spec.peek is None or spec.always is None or self._observed.peek_answered:
             return ""
         cause = self._observed.peek_error or f"no node ever answers peek={spec.peek!r} with a value"
-        return f"{cause}, so {spec.invariant_name} saw only None"
+        return f"{cause}, so {spec.invariant_name} saw only None as the nodes' values"

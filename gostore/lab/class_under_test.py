@@ -403,7 +403,7 @@ class ProtocolSubject(Subject):
                     "value may also come from another node, whose attribute has changed across an await."
                 )
                 if remote.FLOOD in first.error:
-                    hint = "Follow one message in the diagram. Does it ever stop?"
+                    hint = "Follow one chain of messages in the diagram. Does it ever stop?"
                 return Wrong(f"{first.node} failed in {first.callback}: {first.error}{where}", time_s=first.time_s,
                              hint=hint, about=[first.event])  # fmt: skip
         return None
@@ -417,7 +417,7 @@ class ProtocolSubject(Subject):
         answered = any(operation.outcome is Outcome.OK for operation in requests)
         talked = any(cluster.totals_sync()["sent"] for cluster in self.clusters)
         if not answered and not any(cluster.deliveries for cluster in self.clusters):
-            what, hint = f"{plural(len(requests), 'request')} and no answer", "Who calls request.reply()?"
+            what, hint = f"{plural(len(requests), 'request')} and no answer", "Does your class call request.reply()?"
             text = f"your nodes did nothing: {what}"
             if talked:
                 text, hint = f"{what}, although your nodes sent messages", UNANSWERED

@@ -64,7 +64,8 @@ NOT_JUDGED: Final = "the search was inconclusive for your class"
 TOO_MANY_STATES: Final = "The search reached its limit first. Does your class answer, and can it send fewer messages?"
 
 NEEDS_PEEK: Final = (
-    "the lab's invariant was not evaluated: the nodes' objects stay in the student's process, so it needs peek=..."
+    "the lab's invariant was not evaluated: the nodes' objects stay in the student's process, "
+    "so it needs peek=... to read their state"
 )
 
 

@@ -77,7 +77,7 @@ class CheckResult(Verdict):
         """Return the space-time diagram of the check's run. Raises :class:`BadRequest` if there is none to draw."""
         if self.draw is None:
             raise BadRequest(
-                "there is no diagram, because this result keeps no run; "
+                "there is no diagram, because the run was not stored with this result; "
                 f'use gs.lab(LAB).show(CLASS, "{self.name}", seed={self.seed})'
             )
         return self.draw(**options)

@@ -81,7 +81,8 @@ def find_wider_bounds(lab: Lab, check: Check, buggy: str, correct: Submission, s
     timers, crashes = (max(more) for more in zip(*MORE_FAULTS, strict=True))
     return (
         f"the searches of {check.name} do not find the bug with up to {timers} more timers, {crashes} more crashes "
-        f"and {STATES_MAX:,} states, unless the reference fails too; change their requests or nodes, or pass start="
+        f"and {STATES_MAX:,} states, unless the reference solution fails too; "
+        f"change their requests or nodes, or pass start="
     )
 
 

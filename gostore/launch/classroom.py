@@ -195,7 +195,7 @@ def classroom(
     from gostore.launch import launch
 
     if type(nodes) is not int or nodes < ANCHORS:
-        raise ConfigError(f"nodes = {nodes!r}: expected at least {ANCHORS}, so that the class survives the loss of one")
+        raise ConfigError(f"nodes = {nodes!r}: expected at least {ANCHORS}, so that the cluster survives losing a node")
     record = read_record(Path(path)) if path is not None else None
     shard_settings: dict[str, Any] = {} if shards is None else {"db": {"shards": shards}}
     if record is None:

@@ -259,7 +259,7 @@ class Game:
             raise BadRequest(f"there is nothing to play, as the check fails when the nodes start: {error}") from None
         walk = Walk(rules)
         words = (
-            "All nodes have started." if self.found.start is None else "The execution so far is that of the recording."
+            "All nodes have started." if self.found.start is None else "The steps up to here come from the recording."
         )
         first = Position(0, None, None, words, walk.world, None, (), walk)
         self._goals = [(goal, FairModel(rules, goal)) for goal in functions_in(self.found.spec.eventually)]

@@ -229,7 +229,7 @@ class Player(DebuggerWidget):
         if answer.token.answers == self.game.answers:
             return self.load(answer.token.steps)
         self._renew(answer.token.answers)
-        return f"{self.load(answer.token.steps)} It needs different random numbers, so a new game has begun."
+        return f"{self.load(answer.token.steps)} This execution needs other random numbers, so a new game has begun."
 
     def begin(self, steps: Iterable[GameTokenStep], note: str) -> None:
         """Execute ``steps`` from the initial state, let the user continue from there, and show the message ``note``."""

@@ -19,11 +19,11 @@ NO_PROPERTY: Final = "No property is checked: the game notices only an exception
 
 _DELIVERY_CHECKS: Final = {
     "order": "No two nodes deliver two values in opposite orders.",
-    "agreement": "The nodes that deliver anything deliver the same values; a node may lag until no step is left.",
+    "agreement": "The nodes that deliver anything deliver the same values; a node may lag until the execution ends.",
     "total-order": "No two nodes deliver two values in opposite orders.",
     "fifo": "Each node delivers the broadcasts of one sender in the order in which they were made.",
     "causal": "No node delivers a value before one that its sender had broadcast or delivered earlier.",
-    "reliable-broadcast": "Every node delivers each broadcast once; a node may lag until no step is left.",
+    "reliable-broadcast": "Every node delivers each broadcast once; a node may lag until the execution ends.",
     "consensus": "All nodes decide the same value, which was proposed, and no node decides twice.",
     "once": "No node delivers a value twice.",
 }

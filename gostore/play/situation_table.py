@@ -96,7 +96,7 @@ class Situations:
             f"{number:3}. {situation}: {plural(count, 'time') if count else 'never'}"
             for number, (situation, count) in enumerate(self.counts.items(), 1)
         ]
-        more = ["example(1) opens a game in which the first one occurs."] if self.playable else []
+        more = ["example(1) opens a game in which the first situation occurs."] if self.playable else []
         return "\n".join([f"In {plural(self.runs, 'run')}:", *rows, *more])
 
     def _ipython_display_(self) -> None:

@@ -190,7 +190,9 @@ class ProgramCore(Core):
         elif args:
             fields, client = args if len(args) == 2 else (args[0], client)
             if len(args) > 2 or not isinstance(fields, dict) or not is_client(str(client)):
-                error = f"a program gets one dictionary of fields, such as ask('n1', {kind!r}, {{'key': 1}})"
+                error = (
+                    f"a request to a program takes one dictionary of fields, such as ask('n1', {kind!r}, {{'key': 1}})"
+                )
                 self.do(Reply(number, False, pack(error)))
                 return
         body = {"type": kind, "msg_id": self._id_for(client), **fields}

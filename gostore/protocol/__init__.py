@@ -37,7 +37,9 @@ def prepare(protocol: type | Role | PolicySource | Runnable) -> Runnable:
 
     if isinstance(protocol, Role):
         if protocol.count is not None:
-            raise ConfigError(f"{protocol!r:.100} has a count, so it needs a name: pass {{'server': gs.role(...)}}")
+            raise ConfigError(
+                f"{protocol!r:.100} has a node count, so it needs a name: pass {{'server': gs.role(...)}}"
+            )
         return prepare_role(protocol)
     if not isinstance(protocol, type | PolicySource) and callable(getattr(protocol, "core", None)):
         return protocol

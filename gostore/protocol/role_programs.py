@@ -101,7 +101,7 @@ class RolePrograms:
             self.program_of(name)
             if role not in (None, role_of(name, self.roles)):
                 raise ConfigError(
-                    f"{name} is not a name of the role {role!r}; leave it out to get the role's next free node name"
+                    f"{name} is not a node name for the role {role!r}; leave it out to get the role's next free name"
                 )
             if name in used:
                 raise ConfigError(f"the removed node {name} cannot return; use add_node(role=...) to get a new name")

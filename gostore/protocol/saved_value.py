@@ -32,7 +32,7 @@ async def begin_incarnation(disk: Disk) -> int:
     """
     text = disk.read_bytes(LIFE) if disk.exists(LIFE) else b"0"
     if not text.isdigit():
-        raise Corrupt(f"the file {LIFE} is damaged: expected an incarnation number, found {text[:40]!r}", file=LIFE)
+        raise Corrupt(f"the file {LIFE!r} is damaged: expected an incarnation number, found {text[:40]!r}", file=LIFE)
     life = int(text) + 1
     (await _replace(disk, LIFE, [str(life).encode()])).close()
     return life

@@ -93,7 +93,7 @@ class ClassTable:
     def decode(self, code: int, parts: list[Any]) -> Any:
         """Rebuild a typed value from the result of :meth:`encode`. Raises ``ValueError`` if that is not possible."""
         if not parts or type(parts[0]) is not str:
-            raise ValueError("a typed value has no header that names its class")
+            raise ValueError("an encoded object cannot be decoded: it has no header that names its class")
         decoder = self._decoders.get(key := (code, parts[0]))
         if decoder is None:
             if len(self._decoders) >= HEADERS_CACHED:

@@ -85,7 +85,7 @@ def run(
         del record["version"]
         write_record(at, {**record, "secret": new_secret, "nodes": remaining}, durable=True)
         say(
-            f"{at} is changed: `gostore up --path {shlex.quote(str(at))}` starts {', '.join(remaining)}, "
+            f"{at} was updated: `gostore up --path {shlex.quote(str(at))}` starts {', '.join(remaining)}, "
             "with a new secret."
         )
     else:

@@ -75,7 +75,8 @@ def read(disk: Disk) -> Fence | None:
         match json.loads(disk.read_bytes(FILE)):
             case {"version": int(version)} if version != FORMAT_VERSION:
                 raise NotSupported(
-                    f"the file {FILE} has format version {version}; this release reads version {FORMAT_VERSION}: "
+                    f"the recovery marker file {FILE!r} has format version {version}; "
+                    f"this release reads version {FORMAT_VERSION}: "
                     "run the release that wrote it"
                 )
             case {"version": int(), "id": str(identity), "groups": [*groups], "lost": [*lost]}:
@@ -83,7 +84,8 @@ def read(disk: Disk) -> Fence | None:
     except ValueError:
         pass
     raise Corrupt(
-        f"the file {FILE} cannot be read: move this data directory away and let the node join with an empty one"
+        f"the recovery marker file {FILE!r} cannot be read: "
+        "move this data directory away and let the node join with an empty one"
     )
 
 

@@ -93,7 +93,7 @@ class GroupRepair:
 
     def __str__(self) -> str:
         if self.survivor is None and self.number == MASTERS_GROUP:
-            return f"{self.name}: NO MASTER SURVIVES; the newest view of any surviving node will be used"
+            return f"{self.name}: NO MASTER SURVIVES; the newest membership view of any surviving node will be used"
         if self.survivor is None:
             return f"{self.name}: NO REPLICA SURVIVES; all its data is lost"
         return (
@@ -252,7 +252,7 @@ def _refuse_other_policies(wals: Mapping[str, Wal], shards: int) -> None:
                 raise NotSupported(f"{name} has db.replication = {policy!r}, {advice}")
     # With Raft, every node has the initial record of every group, even if it holds no shard.
     if not any(wal.last_index(GROUPS_FROM + shard) for wal in wals.values() for shard in range(shards)):
-        raise NotSupported(f"{', '.join(wals)} have another db.replication than 'raft', {advice}")
+        raise NotSupported(f"{', '.join(wals)} use a db.replication other than 'raft', {advice}")
 
 
 def _replica(env: Env) -> str:

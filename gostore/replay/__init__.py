@@ -97,7 +97,9 @@ def replay(
     if initial is not FROM_HISTORY or any(
         value is not None for value in (check, always, others, kinds, sometimes, eventually, consistency)
     ):
-        raise BadRequest("this token is from `gostore sim`, whose runs have their own checks: gs.replay(token)")
+        raise BadRequest(
+            "this token is from `gostore sim`, whose runs have their own checks: call just gs.replay(token)"
+        )
     from gostore.experiments.replay import replay_simulation
 
     return replay_simulation(cast("str | Token", token), anyway=anyway)

@@ -170,7 +170,7 @@ def turning_point_of(repeated: RecordingReplay, max_states: int, limit_s: float)
     """
     last, violation = repeated.violated_at, repeated.violation.partition("\n")[0]
     if not last or not violation:
-        advice = repeated.reason or "pass another property"
+        advice = repeated.reason or "pass another property to check"
         raise BadRequest(f"this run has no violation, so it has no turning point (the step that causes one): {advice}")
     last = violating_step(repeated)
     steps, membership = repeated.steps, repeated.cluster.membership

@@ -55,7 +55,7 @@ def run_file(path: Path) -> dict[str, Any]:
         else:
             raise BadRequest(f"{path}: expected a Python (.py) or a TOML (.toml) file")
     if not tables:
-        raise BadRequest(f"{path}: it does not call gs.sweep")
+        raise BadRequest(f"{path}: the file has no sweep to run, because it does not call gs.sweep")
     failed = sum(int((table["error"] != "").sum()) for table in tables)
     interrupted = any(not table.attrs["complete"] for table in tables)
     summary = {

@@ -270,7 +270,7 @@ def rerun(function: Callable[..., Any], row: Any, **settings: Any) -> Any:
     missing = [key for key in unknown if key not in settings]
     if missing:
         raise BadRequest(
-            f"the token stores only the name of this setting; {missing[0]} was {unknown[missing[0]]}: "
+            f"the token stores only the name of this setting, not its value; {missing[0]} was {unknown[missing[0]]}: "
             f"give it again, as {missing[0]}=..."
         )
     now = source_of(function, *filter(_is_code, arguments.values()))
@@ -333,7 +333,7 @@ def _check_arguments(function: Callable[..., Any], settings: Mapping[str, Any]) 
     sweep_parameters = set(inspect.signature(sweep).parameters) - {"function", "settings", "seeds"}
     clash = [name for name in signature.parameters if name in sweep_parameters and name not in settings]
     if clash:
-        raise ConfigError(f"the function takes {clash[0]!r}, an argument of gs.sweep itself: call it something else")
+        raise ConfigError(f"the function takes {clash[0]!r}, an argument of gs.sweep itself: rename that parameter")
     try:
         signature.bind(seed=0, **settings)
     except TypeError as error:

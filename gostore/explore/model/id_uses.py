@@ -36,7 +36,8 @@ ZERO_SIZE_MAX: Final = 1 << 32
 """An ID from a range of at least this many values is assumed to differ from 0, as it does from other IDs."""
 
 NOT_AN_ID: Final = (
-    "a large random number is ordered, computed with or compared with a constant, but it was explored with one value, "
+    "a large random number is ordered, used in arithmetic or compared with a constant, "
+    "but it was explored with one value, "
     "as a unique ID; draw from a small range, compare it at once, or break ties by node name"
 )
 

@@ -450,7 +450,7 @@ class AgreementMonitor(DeliveryMonitor):
         if not observed.quiescent:
             return (
                 "no fault-free execution terminates, so it was not checked whether every node delivers; "
-                "check='consensus' does not require that"
+                "check='consensus' does not require that every node delivers"
             )
         return ""
 

@@ -34,7 +34,8 @@ class SymmetryReduction(NamedTuple):
         if not self.sampled:
             return f"{text}."
         return (
-            f"{text} for every transition, but for the invariant in {self.sampled:,} states only on a sample of the "
+            f"{text} for every transition, but in {self.sampled:,} states the invariant was tested "
+            "only on a sample of the "
             "exchanges."
         )
 

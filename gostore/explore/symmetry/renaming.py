@@ -173,7 +173,8 @@ class Symmetry:
             raise _Difference(self._attribute_difference(swap, one, other))
         if not _bind(swap.states, one, other):
             raise _Difference(
-                "the two nodes differ in which of their states are equal, for example because a list or dictionary "
+                "two executions lead to equal states on one node but not on the other, "
+                "for example because a list or dictionary "
                 "is filled in the order of the names in one callback, and in the order of arrival in another"
             )
 

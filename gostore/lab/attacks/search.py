@@ -54,7 +54,7 @@ RESTARTED: Final = (
 LATE: Final = "A message was lost, late or duplicated. Does its receiver check its term, round or ID?"
 PAUSED: Final = "Several timers expired at the same instant, after a pause. Does each check whether it still applies?"
 PARTITION: Final = (
-    "Some nodes could not reach each other. What did each know when it went ahead, and "
+    "Some nodes could not reach each other. What did each node know when it acted without the others, and "
     "which check should have stopped it?"
 )
 

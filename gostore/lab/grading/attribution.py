@@ -46,7 +46,7 @@ class IncidentWatch:
         if incident.cause == "grader":
             raise GraderUnavailable(incident.message)
         if is_second and incident.cause == "other process":
-            raise GraderError(f"twice, {incident.message}; the signal came from another process. {NO_GRADE}")
+            raise GraderError(f"in two attempts, {incident.message}; the signal came from another process. {NO_GRADE}")
         return not is_second
 
 

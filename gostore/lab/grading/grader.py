@@ -50,7 +50,7 @@ OWN_POINTS: Final = 1
 """The points deducted for a failure that appears only with a student's individual seeds."""
 
 GIVEN: Final = "the starter code passes this check, too"
-GIVEN_HINT: Final = "It counts as soon as you pass one of the other checks."
+GIVEN_HINT: Final = "You get this check's points as soon as you pass one of the other checks."
 
 ERROR: Final = "Your class raised an error, or returned a value that cannot be used. Fix this first."
 

@@ -64,7 +64,7 @@ def fill_gradebook(rows: Iterable[Row], gradebook: Any) -> list[str]:
             try:
                 notebook = _submitted_notebook(row, gradebook)
                 if notebook.id in filled:
-                    raise _Skipped(f"for this notebook, the marks are those of {filled[notebook.id].file}")
+                    raise _Skipped(f"this notebook already has the marks of the file {filled[notebook.id].file}")
             except _Skipped as skipped:
                 lines.append(f"not in the gradebook: {row.file}; {skipped}")
                 continue

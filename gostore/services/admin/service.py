@@ -208,7 +208,7 @@ class AdminService(ControlService):
             "members_online": ("gauge", len(view.online), "Members that are online, according to this node."),
             "members_offline": ("gauge", states.count(NodeState.OFFLINE), "Members that are offline."),
             "shards_without_leader": ("gauge", db["leaderless"], "Shards on this node whose leader it does not know."),
-            "copies_missing": ("gauge", fs["repair"]["missing"], "Copies of chunks that this node has to make."),
+            "copies_missing": ("gauge", fs["repair"]["missing"], "Missing chunk copies that this node must create."),
             "copies_damaged_total": (
                 "counter",
                 fs["repair"]["damaged"],

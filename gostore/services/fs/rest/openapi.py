@@ -58,7 +58,7 @@ _READ: Final[dict[str, Any]] = _answers(
     "400", "401", "404", "409", "412", "416", "503", "504",
     s200=("The file's content, or a directory's entries as JSON or HTML", _BYTES),
     s206=("The requested byte ranges", _BYTES),
-    s304=("The client has this version", None),
+    s304=("Not modified: the client already has this version", None),
     s308=("Redirect to the directory's path with a trailing slash, for an HTML listing", None),
 )  # fmt: skip
 _READ_PARAMETERS: Final = [
@@ -92,7 +92,9 @@ _DELETE: Final[dict[str, Any]] = {
     "parameters": [
         _part("data", "versions"),
         _query("recursive", "delete a directory with everything in it", _FLAG),
-        _query("keep", "with `part=versions`: previous versions to keep", {"type": "integer", "minimum": 0}),
+        _query(
+            "keep", "with `part=versions`: the number of previous versions to keep", {"type": "integer", "minimum": 0}
+        ),
     ],
     "responses": _answers("400", "401", "403", "404", "409", "412", "503", "504", s204=("Deleted", None)),
 }
@@ -132,7 +134,7 @@ DOCUMENT: Final[dict[str, Any]] = {
     "components": {
         "securitySchemes": {
             "bearer": {"type": "http", "scheme": "bearer", "description": "`gostore token` prints the token"},
-            "basic": {"type": "http", "scheme": "basic", "description": "any user; the token is the password"},
+            "basic": {"type": "http", "scheme": "basic", "description": "use any user name; the token is the password"},
         },
         "schemas": {
             "Attributes": {
