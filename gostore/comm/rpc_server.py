@@ -230,7 +230,7 @@ class RpcServer:
             self._dispatcher.fail(job, Unavailable(f"{job.function.name}: {to} redirected to itself"))
         elif frame.hops >= REDIRECTS_MAX:
             message = (
-                f"{job.function.name}: redirected more than {REDIRECTS_MAX} times; retry after the membership settles"
+                f"{job.function.name}: redirected more than {REDIRECTS_MAX} times; ask again when the view is settled"
             )
             self._dispatcher.fail(job, Unavailable(message))
         else:

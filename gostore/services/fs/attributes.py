@@ -152,7 +152,7 @@ class Condition:
         elif self.unmodified_ms is not None and etag is not None and written_ms > self.unmodified_ms:
             raise PreconditionFailed(f"{path} was modified after the given time; read it again")
         if self.none_match is not None and etag is not None and (ANY in self.none_match or etag in self.none_match):
-            raise PreconditionFailed(f"{path} {there}, so the precondition fails; nothing was written")
+            raise PreconditionFailed(f"{path} {there}; nothing was written")
 
 
 ALWAYS: Final = Condition()

@@ -137,7 +137,7 @@ def apply(view: View, event: NodeEvent) -> View:
     """
     if not fits(view, event):
         raise Fenced(
-            f"membership event {event.epoch} of {event.master} does not follow local epoch {view.epoch}",
+            f"event {event.epoch} of {event.master} does not continue epoch {view.epoch} here",
             epoch=view.epoch,
         )
     known = view.cache.known(view.cluster, event.epoch, event.digest)

@@ -419,7 +419,7 @@ class ChunkService:
         """
         if incarnation != self._incarnation or (epoch, digest) != self._cls.view.version:
             raise Fenced(
-                f"garbage collection refused: it began in incarnation {incarnation} and epoch {epoch}; "
+                f"the mark is of incarnation {incarnation} and epoch {epoch}; "
                 f"this node has incarnation {self._incarnation} and epoch {self._cls.view.epoch}"
             )
         removed = size_bytes = 0

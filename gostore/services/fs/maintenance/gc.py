@@ -286,7 +286,7 @@ class Collector:
             reply = await self._peers.call(node, "chunks", "mark", timeout_s=NODE_TIMEOUT_S)
         mark = CollectionMark.from_wire(reply.value)
         if (mark.epoch, mark.digest) != view.version:
-            raise Fenced(f"{node} has the membership view of epoch {mark.epoch}, not {view.epoch}")
+            raise Fenced(f"{node} has the view of epoch {mark.epoch}, not {view.epoch}")
         return mark
 
     async def _sweep(self, node: str, mark: CollectionMark, loose: list[str], done: CollectionResult) -> None:

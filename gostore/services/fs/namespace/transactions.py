@@ -213,9 +213,7 @@ class Transactions:
         if not writes or self._sealing >= SEALS_MAX:
             return False
         try:
-            self._env.tasks.start(
-                self._seal(request_id, own, writes[0]), name="resolve a commit whose outcome is unknown"
-            )
+            self._env.tasks.start(self._seal(request_id, own, writes[0]), name="seal a commit in doubt")
         except RuntimeError:  # the node is stopping
             return False
         self._sealing += 1

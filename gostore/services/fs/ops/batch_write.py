@@ -166,7 +166,7 @@ class _BatchWrite:
     def _give_up(self, intent: Intent | None) -> None:
         if intent is not None:
             with suppress(RuntimeError):  # the node is stopping; a later collection deletes the intent
-                self._shop.env.tasks.start(self._given_up(intent), name="release the chunks reserved for a write")
+                self._shop.env.tasks.start(self._given_up(intent), name="give up an intent")
 
     async def _given_up(self, intent: Intent) -> None:
         await self._shop.intents.give_up(intent)

@@ -413,7 +413,7 @@ class Writer:
         if storing is None and self._intent is None:
             return
         with contextlib.suppress(RuntimeError):  # the node is stopping; a later collection deletes the intent
-            self._shop.env.tasks.start(self._give_up(storing), name="release the chunks reserved for a write")
+            self._shop.env.tasks.start(self._give_up(storing), name="give up an intent")
 
     async def _give_up(self, storing: asyncio.Task[list[Chunk] | GoStoreError] | None) -> None:
         if storing is not None:
