@@ -286,7 +286,7 @@ class _SearchSession:
             if self._searched() >= min(FIRST_WORLDS, max_states):
                 self._glance_for_deadlock()
             self.limits.check_states(self._searched())
-            self._merging.advance(self._searched())
+            self._merging.advance(self._searched(), search.queued)
         raise AssertionError("the turns never end")
 
     def _searched(self) -> int:

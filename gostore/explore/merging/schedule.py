@@ -16,8 +16,14 @@ from gostore.explore.model.transitions import NodeTransitions
 FIRST_ATTEMPT: Final = ((10_000, 600), (60_000, 0))
 """Merging is tried when a search has at least one of these pairs of global states and node states."""
 
+FIRST_QUEUED: Final = 12_000
+"""It is also tried when this many states wait in a queue, since many times more usually follow them.
+
+That does not apply with timers, whose expiries fill the queue long before there are enough examples for guesses.
+"""
+
 ATTEMPT_FACTORS: Final = (1, 8)
-"""If merging is not worthwhile yet, it is tried again at these multiples of :data:`FIRST_ATTEMPT`."""
+"""If merging is not worthwhile yet, it is tried again at these multiples of the numbers above."""
 
 LIMIT_SHARE_MAX: Final = 1 / 3
 """A search that has used more than this share of ``max_states`` does not begin again in order to merge states."""
@@ -44,8 +50,8 @@ class MergingSchedule:
         self._merger: StateMerger | None = None
         self._guessed_states = 0
 
-    def advance(self, states: int) -> None:
-        """Act on the progress of a search that has visited ``states`` global states, within :meth:`applied`."""
+    def advance(self, states: int, queued: int) -> None:
+        """Act on the progress of a search with ``states`` global states and ``queued`` ones, within :meth:`applied`."""
         if self._merger is not None:
             self._merger.verify()
             assert isinstance(self.nodes, MergedTransitions)
@@ -55,7 +61,7 @@ class MergingSchedule:
                 if states <= min(self._states_max, OUTDATED_STATES_MAX) and self.nodes.is_outdated():
                     self.nodes = MergedTransitions(self._merger)
                     raise TransitionsReplaced
-        elif self._factors and states <= self._states_max and self._is_large(states, self._factors[0]):
+        elif self._factors and states <= self._states_max and self._is_large(states, queued, self._factors[0]):
             del self._factors[0]
             self._guessed_states = len(self.exact.states) // 2
             self._merger = StateMerger(self.exact)
@@ -64,7 +70,9 @@ class MergingSchedule:
                 self._factors.clear()
                 raise TransitionsReplaced
 
-    def _is_large(self, states: int, factor: int) -> bool:
+    def _is_large(self, states: int, queued: int, factor: int) -> bool:
+        if queued >= factor * FIRST_QUEUED and not self.exact.has_timers:
+            return True
         return any(states >= factor * one and len(self.exact.states) >= factor * own for one, own in FIRST_ATTEMPT)
 
     def _begin(self, refuted: tuple[str, ...]) -> None:

@@ -24,6 +24,7 @@ def reduce_early(monkeypatch, *, states=8, merges=True):
 
 def never_reduce(monkeypatch):
     monkeypatch.setattr(subsumption_search, "OBSOLETE_FROM", 10**9)
+    monkeypatch.setattr(schedule, "FIRST_QUEUED", 10**9)
     monkeypatch.setattr(schedule, "FIRST_ATTEMPT", ())
 
 
