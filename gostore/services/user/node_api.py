@@ -159,7 +159,7 @@ class ServiceNode:
 
     def start(self, coroutine: Coroutine[Any, Any, Any]) -> None:
         """Run a coroutine in the background until it ends or the node stops."""
-        self._env.tasks.start(coroutine, name=f"background task of {self._service}")
+        self._env.tasks.start(coroutine, name=f"{self._service} in the background")
 
     # persistent local state
 
