@@ -7,13 +7,10 @@ from typing import Final
 
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import Search
-from gostore.system.progress_line import StatusLine, is_interactive
+from gostore.system.progress_line import StatusLine, is_batch_execution, is_interactive
 
 WATCHED_STATES: Final = 100_000
-"""The number of states after which a search starts to show its progress.
-
-This threshold is not a time, so that a saved notebook looks the same on every machine.
-"""
+"""The number of states after which a search starts to show its progress."""
 
 WATCHED_S: Final = 3.0
 """The CPU time after which a search with fewer, but slower states shows its progress too."""
@@ -31,7 +28,9 @@ class SearchProgress(StatusLine):
 
     def update(self, search: Search | ReferenceSearch | None, states: int, end_s: float) -> None:
         """Show the state of the running ``search``. ``states`` counts all searches, which stop at ``end_s``."""
-        if (states < WATCHED_STATES and time.process_time() - self._began_s < WATCHED_S) or not is_interactive():
+        is_short = states < WATCHED_STATES and time.process_time() - self._began_s < WATCHED_S
+        # The outputs of a batch execution must not depend on the speed of the machine.
+        if is_short or not is_interactive() or is_batch_execution():
             return
         facts = [f"{states:,} states explored"]
         if search is not None:

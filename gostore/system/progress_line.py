@@ -20,6 +20,16 @@ def is_interactive() -> bool:
     return sys.stderr.isatty() or is_notebook()
 
 
+def is_batch_execution() -> bool:
+    """Return whether a program such as nbconvert or nbval runs this notebook cell. Such programs refuse input."""
+    if not is_notebook():
+        return False
+    from IPython.core.getipython import get_ipython
+
+    kernel = getattr(get_ipython(), "kernel", None)  # type: ignore[no-untyped-call]
+    return kernel is not None and kernel.get_parent().get("content", {}).get("allow_stdin") is False
+
+
 class StatusLine:
     """A single line of progress text that is updated in place, in a terminal or a notebook.
 

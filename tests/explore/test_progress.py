@@ -6,6 +6,7 @@ import re
 import sys
 
 import pytest
+from jupyter_client.manager import run_kernel
 
 import gostore as gs
 from gostore.bench.explore import TWO_PHASE, Instance
@@ -48,3 +49,19 @@ def test_a_notebook_updates_one_output_and_empties_it(monkeypatch):
     gs.explore(SPEC)
     assert re.fullmatch(LINE, shown[0])
     assert not shown[-1]
+
+
+@pytest.mark.parametrize("has_user", [True, False])
+def test_a_kernel_shows_progress_only_to_a_user(has_user):
+    cell = """
+import gostore as gs
+from gostore.bench.explore import TWO_PHASE, Instance
+from gostore.explore import progress
+progress.WATCHED_S = 0
+assert gs.explore(Instance(TWO_PHASE, 3).specification())
+"""
+    messages = []
+    with run_kernel() as client:
+        reply = client.execute_interactive(cell, allow_stdin=has_user, output_hook=messages.append, timeout=300)
+    assert reply["content"]["status"] == "ok"
+    assert any(message["msg_type"] == "display_data" for message in messages) == has_user
