@@ -111,7 +111,7 @@ def test_a_partition_is_seen_and_heals(cluster: Testbed) -> None:
     alone = cluster.try_write_sync("n4")
     assert (alone.written, repr(alone)) == (
         False,
-        "n4 refuses: it reaches 1 of 4 voters, itself included. Nothing was written.",
+        "n4 refuses the write: it reaches 1 of 4 voters, itself included. Nothing was written.",
     )
     assert cluster.try_write_sync("n1")
     cluster.faults.heal_sync()

@@ -129,7 +129,7 @@ class ProtocolControl:
         except Exception as error:  # the simulation raises it at its next callback
             return name, f"{type(error).__name__}: {error}", False
         return (
-            (name, f"the invariant reads {skipped[0].node}, which is down", False)
+            (name, f"the invariant reads the state of {skipped[0].node}, which is down", False)
             if skipped
             else (name, str(violation), True)
         )

@@ -68,7 +68,7 @@ class EventCapture:
         """Wait until the journal has all events that the nodes have published so far."""
         await asyncio.gather(*(self._flush(node) for node in self._remote if node not in self.unobserved))
         for gap in self.journal.gaps:
-            self.unobserved.setdefault(gap.node, "published more events than it could send")
+            self.unobserved.setdefault(gap.node, "produced events faster than it could send them")
 
     async def _ask(self, node: str, function: str, *args: object) -> None:
         await self._connection.call_node(node, "admin", function, *args, timeout_s=NODE_TIMEOUT_S)
@@ -77,7 +77,7 @@ class EventCapture:
         try:
             await self._ask(node, "subscribe", self._name, list(CAPTURED), -1.0)
         except BadRequest:
-            self.unobserved[node] = "runs an earlier release"
+            self.unobserved[node] = "runs an earlier release of GoStore"
         except GoStoreError:
             self.unobserved[node] = "did not answer"
 

@@ -170,7 +170,7 @@ class ProtocolCluster(Cluster):
         if self._roles is not None:
             return self._roles.new_node(name, settings.get("role"), used)
         if settings:
-            raise ConfigError("role: this cluster was started without roles, so all new nodes run the same class")
+            raise ConfigError("role is not allowed: this cluster was started without roles, so all nodes are alike")
         return name
 
     # requests

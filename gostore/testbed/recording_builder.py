@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 HAPPENED: Final = ("fault", "altered", "drop")
 """Kinds of external events, which a recording must store because they cannot be derived from the nodes' inputs."""
 
-NO_NOTES: Final = "it has left no input log: its release writes none, or its disk was full"
+NO_NOTES: Final = "it has left no input log: its GoStore version does not write one, or its disk was full"
 
 
 def recording_of(

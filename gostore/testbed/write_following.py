@@ -108,7 +108,7 @@ def _check_arguments(
     if via is not None and via not in cluster.nodes:
         raise BadRequest(f"via = {via!r}: this node does not exist; existing nodes: {', '.join(cluster.nodes)}")
     if container is not None and value is NO_VALUE:
-        raise BadRequest(f"container = {container!r} needs a value to write; omit both to follow a sample write")
+        raise BadRequest(f"container = {container!r} needs a value to write; give one, or omit container")
     if container is None and value is not NO_VALUE and not target.startswith("/"):
         raise BadRequest(f"a value for the key {target!r:.100} needs container=...; the path of a file starts with /")
     check_number("timeout_s", timeout_s)
@@ -138,7 +138,7 @@ async def _plan_file(cluster: Testbed, path: str, content: Any, via: str | None)
         data = await _briefly(fs.read(path, 0, COPY_SIZE_BYTES_MAX))
         what = "a temporary copy of " + ("it" if len(data) == header["size"] else f"its first {len(data):,} bytes")
     except GoStoreError:
-        data, what = sample, "a temporary sample file beside it, as it could not be read"
+        data, what = sample, "a temporary sample file beside it, because the original could not be read"
     note = f"{path} is unchanged: the steps show the write of {what}."
     return _Plan(f"a copy of {path}", lambda: fs.write(copy, data, via=via, if_none_match="*"), note, copy)
 

@@ -40,5 +40,5 @@ def describe_failed_write(node: str, error: GoStoreError, seen: Mapping[str, Any
     outcome = "Nothing was written" if error.definite else "It is unknown whether the file was written"
     return WriteOutcome(
         False if error.definite else None,
-        f"{node} refuses: it reaches {reached} of {voters} voters, itself included. {outcome}.",
+        f"{node} refuses the write: it reaches {reached} of {voters} voters, itself included. {outcome}.",
     )

@@ -112,7 +112,9 @@ class _SetChecker:
         if final and any(add.known for add in self._adds.values()):
             judgement.evaluate("no-lost-values", "agreement")
         else:
-            judgement.unknown.append("no final read followed an acknowledged value, so lost values cannot be detected")
+            judgement.unknown.append(
+                "no final read ran after a value was acknowledged, so lost values cannot be detected"
+            )
         delays_s = sorted(self._stable_delays_s(lost)) if final else []
         last = len(delays_s) - 1
         judgement.figures = {

@@ -57,7 +57,7 @@ def other_lists(ring, rng):
             sample,
             replicas,
             f"{replicas} of 7 nodes",
-            "The length of a preference list depends on `replicas`. Is a number fixed in your code?",
+            "The length of a preference list depends on `replicas`. Did you hard-code the length?",
         )
     light = names(3) | {"n3": 0.01}
     enough(
@@ -115,13 +115,13 @@ def other_orders(ring, rng):
     history = "The owners of a key must not depend on earlier calls of owners()."
     for found, when, hint in (
         (lists(ring(dict(reversed(nodes.items())), 3, 32), sample), f"the nodes {HOSTS} are given in reverse order",
-         "Can two nodes get the same token, as from 'db-1' + '10' and 'db-11' + '0'? Which node then wins?"),
+         "Can two nodes get the same token, as from 'db-1' + '10' and 'db-11' + '0'? Which node then owns it?"),
         (lists(ring(nodes, 3, 32), sample[::-1])[::-1], "the keys are looked up in reverse order", history),
         (lists(placement, sample), "the key is looked up again", history),
     ):  # fmt: skip
         for key, one, other in zip(sample, expected, found, strict=True):
             if one != other:
-                raise Wrong(f"owners({key!r}) is {one}, and {other} when {when}", hint=hint)
+                raise Wrong(f"owners({key!r}) is {one} at first, but {other} when {when}", hint=hint)
 
 
 @check(
@@ -144,7 +144,7 @@ def every_node_computes_the_same(ring, rng):
         assert one == other, f"owners({key!r}) is {one} in one process and {other} in another"
         if one != third:
             raise Wrong(
-                f"owners({key!r}) is {one}, and {third} when the nodes are given in another order",
+                f"owners({key!r}) is {one}, but {third} when the nodes are given in another order",
                 hint="The lists must not depend on the order of `nodes`.",
             )
 
@@ -169,7 +169,7 @@ def growing_cluster(ring, rng):
 @check(
     points=2,
     title="A join moves keys only to the new node",
-    hint="Only keys that the new node takes over may move. Does a position depend on the number of nodes?",
+    hint="Only keys that the new node takes over may move. Does a token's position depend on the number of nodes?",
     directed=growing_cluster,
 )
 def join_moves_keys_only_to_new_node(ring, rng):
@@ -204,7 +204,7 @@ def keys_that_are_alike(ring, rng):
     alike = [b"\xff\0" * 20 + rng.randbytes(8) + b"\0/index.html " for _ in range(1000)]
     load = Counter(owners[0] for owners in lists(ring(names(8), 1, 128), alike))
     if len(load) < 8:
-        raise Wrong(f"only {len(load)} of 8 nodes own any of 1000 keys that differ in the middle only",
+        raise Wrong(f"only {len(load)} of 8 nodes own any of 1000 keys that differ only in their middle bytes",
                     hint="These keys share their prefix and their suffix. Do you hash the whole key?")  # fmt: skip
     padding = b"/long/path" * 60
     for where, form in (("first", b"%d" + padding), ("last", padding + b"%d")):
@@ -250,7 +250,7 @@ def other_weights(ring, rng):
     others = (load["n3"] + load["n4"] + load["n5"]) / 3
     for name, weight, least, most in (("n1", 12.0, 8, 18), ("n2", 1.9, 1.3, 2.8)):
         if not least * others < load[name] < most * others:
-            raise Wrong(f"{name} has weight {weight} and {load[name]} of 4000 keys; weight 1 gets {others:.0f}",
+            raise Wrong(f"{name} (weight {weight}) owns {load[name]} of 4000 keys; weight 1 gets {others:.0f}",
                         hint="A weight may be any number above 0. Do you round it or limit it?")  # fmt: skip
     for weight, tokens, least, most in ((40.0, 64, 24, 70), (0.2, 256, 0.05, 0.38)):
         load = Counter(owners[0] for owners in lists(ring(names(5) | {"n3": weight}, 1, tokens), keys(rng, 2000)))
@@ -341,4 +341,4 @@ def a_real_cluster_runs_on_it(ring, rng):
         cluster.nodes["n4"].kill_sync()
         cluster.wait_settled_sync(timeout_s=120)
         for path, data in files.items():
-            assert cluster.fs.read_sync(path) == data, f"{path} was damaged when n4 was killed"
+            assert cluster.fs.read_sync(path) == data, f"{path} has the wrong content after n4 was killed"

@@ -22,7 +22,7 @@ class MyRing:
 MISTAKES = [
     Mistake(
         "hash % n", "join_moves_keys_only_to_new_node",
-        "Only keys that the new node takes over may move. Does a position depend on the number of nodes?",
+        "Only keys that the new node takes over may move. Does a token's position depend on the number of nodes?",
         source=MODULO,
     ),
     Mistake(
@@ -110,7 +110,7 @@ MISTAKES = [
     ),
     Mistake(
         "three copies at most", "preference_lists_are_well_formed",
-        "The length of a preference list depends on `replicas`. Is a number fixed in your code?",
+        "The length of a preference list depends on `replicas`. Did you hard-code the length?",
         ("min(replicas, len(nodes))", "min(replicas, len(nodes), 3)"),
     ),
     Mistake(
@@ -145,7 +145,7 @@ MISTAKES = [
     ),
     Mistake(
         "the last node wins a token collision", "every_node_computes_the_same",
-        "Can two nodes get the same token, as from 'db-1' + '10' and 'db-11' + '0'? Which node then wins?",
+        "Can two nodes get the same token, as from 'db-1' + '10' and 'db-11' + '0'? Which node then owns it?",
         ('f"{name}/{number}"', 'f"{name}{number}"'), (POINTS, "points = dict("),
         ("\n    def owners(", "        self.points = sorted(points.items())\n\n    def owners("),
     ),

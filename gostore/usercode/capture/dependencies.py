@@ -299,7 +299,7 @@ class Collector:
                 self.define(base)
             elif isinstance(text, ast.Name) and text.id == base.__name__ and scope.get(text.id) is not base:
                 if any(text.id in function.__code__.co_names for function in functions_of(cls)):
-                    raise PolicyError(f"{cls.__name__} inherits from an older {text.id}; run its definition again")
+                    raise PolicyError(f"{cls.__name__} inherits from an older {text.id}; define {cls.__name__} again")
                 scope[text.id] = base
 
     def _closure(self, function: Any, name: str, text: str, closed: Mapping[str, Any]) -> str:

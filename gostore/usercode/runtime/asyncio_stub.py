@@ -16,7 +16,9 @@ _CONCURRENT: Final = (
     "or me.timer(name, 0) to start an `async def on_timer` that runs concurrently"
 )
 _TIMEOUT: Final = "pass timeout_s to me.call or me.quorum, and catch TimeoutError"
-_SYNCHRONIZATION: Final = "callbacks interleave only at await, so poll an attribute, with await me.sleep(seconds)"
+_SYNCHRONIZATION: Final = (
+    "callbacks interleave only at await, so poll an attribute in a loop with await me.sleep(seconds)"
+)
 _ALTERNATIVES: Final = {
     "sleep": "use await me.sleep(seconds)",
     **dict.fromkeys(("gather", "wait", "as_completed", "create_task", "ensure_future", "TaskGroup"), _CONCURRENT),

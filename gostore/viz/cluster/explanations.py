@@ -84,7 +84,7 @@ def _node(name: str, moment: DisplayState) -> Words:
             )
     if moment.sides:
         cut, votes = _cut(name, moment)
-        return f"Why does {name} have the quorum?", f"{cut} On its side: {votes}, a majority."
+        return f"Why does {name} have the quorum?", f"{cut} Its side has {votes}, a majority."
     if moment.master == name:
         return _master(moment)
     ready = past.started(name)
@@ -109,7 +109,7 @@ def _cut(name: str, moment: DisplayState) -> tuple[str, str]:
 def _cut_off(name: str, moment: DisplayState) -> Words:
     cut, votes = _cut(name, moment)
     return f"Why is {name} cut off?", (
-        f"{cut} On its side: {votes}, which is not a majority; {name} runs, but has no quorum. To the others, a node "
+        f"{cut} Its side has {votes}, which is not a majority; {name} runs, but has no quorum. To the others, a node "
         "that is out of reach looks like a dead one."
     )
 
@@ -184,7 +184,7 @@ def _group(group: Mapping[str, Any], moment: DisplayState) -> Words:
             away = [f"{voter} ({moment.states.get(voter, 'removed')})" for voter in voters
                     if moment.states.get(voter) not in ("online", "suspected")]  # fmt: skip
             return f"Why does {name} have no quorum?", (
-                f"Of its voters {', '.join(voters)} these are unreachable: {', '.join(away)}. "
+                f"Its voters are {', '.join(voters)}. Unreachable: {', '.join(away)}. "
                 f"The others are not a majority, and must wait.{alone}"
             )
         if moment.sides and not any(majority(side.nodes, voters) for side in moment.sides):

@@ -170,8 +170,8 @@ def _partition(moment: DisplayState) -> tuple[str, str]:
     if others:
         return (
             head,
-            f"{election}The {number_of(len(first.nodes))} can write to {first.shards} of "
-            f"{snapshot.get('shards') or 0} shards; the {number_of(len(rest))} can still write to {others}.",
+            f"{election}The side of {number_of(len(first.nodes))} can write to {first.shards} of "
+            f"{snapshot.get('shards') or 0} shards; the other {number_of(len(rest))} can still write to {others}.",
         )
     refusal = f"{names_of(rest)} {_do(rest, 'reject')} them, which prevents split brain."
     return head, f"{election}{names_of(first.nodes)} {_do(first.nodes, 'accept')} writes. {refusal}"

@@ -230,7 +230,7 @@ def _about_cell(name: str, replica: Mapping[str, Any], look: str, lag: int | Non
     if replica["last"] is not None:
         behind = f", {lag:,} behind the commit index" if lag else ""
         words.append(f"log up to {replica['last']:,}{behind}")
-    for key, word in (("applied", "applied"), ("snapshot", "latest snapshot at"), ("term", "term")):
+    for key, word in (("applied", "applied"), ("snapshot", "latest snapshot at index"), ("term", "term")):
         if replica.get(key):
             words.append(f"{word} {replica[key]:,}")
     return " · ".join(words)

@@ -259,7 +259,7 @@ def _node_facts(data: Mapping[str, Any], moment: DisplayState) -> list[list[str]
     for key, value in (data.get("counters") or {}).items():
         facts.append([key.replace("_", " "), f"{value:,}" if isinstance(value, int) else str(value)])
     if data.get("stale"):
-        facts.append(["statistics", "last known; the node does not reply"])
+        facts.append(["statistics", "last known values; the node does not reply"])
     return facts
 
 

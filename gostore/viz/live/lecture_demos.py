@@ -312,7 +312,7 @@ def _play_two(stage: DemoContext) -> Ending:
 def _ask_tokens(stage: DemoContext) -> Question:
     stage.cluster.install_sync("placement", OneToken)
     return Question(
-        "Each node has one token, and owns the ring up to it. How much larger is the largest share than the smallest?",
+        "Each node has one token, and owns the arc before it. How much larger is the largest share than the smallest?",
         ("less than twice", "two to four times", "more than four times"),
     )
 
@@ -323,7 +323,7 @@ def _play_tokens(stage: DemoContext) -> Ending:
     with_hundred = stage.spread()
     return 0 if with_one < 2 else 1 if with_one <= 4 else 2, (
         f"The largest share was {with_one:.1f} times the smallest. "
-        f"Now each of the {number_of(len(stage.names))} nodes has a hundred tokens: {with_hundred:.1f} times."
+        f"Now each of the {number_of(len(stage.names))} nodes has a hundred tokens: the ratio is {with_hundred:.1f}."
     )
 
 

@@ -69,8 +69,8 @@ def test_a_side_is_counted_in_voters_and_its_cut_is_the_one_that_lasts(feed: Mod
     snapshot = feed.snapshot(7, links=links, groups=feed.groups(7))
     text = why("node:n7", snapshot, events)["text"]
     assert "The network was partitioned at 02:34.0" in text
-    assert "On its side: 0 of the 5 nodes that vote, which is not a majority" in text
-    assert "On its side: 5 of the 5 nodes that vote, a majority" in why("node:n3", snapshot, events)["text"]
+    assert "Its side has 0 of the 5 nodes that vote, which is not a majority" in text
+    assert "Its side has 5 of the 5 nodes that vote, a majority" in why("node:n3", snapshot, events)["text"]
 
 
 def test_a_node_runs_since_its_latest_start(feed: ModuleType) -> None:

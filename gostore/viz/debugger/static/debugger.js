@@ -6,8 +6,8 @@ const KEYS = [
   ["← → ↑ ↓", "previous or next step"], ["Shift ← →", "previous or next step of the same node"], ["Page ↑ ↓, Home, End", "jump several steps, or to the first or last"],
   ["Space", "play or pause"], ["G", "go to a step by its number"], ["S", "go to the step that sent this message"],
   ["V, T", "go to the violation, or to the step that made it unavoidable (the turning point)"], ["/", "search; Enter or N finds the next match, with Shift the previous"],
-  ["C", "show only the causes of this step"], ["E", "show only the steps that explain the failure, or the selected ones"], ["+ −", "zoom, also with Ctrl and the wheel"],
-  ["X", "switch between state and code"], ["O", "continue interactively from this step"], ["B, U", "when you choose the steps: switch to the next branch (B), go one step back (U)"], ["F", "full screen"],
+  ["C", "show only the causes of this step"], ["E", "show only the steps that explain the failure, or the steps that you asked for"], ["+ −", "zoom, also with Ctrl and the wheel"],
+  ["X", "switch between state and code"], ["O", "continue interactively from this step"], ["B, U", "in interactive mode: switch to the next branch (B), go one step back (U)"], ["F", "full screen"],
   ["Esc", "clear the search and all filters"], ["Tab, Enter", "move to the next button (Tab), press it (Enter)"],
 ];
 

@@ -237,7 +237,7 @@ class Overview {
   constructor(app) {
     this.app = app;
     [this.canvas, this.tracks] = [make("canvas"), make("canvas")];
-    this.element = make("div", { class: "gd-overview", role: "slider", "aria-label": "Step", "aria-valuemin": 0, title: "The whole run: click or drag to go to a step" }, this.canvas);
+    this.element = make("div", { class: "gd-overview", role: "slider", "aria-label": "Step", "aria-valuemin": 0, title: "Timeline of the whole run: click or drag to go to a step" }, this.canvas);
     const seek = (event) => {
       const box = this.element.getBoundingClientRect();
       app.goNear(Math.floor(((event.clientX - box.left) / box.width) * app.trace.length));

@@ -37,7 +37,7 @@ class Moves {
     const notice = (text, look = "gd-notice") => this.options.replaceChildren(make("p", { class: look, role: "status" }, text));
     if (isCurrent && game.wrong) notice(`${game.wrong}. ${game.says.match(/You reached a violation in .*/)?.[0] ?? ""}`, "gd-wrong");
     else if (trace.offline) notice("This is a saved page. To choose further steps, open the debugger in the notebook.");
-    else if (position < 0) notice("This step belongs to the recorded run, before the point where you took over.");
+    else if (position < 0) notice("This step belongs to the recorded run, before you began to choose the steps.");
     else if (isCurrent) this.drawOptions();
     if (hadFocus && !hadFocus.isConnected) (this.options.querySelector(`[data-node="${column}"] button:enabled`) ?? this.options.querySelector("button:enabled") ?? this.app.root).focus({ preventScroll: true });
   }

@@ -17,7 +17,7 @@ class Inspector {
     this.step = make("div", { class: "gd-step", "aria-live": "polite" });
     this.body = make("div", { class: "gd-panel" });
     const tab = (name, label, title) => app.button(name, label, title, () => this.show(name));
-    this.tabs = { state: tab("state", "State", "The attributes of all nodes after this step (X)"), code: tab("code", "Code", "The lines that this step has run (X)") };
+    this.tabs = { state: tab("state", "State", "The attributes of all nodes after this step (X)"), code: tab("code", "Code", "The source lines that this step has run (X)") };
     this.element = make("section", { class: "gd-inspector" }, this.step, make("div", { class: "gd-tabs" }, ...Object.values(this.tabs)), this.body);
   }
 
@@ -144,7 +144,7 @@ class Inspector {
     const nodes = wanted.slice(from, from + COLUMNS_MAX);
     const isUnknown = (node) => last >= (trace.states.gaps[node]?.[0] ?? Infinity);
     const notices = nodes.filter(isUnknown).map((node) => notice(`The state of ${trace.nodes[node]} is unknown here: ${trace.states.gaps[node][1]}.`));
-    if (wanted.length > nodes.length) notices.push(notice(`${nodes.length} of ${wanted.length} nodes are shown: those next to the active one.`));
+    if (wanted.length > nodes.length) notices.push(notice(`${nodes.length} of ${wanted.length} nodes are shown: those next to the node that takes this step.`));
     const after = nodes.map((node) => (isUnknown(node) ? new Map() : trace.stateAfter(node, last)));
     const before = nodes.map((node, column) => (first && !isUnknown(node) ? trace.stateAfter(node, first - 1) : after[column]));
     const names = [...new Set([...after, ...before].flatMap((attributes) => [...attributes.keys()]))];
@@ -253,7 +253,7 @@ class Inspector {
     const notice = (text) => make("p", { class: "gd-notice" }, text);
     if (!source || !ran.size) {
       const isSave = trace.texts[trace.rows.kind[row]] === "saved";
-      return this.body.replaceChildren(notice(isSave ? "The completion of a save runs no code. It releases the messages that were held back since me.save." : "No lines are known for this step."));
+      return this.body.replaceChildren(notice(isSave ? "In this step, the disk write of me.save finishes. No code runs; the messages that waited for the write are sent." : "No executed source lines were recorded for this step."));
     }
     const name = this.traced?.name;
     const lines = source.lines.map((text, index) => {

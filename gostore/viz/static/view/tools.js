@@ -13,7 +13,7 @@ extend(
       };
       this.followers = [
         follow("write", "Write this key or file once, and watch each hop. Your data stays as it is.", "writing…", () => ({ text: this.input.value })),
-        follow("rumour", "Watch how the latest membership change has spread, or that of the selected node", "looking…", () => ({ node: this.selected })),
+        follow("rumour", "Watch how gossip spread the latest membership change (of the selected node, if there is one)", "looking…", () => ({ node: this.selected })),
       ];
       this.ask = html("form", { class: "gs-ask" }, this.input, where, ...this.followers);
       this.ask.addEventListener("submit", (event) => {
