@@ -102,7 +102,7 @@ def test_an_incomplete_check_is_inconclusive(
     ("workload", "target", "value", "reason"),
     [
         ("lin-kv", "registers.check_linearizable", partial(check_linearizable, steps_max=1), "step budget"),
-        ("txn-rw-register", "transactions.SEARCHED_MAX", 10, "at most 10 transactions"),
+        ("txn-rw-register", "transactions.SEARCHED_MAX", 10, "limited to 10 transactions"),
         ("kafka", "run.LAST_REQUESTS_MAX", -1_000, "the final read of n0 is missing"),
         ("echo", "run.simulate", partial(gs.simulate, virtual_s_max=1), "the run was cut off"),
     ],
