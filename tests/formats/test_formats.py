@@ -276,7 +276,7 @@ def test_a_later_packet_is_dropped_and_told_of_once(caplog: pytest.LogCaptureFix
     ("name", "content", "words"),
     [
         ("incarnation", b"v2 5001 00ff\n", "incarnation has format v2, a newer one: run the release that wrote it"),
-        ("recovered", b'{"version": 2}', "recovered has format version 2; this release reads version 1"),
+        ("recovered", b'{"version": 2}', "'recovered' has format version 2; this release reads version 1"),
     ],
 )
 def test_a_later_small_file_is_refused(tmp_path: Path, name: str, content: bytes, words: str) -> None:
