@@ -80,7 +80,7 @@ def test_a_good_submission_gets_the_points(small: Lab) -> None:
         (GOOD.replace("def owners", "async def owners"), "write `def owners`"),
         (does("while True: pass"), "does not end"),
         (does("x = [0] * (1 << 28)"), "MemoryError"),
-        (does("input()"), "keyboard"),
+        (does("input()"), "no standard input"),
         (does("import my_tools"), "No module named 'my_tools'; a submission is one file"),
         (does("import socket; socket.socket()"), "not permitted"),
         (does("import threading; threading.Thread(target=print).start()"), "can't start new thread"),
