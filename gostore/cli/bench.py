@@ -5,7 +5,6 @@ from __future__ import annotations
 import click
 
 from gostore.cli.common import command, print_json, say
-from gostore.compat.bench_names import released_case_name
 from gostore.core.errors import BadRequest
 
 
@@ -34,6 +33,8 @@ from gostore.core.errors import BadRequest
 @command
 def bench(what: str, vs: str, rounds: int, full: bool) -> None:
     """Run a benchmark, comparing GoStore with other systems in the same run. A ratio above 1 favours GoStore."""
+    from gostore.compat.bench_names import released_case_name
+
     peers = [peer for peer in vs.split(",") if peer]
     if full and what not in ("sim", "explore", "journal"):
         raise BadRequest(f"--full: `bench {what}` has no extended version; leave it out")

@@ -18,6 +18,7 @@ LASTS = "it shows only in how long something takes, and a search has an order, b
 WAITS = "nothing wrong happens; something right does not, after a loss or a cut, and a search may lose every message"
 CLOCKS = "clocks have to differ"
 LARGER = "it needs more nodes or requests than can be searched"
+RESTARTS = "a node must restart between two requests for its vote, and these searches allow no crash"
 UNFAIR = "each order is right by itself; some nodes only have their turn more often"
 
 ALLOWED = "a leader that works is replaced, which the promise of the search allows"
@@ -203,6 +204,7 @@ REASONS = {
         "looks for a retried command in the last 64 entries": LARGER,
         "recognizes only the commands since its start": LARGER,
         "the election timeout grows without a limit": LASTS,
+        "saves its term but not its vote": RESTARTS,
     },
     "14": {
         "f + 1 echoes are enough": WAITS,

@@ -255,10 +255,10 @@ def test_a_failed_sync_loses_its_writes_in_silence() -> None:
         await file.sync()
         file.append(b" lost")
         made.failing = True
-        with pytest.raises(OSError, match="refused") as error:
+        with pytest.raises(OSError, match="failed to write") as error:
             await file.sync()
         assert error.value.errno == errno.EIO
-        with pytest.raises(OSError, match="refused"):
+        with pytest.raises(OSError, match="failed to write"):
             await made.sync_dir("")
         made.failing = False
         await file.sync()  # reports success: the kernel calls the pages clean
