@@ -497,7 +497,7 @@ def test_a_mark_that_cannot_be_read_is_refused() -> None:
     assert fence.read(disk) is None
     file = disk.open(fence.FILE, create=True)
     file.append(b"{")
-    with pytest.raises(Corrupt, match="recovered cannot be read"):
+    with pytest.raises(Corrupt, match="'recovered' cannot be read"):
         fence.read(disk)
     file.truncate(0)
     file.append(b'{"version": 2, "id": 7}')
