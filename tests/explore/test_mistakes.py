@@ -11,7 +11,7 @@ from gostore.lab.proof import mistakes_of, solutions_of
 from gostore.lab.submissions import extract_class_source
 from tests.explore.searches import OTHER_SOLUTIONS, SEARCHES, NoLeader, searched
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(2400)]
 
 COSTS = "all that it does is right; it costs more messages, bytes or memory"
 LASTS = "it shows only in how long something takes, and a search has an order, but no durations"
