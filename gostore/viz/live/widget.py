@@ -103,7 +103,7 @@ class ClusterView(PictureView, LiveViewController):
         self._moments = AnimationFrames()
         self._moments.add(picture, ring)
         super().__init__(picture=picture, ring=ring, docking={"wanted": bool(dock), "since_s": time.time()})
-        self.on_msg(lambda _, content, __: self.receive(content))
+        self.on_msg(lambda _, content, __: self.receive(_with_python_nulls(content)))
         self._start()
 
     def __repr__(self) -> str:
@@ -197,3 +197,10 @@ class GraphView(PictureView):
 
 def _graph_ring(graph: nx.Graph) -> dict[str, Any]:
     return ring_of(graph) if isinstance(graph.graph.get("arcs"), list) else {"owners": [], "arcs": []}
+
+
+def _with_python_nulls(message: Any) -> Any:
+    """Replace the fields of a message that are JavaScript's ``null`` by None. Pyodide passes them as ``jsnull``."""
+    if not isinstance(message, dict):
+        return message
+    return {key: None if type(value).__name__ == "JsNull" else value for key, value in message.items()}
