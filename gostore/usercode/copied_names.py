@@ -33,7 +33,8 @@ _TYPE_TESTS: Final = frozenset({"isinstance", "issubclass", "type", "__class__"}
 _ATTRIBUTES: Final = ("LOAD_ATTR", "LOAD_METHOD")
 _LOADS: Final = ("LOAD_GLOBAL", "LOAD_NAME", "LOAD_DEREF")
 _SKIPPED: Final = ("PRECALL", "EXTENDED_ARG", "PUSH_NULL", "TO_BOOL")
-_HARMLESS: Final = (*_ATTRIBUTES, "LOAD_CONST", "FORMAT_", "CONVERT_VALUE", "POP_JUMP", "JUMP_IF", "COPY", "UNARY_NOT")
+_CONSTANTS: Final = ("LOAD_CONST", "LOAD_SMALL_INT", "LOAD_COMMON_CONSTANT")
+_HARMLESS: Final = (*_ATTRIBUTES, *_CONSTANTS, "FORMAT_", "CONVERT_VALUE", "POP_JUMP", "JUMP_IF", "COPY", "UNARY_NOT")
 """The instructions after a value that show that it is not compared with another node's."""
 
 
@@ -255,7 +256,7 @@ class _Uses:
         for instruction in dis.get_instructions(code):
             operation, argument = instruction.opname, instruction.argval
             self._tests_types |= operation == "MATCH_CLASS"
-            self._tests_identity |= operation == "IS_OP" and before != "LOAD_CONST"
+            self._tests_identity |= operation == "IS_OP" and before not in _CONSTANTS
             if operation == "IS_OP" and attribute:
                 self.identical_attributes.add(attribute)
             before, attribute = operation, argument if operation in _ATTRIBUTES and not _is_namespace(value) else ""

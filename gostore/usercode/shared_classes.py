@@ -164,7 +164,8 @@ class _Traversal:
         fields = {field.name: field for field in dataclasses.fields(cls)} if dataclasses.is_dataclass(cls) else {}
         for name, value in vars(cls).items():
             is_internal = name.startswith("__") or name in _OF_PYTHON or (is_enum and name.startswith("_"))
-            if type(value).__name__ in _FIELD_ACCESSORS or (is_internal and not _is_code(value)):
+            is_annotations = name.startswith("__annotate")  # a function that Python 3.14 generates
+            if type(value).__name__ in _FIELD_ACCESSORS or is_annotations or (is_internal and not _is_code(value)):
                 continue
             if not (is_in_source or is_enum or name.isupper() or name in fields or _is_code(value)):
                 raise _NotShareable

@@ -204,6 +204,7 @@ class ReachableVariables:
         scope = function.__globals__
         self._add(self._globals(scope), names if _ANY_GLOBAL.isdisjoint(names) else list(scope))
         cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
+        cells.pop("__classdict__", None)  # Since Python 3.14, annotations refer to their class's attributes with it.
         if not is_definition:  # Its defaults and its closure are copied with it.
             contents = [_Attributes(cell, "cell_contents").get("cell_contents") for cell in cells.values()]
             self._waiting.append(((function.__defaults__, function.__kwdefaults__, contents), False))
