@@ -191,9 +191,9 @@ class FileSystem:
         if not repair.idle:
             unsettled.append(f"repair: {repair.missing} copies are missing, {repair.pending} chunks to look at")
         if not self.collector.idle:
-            unsettled.append("collector: chunks wait for garbage collection")
+            unsettled.append("collector: chunks wait to be collected")
         if self._transactions.sealing:
-            unsettled.append(f"commits: {self._transactions.sealing} with an outcome that is still unknown")
+            unsettled.append(f"commits: nobody knows yet what became of {self._transactions.sealing}")
         return {
             "chunks": chunks,
             "bytes": size_bytes,
