@@ -165,9 +165,9 @@ class IdUses:
         if function in (heapq.heappush, bisect.insort):
             note = self._note_insertion
         elif isinstance(owner, dict) and name == "get":
-            note = lambda key, *_: _Searched(owner, self).note(key)  # noqa: E731
+            note = lambda key, *_: _Searched(owner, self).note(key)  # noqa: E731 (one branch of several)
         elif type(owner) is str and name in ("startswith", "endswith"):
-            note = lambda part, *_: _Searched(owner, self).note(part)  # noqa: E731
+            note = lambda part, *_: _Searched(owner, self).note(part)  # noqa: E731 (one branch of several)
         elif function is hash and sys._getframe(1).f_code.co_name == "__hash__":
             return function  # it only places the ID in a set or a dictionary
         elif function in _COMPUTING or _module_of(function) == "math" or name in ("Random", "seed", "default_rng"):
@@ -298,7 +298,7 @@ class _Source:
     def __getitem__(self, part: slice) -> Any:
         result = self.value[part]
         start = self.uses.position_in(self.value) if type(self.value) is str else 0
-        if max(range(len(self.value))[part], default=-1) >= (start or 0):  # the text before the ID is no part of it
+        if max(range(len(self.value))[part], default=-1) >= (start or 0):  # the text before the ID is not part of it
             self.uses.add_derived(result)
         return result
 

@@ -50,7 +50,7 @@ class ProgressOrder:
         return rank
 
     def update(self) -> None:
-        """Compute the ranks from all transitions that the search has taken, and order the queue anew."""
+        """Compute the ranks from all transitions that the search has taken, and sort the queue again."""
         successors = {number: sorted(set(_successors(state))) for number, state in self._states.items()}
         ranks: dict[int, int] = {}
         done = set()

@@ -55,7 +55,7 @@ class Target(ABC):
     async def request(self, node: str) -> bool:
         """Send one request to ``node``, and return whether it has succeeded. It is cancelled when the episode ends."""
 
-    async def fail_over(self, nodes: Sequence[str]) -> None:  # noqa: B027
+    async def fail_over(self, nodes: Sequence[str]) -> None:  # noqa: B027 (overriding it is optional)
         """Check that ``nodes`` make progress while the node that replied last is down. By default, check nothing.
 
         Some episodes call it before :meth:`finish`, if several nodes of that node's group have replied to requests.
