@@ -231,6 +231,8 @@ class Me:
     @property
     def saved(self) -> Any:
         """A copy of the value that was saved last, even before a restart, or None if nothing has been saved."""
+        if self._core.on_saved_read is not None:
+            self._core.on_saved_read()
         data = self._core.saved
         return None if data is None else unpack(data, self._core.classes)
 
@@ -300,6 +302,9 @@ class Core:
 
     on_life_read: Callable[[], None] | None = None
     """Is called when the protocol reads its incarnation number, which the model checker tracks only then."""
+
+    on_saved_read: Callable[[], None] | None = None
+    """Is called when the protocol reads its saved value, which tells the model checker what a callback depends on."""
 
     roles: tuple[str, ...] = ()
     """The names of the cluster's roles."""

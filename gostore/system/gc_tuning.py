@@ -10,6 +10,9 @@ from typing import Final
 COLLECTED_AFTER: Final = 50_000
 """The number of new objects that triggers a garbage collection within :func:`fewer_collections`."""
 
+SURVIVORS_AFTER: Final = 100
+"""The number of these collections after which the objects that have survived them are scanned again."""
+
 FROZEN_BY_PYTHON_MAX: Final = 2_000
 """The number of frozen objects above which the program must have called ``gc.freeze`` itself.
 
@@ -21,7 +24,7 @@ Python 3.12 freezes a few hundred objects on its own. A program that calls it fr
 def fewer_collections() -> Iterator[None]:
     """Run the garbage collector less often within the block, for work that creates and keeps millions of objects."""
     usual = gc.get_threshold()
-    gc.set_threshold(max(usual[0], COLLECTED_AFTER) if usual[0] else 0, *usual[1:])
+    gc.set_threshold(max(usual[0], COLLECTED_AFTER) if usual[0] else 0, max(usual[1], SURVIVORS_AFTER), *usual[2:])
     try:
         yield
     finally:

@@ -25,8 +25,7 @@ _LINE: Final = "#|"
 class BundledModule:
     """A user's module that is sent to other processes as the source ``text``.
 
-    ``folder`` is its directory if it is a package, otherwise empty. ``folder`` is its directory if it is a package,
-    otherwise empty.
+    ``folder`` is its directory if it is a package, otherwise empty.
     """
 
     name: str

@@ -11,7 +11,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Hashable, Iterable, Mapping
 from typing import Final, NamedTuple
 
-from gostore.explore.model.attribute_watcher import Accesses
+from gostore.explore.model.attribute_watcher import SURROUNDINGS, Accesses
 
 MERGED_SHARE_MIN: Final = 0.1
 """A value of a guard counts for it only if it merges this share of the states that have it."""
@@ -26,7 +26,7 @@ GUARDS_MAX: Final = 3
 """The number of guesses for one attribute. Few examples often do not tell which guard is the best."""
 
 Valuation = Mapping[str, Hashable]
-"""The key of each attribute's value in a node state. The name "" stands for its timers, disk and clock."""
+"""The key of each attribute's value in a node state. ``SURROUNDINGS`` stands for its timers, disk and clock."""
 
 
 class DeadAttribute(NamedTuple):
@@ -66,7 +66,7 @@ def guess_dead_attributes(
     for node, states in nodes.items():
         groups: dict[str, dict[Hashable, list[int]]] = defaultdict(lambda: defaultdict(list))
         for number, valuation in states.items():
-            for name in valuation.keys() - {""}:
+            for name in valuation.keys() - {SURROUNDINGS}:
                 groups[name][valuation[name]].append(number)
         for name in groups.keys() - excluded:
             rests = {

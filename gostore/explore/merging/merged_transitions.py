@@ -24,7 +24,7 @@ from typing import Any, Final
 
 from gostore.explore.merging.dead_attributes import DeadAttribute, Valuation, guess_dead_attributes, live_attributes
 from gostore.explore.merging.watched_callbacks import WatchedCallbacks
-from gostore.explore.model.attribute_watcher import EVERYTHING, Accesses, AttributeWatcher
+from gostore.explore.model.attribute_watcher import EVERYTHING, SURROUNDINGS, Accesses, AttributeWatcher
 from gostore.explore.model.copying.dict_order import DictUse, canonical, unordered_dicts
 from gostore.explore.model.copying.state_copy import Frames, key_of
 from gostore.explore.model.node_instance import NodeInstance
@@ -103,7 +103,7 @@ class StateMerger:
             held = getattr(self._apps.live(state.app).core.app, "__dict__", {})
             uses = unordered_dicts(self.exact.source_of(state.node).source)
             valuation = {name: _value_key(value, uses.get(name)) for name, value in held.items()}
-            self._valuations[number] = {**valuation, "": self.exact.surroundings(number)}
+            self._valuations[number] = {**valuation, SURROUNDINGS: self.exact.surroundings(number)}
         return self._valuations[number]
 
     def verify(self) -> None:
@@ -191,7 +191,7 @@ class MergedTransitions(NodeTransitions):
     def is_outdated(self) -> bool:
         """Return whether the latest guesses merge so many more states that the search should begin again."""
         kept = {self._merger.identity(*member) for member in self._members.values()}
-        return len(kept) <= KEPT_SHARE_MAX**2 * self.size
+        return len(kept) <= KEPT_SHARE_MAX * self.size
 
     def run(self, number: int, event: Event) -> Outcome:
         """Return the outcome of an event in a merged state. Raises :class:`GuessRefuted`."""

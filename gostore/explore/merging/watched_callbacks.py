@@ -2,14 +2,14 @@
 
 Most deliveries are stale messages that a node answers or ignores after reading one or two attributes. A callback that
 leaves its node unchanged does the same in every state that agrees in the attributes it has read, so it runs only in the
-first of these.
+first of these. Its node's timers and disk need to agree only if it has used them.
 """
 
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator
 
-from gostore.explore.model.attribute_watcher import EVERYTHING, Accesses, AttributeWatcher, combined
+from gostore.explore.model.attribute_watcher import EVERYTHING, SURROUNDINGS, Accesses, AttributeWatcher, combined
 from gostore.explore.model.object_states import LocalCallbacks
 from gostore.explore.model.transitions import Event, NodeTransitions, Outcome
 
@@ -24,8 +24,8 @@ class WatchedCallbacks:
         self.read: set[str] = set()
         self._known: dict[tuple[int, Event], Watched] = {}
         self._accesses: dict[Accesses, Accesses] = {}
-        self._unchanging: dict[tuple[Event, Hashable], dict[frozenset[str], dict[int, Watched]]] = {}
-        """Maps an event and a node's surroundings, the attributes read, and the number of their values to a result."""
+        self._unchanging: dict[tuple[Event, Hashable], dict[frozenset[str], dict[Hashable, Watched]]] = {}
+        """Maps an event with what every callback depends on, the names read, and their values to a result."""
         self._values: dict[tuple[int, frozenset[str]], int | None] = {}
         self._value_numbers: dict[Hashable, int] = {}
 
@@ -51,7 +51,8 @@ class WatchedCallbacks:
         return known
 
     def _first_outcome(self, state: int, event: Event) -> Watched:
-        exact, situation = self._exact, (event, self._exact.surroundings(state))
+        exact = self._exact
+        situation = event, exact.surroundings(state) if event.kind == "timer" else exact.incarnation(state)
         for read, by_values in self._unchanging.get(situation, {}).items():
             if (values := self._values_of(state, read)) in by_values:
                 outcome, accesses = by_values[values]
@@ -70,13 +71,14 @@ class WatchedCallbacks:
         self.read |= accesses.read
         return self._accesses.setdefault(accesses, accesses)
 
-    def _values_of(self, state: int, read: frozenset[str]) -> int | None:
-        """Return a number for the values of the attributes ``read``, or None if they do not determine a callback."""
+    def _values_of(self, state: int, read: frozenset[str]) -> Hashable | None:
+        """Return a key for the values of the names ``read``, or None if they do not determine a callback."""
         app = self._exact.states[state].app
         if (app, read) not in self._values:
             key, numbers = self._watcher.record(self._key_of, app, read)[0], self._value_numbers
             self._values[app, read] = None if key is None else numbers.setdefault(key, len(numbers))
-        return self._values[app, read]
+        number = self._values[app, read]
+        return (number, self._exact.surroundings(state)) if number is not None and SURROUNDINGS in read else number
 
     def _key_of(self, app: int, read: frozenset[str]) -> Hashable | None:
         if not EVERYTHING.isdisjoint(read) or self._apps.has_frames(app):

@@ -9,9 +9,13 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from gostore.explore.model.copying.state_copy import defines_slots, uses_default_pickling
 from gostore.protocol.class_loading import is_node_module
+from gostore.usercode import module_bundle
 
 EVERYTHING: Final = frozenset({"__dict__", "__reduce_ex__", "__reduce__", "__getstate__", "__getattribute__"})
 """Code that reads one of these names, as ``vars`` and ``copy`` do, may use every attribute in any way."""
+
+SURROUNDINGS: Final = ""
+"""Stands for a node's timers and disk among the names that a callback reads, if it reads or changes any of them."""
 
 _BYPASS: Final = re.compile("__getattribute__|__getstate__|__reduce|__del__|getattr_static|get_referents")
 
@@ -42,7 +46,7 @@ class AttributeWatcher:
         """Begin to watch the instances of ``cls``. Return False if its ``source`` could access them unnoticed."""
         if cls in self._classes:
             return True
-        if not _is_watchable(cls) or _may_bypass(source):
+        if not _is_watchable(cls, source) or _may_bypass(source):
             return False
         get, assign = object.__getattribute__, object.__setattr__
 
@@ -61,6 +65,10 @@ class AttributeWatcher:
         cls.__getattribute__, cls.__setattr__ = read, write
         self._classes.add(cls)
         return True
+
+    def note_surroundings(self) -> None:
+        """Record that the running callback uses its node's timers or disk."""
+        self._read.add(SURROUNDINGS)
 
     def close(self) -> None:
         """Restore the classes."""
@@ -97,15 +105,21 @@ def combined(runs: list[Accesses]) -> Accesses:
     return Accesses(frozenset.union(*reads), frozenset.intersection(*assignments))
 
 
-def _is_watchable(cls: Any) -> bool:
-    """Return whether this search has loaded ``cls`` and its bases itself, and they store attributes as usual."""
+def _is_watchable(cls: Any, source: str) -> bool:
+    """Return whether this search has loaded ``cls``, ``source`` has its bases, and they store attributes as usual."""
     return (
-        all(is_node_module(base.__module__) for base in cls.__mro__[:-1])
+        is_node_module(cls.__module__)
+        and all(is_node_module(base.__module__) or base.__module__ in _bundled(source) for base in cls.__mro__[1:-1])
         and cls.__getattribute__ is object.__getattribute__
         and cls.__setattr__ is object.__setattr__
         and uses_default_pickling(cls)
         and not defines_slots(cls)
     )
+
+
+@functools.lru_cache(maxsize=100)
+def _bundled(source: str) -> frozenset[str]:
+    return frozenset(module.name for module in module_bundle.read(source))
 
 
 @functools.lru_cache(maxsize=100)

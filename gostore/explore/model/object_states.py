@@ -33,7 +33,7 @@ from gostore.explore.model.source_lines import TracedEffect, trace_effects
 from gostore.protocol.call_messages import answered_call
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import attributes_of
-from gostore.protocol.node import Action, Core, Failed, Note, Write
+from gostore.protocol.node import Action, CancelTimer, Core, Failed, Note, SetTimer, Write
 from gostore.protocol.suspending_core import ENTRIES_MAX, InputHistory
 from gostore.usercode.runtime.new_sets import NEW_SETS
 
@@ -46,6 +46,9 @@ NODES_MAX: Final = 16
 
 SHOWN_DRAWS_MAX: Final = 8
 """The number of a callback's random draws that the description of its step lists."""
+
+_LOCAL_ACTIONS: Final = frozenset({SetTimer, CancelTimer, Write})
+"""The actions whose effect depends on the node's timers or disk."""
 
 NOT_DETERMINISTIC: Final = (
     "{} acted differently when it got the same inputs again, so the search cannot rebuild its suspended coroutines and "
@@ -251,9 +254,14 @@ class LocalCallbacks:
         clock = functools.partial(self._now, node)
         core = self._programs[node].core(name, peers, life=life, rng=self._answers, clock=clock, saved=saved, note=note)
         core.on_life_read = None if LIFE in self._shared else functools.partial(self._report_untracked, LIFE)
+        core.on_saved_read = self._note_surroundings
         if isinstance(history := getattr(core, "history", None), InputHistory):
             history.drop()
         return core
+
+    def _note_surroundings(self) -> None:
+        if self.watcher is not None:
+            self.watcher.note_surroundings()
 
     def _unstarted(self, node: int, load: Callable[[], Core]) -> NodeInstance:
         return NodeInstance(node, load(), self._shared, self._answers, load)
@@ -370,6 +378,8 @@ class LocalCallbacks:
         while any(isinstance(action, Write) for action in batches[-1]):
             batches.append(core.written())
         self._answers.chooser = None  # an invariant or a finalizer may draw too
+        if not _LOCAL_ACTIONS.isdisjoint(map(type, batches[0])):
+            self._note_surroundings()
         if self._untracked is not None:
             raise self._untracked
         if self._answers.names["next"] != self._named and NAMES not in self._shared:

@@ -343,7 +343,12 @@ class NodeTransitions:
     def surroundings(self, number: int) -> tuple[Hashable, ...]:
         """Return everything that identifies a node state besides its protocol object."""
         state = self.states[number]
-        return state.node, state.timers, state.bounds, state.disk, state.clock_s, state.life if self._parts.life else 0
+        return *self.incarnation(number), state.timers, state.bounds, state.disk
+
+    def incarnation(self, number: int) -> tuple[int, int, float]:
+        """Return the node of a state, and its incarnation number and clock as far as these are tracked."""
+        state = self.states[number]
+        return state.node, state.life if self._parts.life else 0, state.clock_s
 
     def run(self, number: int, event: Event) -> Outcome:
         """Run the callback of ``event`` in the node state ``number``, without memoizing its outcome."""

@@ -8,6 +8,8 @@ this removes most of the state space.
 from __future__ import annotations
 
 from collections.abc import Iterator, MutableSequence
+from functools import reduce
+from operator import or_
 from typing import Any
 
 from gostore.explore.model.global_state import Step, bits
@@ -168,17 +170,19 @@ class DuplicatingSearch(Search):
                 state.moving |= bit
             elif any(outcome.sent for outcome in branches):
                 state.echoing |= bit
+                state.echoes[bit] = reduce(or_, map(self._sent, branches))
 
     def _echo(self, state: NodeMoves, echoing: int) -> int:
         """Return and cache the bit set of the messages that a node sends in response to those in ``echoing``.
 
         ``echoing`` is a bit set of messages that leave the node's state unchanged.
         """
-        sent = 0
-        for position in bits(echoing):
-            for outcome in self._branches(state.number, Event("message", position - self._head)):
-                sent |= self._sent(outcome)
-        state.echoes[echoing] = sent
+        sent, rest, echoes = 0, echoing, state.echoes
+        while rest:
+            bit = rest & -rest
+            rest ^= bit
+            sent |= echoes[bit]
+        echoes[echoing] = sent
         return sent
 
     def _grow(self, key: int, mask: int, index: int) -> bool:

@@ -52,6 +52,10 @@ class _Knowledge:
     """The claims that fail in this state or in a later one."""
     live: int = 0
     """The messages that change this state or a later one, or that have an effect on the clients there."""
+    effective: int = 0
+    """The messages that are known to have another effect than replies in this very state."""
+    suspects: int = 0
+    """The messages for which a claim was wanted in vain. They are tried first, as one failure settles a comparison."""
     ignored: int = 0
     """Caches messages that are assumed to be ignored."""
     witnesses: dict[int, int] = field(default_factory=dict)
@@ -105,29 +109,32 @@ class ObsoleteMessages:
         """Return whether one of the masks ``others`` covers ``mask``. The claims that this needs become assumed."""
         head, layer = self._head, self._layers[mask & self._kinds]
         nodes = [layer[key >> shift & NODE_MASK] for shift in self._shifts]
-        live = ignored = 0
+        live = effective = suspects = ignored = 0
         for node in nodes:
             live |= node.live
+            effective |= node.effective
+            suspects |= node.suspects
             ignored |= node.ignored
-        needed = mask & (live + 1 << head) - 1
+        needed = mask & ((live | effective) + 1 << head) - 1
         for other in others:
             if needed | other == other and other != mask:
                 missing = (mask & ~other) >> head & ~ignored
                 lasting = other >> head if self._stays_in_flight else 0
-                if not missing or self._assume_obsolete(nodes, missing, lasting, live):
+                if not missing or self._assume_obsolete(nodes, missing, suspects, lasting, live):
                     return True
         return False
 
-    def _assume_obsolete(self, nodes: list[_Knowledge], missing: int, lasting: int, live: int) -> bool:
+    def _assume_obsolete(self, nodes: list[_Knowledge], missing: int, suspects: int, lasting: int, live: int) -> bool:
         """Assume that the messages ``missing`` are obsolete while ``lasting`` stay in flight, if that is plausible."""
         transitions, needed = self._rules.nodes, []
         while missing:
-            message = missing.bit_length() - 1
+            message = (missing & suspects or missing).bit_length() - 1
             missing ^= 1 << message
             node = nodes[transitions.messages[message].to]
             if node.witnesses.get(message, 0) & lasting:
                 continue
             if not (claims := self._claims_for(nodes, node, transitions.original(message), lasting, live)):
+                node.suspects |= 1 << message
                 return False
             needed += claims
         for node, message, witness in needed:
@@ -185,7 +192,9 @@ class ObsoleteMessages:
         """Return the messages that ``message`` causes in a node state, or None if it has any other effect there."""
         if message not in node.replies:
             sent = node.replies[message] = self._only_replies(node, message)
-            if sent:
+            if sent is None:
+                node.effective |= 1 << message
+            elif sent:
                 node.causes[sent] = node.causes.get(sent, 0) | 1 << message
         return node.replies[message]
 

@@ -19,7 +19,10 @@ SLICE_WORLDS: Final = 2_000
 """The number of states that each search visits per turn."""
 
 BEHIND_FACTOR: Final = 16
-"""The turns of a search that is evidently behind are this many times shorter. It still finishes if the other cannot."""
+"""The turns of a search that is evidently behind are this many times shorter. It still finishes if the other cannot.
+
+If the other has reached still more times as many combinations of node states, that factor applies instead.
+"""
 
 FIRST_WORLDS: Final = 50_000
 """Under a small limit, the search that is likely to finish first visits this many states before the turns begin.
@@ -77,7 +80,9 @@ class Race:
 
     def turn_of(self, search: _AnySearch, other: _AnySearch) -> int:
         """Return the number of states that ``search`` may visit before ``other`` continues."""
-        return self._size // BEHIND_FACTOR if self._is_behind(search, other) else self._size
+        if not self._is_behind(search, other):
+            return self._size
+        return max(1, self._size // max(BEHIND_FACTOR, other.states // search.states))
 
     def _is_behind(self, search: _AnySearch, other: _AnySearch) -> bool:
         if self._acts_twice or other.rules.network is not Network.GROWING:

@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 import copy
+import inspect
 from collections import defaultdict
 
 import pytest
 
 import gostore as gs
+from gostore.bench import replication_protocols
 from gostore.bench.explore import BRACHA, PAXOS_REGISTER, RAFT, VIEWSTAMPED, Instance
 from gostore.bench.replication_protocols import Bracha, PaxosRegister, Raft, ViewstampedReplica
+from gostore.explore.merging.watched_callbacks import WatchedCallbacks
 from gostore.explore.model.copying.dict_order import DictUse, canonical, unordered_dicts
+from gostore.usercode.capture.from_text import Cell, source_in_text
 from tests.explore.differential.large_searches import never_reduce, reduce_early
+from tests.support.modules import load
 
 
 class Collector:
@@ -39,8 +44,15 @@ class Collector:
         return "done"
 
 
+def with_bases(protocol, header="import copy\nfrom collections import defaultdict"):
+    """Return one source with a class and its bases. Otherwise it would import this module, which prevents merging."""
+    own = [inspect.getsource(cls) for cls in reversed(protocol.__mro__) if cls.__module__ == __name__]
+    return source_in_text([Cell(0, "\n".join([header, *own]))], protocol.__name__)
+
+
 def results(protocol, read=lambda node: node.result, **options):
     seen = set()
+    protocol = with_bases(protocol) if protocol.__module__ == __name__ else protocol
     result = gs.explore(protocol, 4, always=lambda nodes: seen.add(read(nodes["n1"])), timers={"n1": 2}, **options)
     return result, seen - {None}
 
@@ -99,6 +111,21 @@ def test_a_difference_that_a_callback_observes_late_is_kept(monkeypatch, protoco
     assert (result.outcome, seen) == ("holds", {"n2", "n3", "n4"})
 
 
+@pytest.mark.parametrize(("expression", "expected"), [("'done'", {"done"}), ("self.last", {"n2", "n3", "n4"})])
+def test_a_class_with_a_base_in_the_users_module_is_merged(monkeypatch, tmp_path, expression, expected):
+    base = inspect.getsource(Collector).replace('"done"', expression)
+    base = base.replace("defaultdict(set)", "set()").replace("[sender].add(message)", ".add(sender)")
+    name = f"collector_with_{len(expected)}_results"
+    (tmp_path / f"{name}.py").write_text(base, encoding="utf-8")
+    file = tmp_path / f"{name}_child.py"
+    file.write_text(f"from {name} import Collector\nclass Child(Collector):\n    pass\n", encoding="utf-8")
+    monkeypatch.syspath_prepend(tmp_path)
+    reduce_early(monkeypatch)
+    result, seen = results(load(file).Child)
+    assert (result.outcome, seen) == ("holds", expected)
+    assert "`last` count as one" in result.summary
+
+
 @pytest.mark.parametrize(
     "read", [lambda node: node.last, lambda node: vars(node)["last"], lambda node: next(iter(node.heard))]
 )
@@ -108,9 +135,69 @@ def test_a_difference_that_an_invariant_observes_late_is_kept(monkeypatch, read)
     assert (result.outcome, seen) == ("holds", {"n2", "n3", "n4"})
 
 
+class Remembers(Collector):
+    """``n1`` keeps the latest greeter only on its disk. :meth:`answer` leaves its attributes unchanged."""
+
+    def on_start(self):
+        super().on_start()
+        if self.me.name == "n2":
+            self.me.send("n1", "question")
+
+    def on_message(self, sender, message):
+        if message == "hello":
+            self.greet(sender)
+            super().on_message(sender, message)
+        elif message == "question":
+            self.answer()
+        else:
+            self.result = message
+
+    def greet(self, sender):
+        self.me.save(sender)
+
+    def answer(self):
+        self.me.send("n2", self.me.saved or "nobody")
+
+
+class Overwrites(Remembers):
+    def answer(self):
+        self.me.save("n3")
+
+
+class Cancels(Remembers):
+    def greet(self, sender):
+        if sender == "n4":
+            self.me.timer("late", 5)
+
+    def answer(self):
+        self.me.cancel("late")
+
+
+class Restarts(Cancels):
+    def answer(self):
+        self.me.timer("late", 5)
+
+
+@pytest.mark.parametrize("protocol", [Remembers, Overwrites, Cancels, Restarts])
+def test_a_callback_that_uses_the_disk_or_timers_is_reused_only_where_they_agree(monkeypatch, protocol):
+    reused, first_outcome = [], WatchedCallbacks._first_outcome
+
+    def compared(callbacks, state, event):
+        outcome, accesses = first_outcome(callbacks, state, event)
+        fresh = callbacks._watcher.record(callbacks._exact.run, state, event)[0]
+        reused.append(((outcome.state, outcome.sent), (fresh.state, fresh.sent)))
+        return outcome, accesses
+
+    reduce_early(monkeypatch, states=100)
+    monkeypatch.setattr(WatchedCallbacks, "_first_outcome", compared)
+    assert results(protocol)[0].outcome == "holds"
+    assert len(reused) > 50
+    assert [pair for pair in reused if pair[0] != pair[1]] == []
+
+
 def test_a_search_from_a_simulation_merges_states(monkeypatch):
     reduce_early(monkeypatch, states=2)
-    with gs.simulate(4, protocol=ReadsLate) as cluster:
+    with gs.simulate(4, protocol=with_bases(ReadsLate)) as cluster:
         result, seen = results(ReadsLate, start=cluster)
     assert (result.outcome, seen) == ("holds", {"n2", "n3", "n4"})
 
@@ -205,6 +292,7 @@ def test_a_planted_bug_in_a_benchmark_is_found(monkeypatch, instance, planted, c
     configure(monkeypatch)
     spec = instance.specification()
     assert gs.explore(spec, limit_s=600).outcome == "holds"
-    result = gs.explore(spec.replace(protocol=planted), limit_s=600)
+    protocol = with_bases(planted, inspect.getsource(replication_protocols))
+    result = gs.explore(spec.replace(protocol=protocol), limit_s=600)
     assert result.outcome == "violated"
     assert result.replay().violation == result.violation
