@@ -3,14 +3,15 @@
 * :func:`attack` searches for a failure by steering every message and crash; see :mod:`gostore.lab.attacks`.
 * :class:`Adversary` injects random faults into a scenario that the check drives: loss, messages that are seconds late,
   partitions, and power cuts while ``me.save`` is in progress.
-* Two scripted elections give better hints for two common bugs.
+* Scripted elections give better hints for common bugs.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass, fields
+from itertools import product
 from random import Random
 from typing import Any, Final
 
@@ -34,6 +35,7 @@ __all__ = [
     "attack",
     "competing_candidates",
     "crash_after_vote",
+    "restart_around",
 ]
 
 CLOCKS_S: Final = 60.0
@@ -81,6 +83,25 @@ class SkewedClocks(RemoteProgram):
         ahead_s = self._ahead_s.setdefault(name, self._rng.uniform(0.0, CLOCKS_S))
         wall_s = Clock.of(clock).wall_s
         return super().core(name, peers, clock=lambda: wall_s() + ahead_s, **more)
+
+
+async def restart_around(cluster: Any, center: str, others: Collection[str], spared: Collection[str] = ()) -> None:
+    """Cut all links but those between ``center`` and ``others``, so that only ``center`` can have a majority.
+
+    These nodes and all running ones restart, unless they are ``spared``. So none follows a leader that is now cut off.
+    """
+    connected = {center, *others}
+    await cluster.faults.heal()
+    for node, other in product(cluster.nodes, repeat=2):
+        if node < other and not (center in (node, other) and {node, other} <= connected):
+            await cluster.faults.partition([node], [other])
+    for node in cluster.nodes:
+        if node in spared:
+            continue
+        if was_running := cluster.process_state(node).alive:
+            await cluster.faults.power_cut(node)
+        if was_running or node in connected:
+            await cluster.faults.restart(node)
 
 
 async def competing_candidates(cluster: Any) -> None:

@@ -9,7 +9,7 @@ import gostore as gs
 from gostore.check.deliveries import Delivered
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates, restart_around
 
 NODES = 5
 IMPATIENT_S = 0.4
@@ -155,22 +155,6 @@ def once(log, rng, script, hint="", nodes=NODES, answers=True, **options):
         cluster.run(everything())
     judge(cluster, client, hint, answers)
     return cluster
-
-
-async def only(cluster, center, others, spared=()):
-    """``center`` can reach ``others``; nobody else can reach anybody. So only ``center`` can have a majority.
-
-    All running nodes but the ``spared`` ones are restarted, so that none follows a leader that is now cut off.
-    """
-    await cluster.faults.heal()
-    for node in cluster.nodes:
-        for other in cluster.nodes:
-            if node < other and not (center in (node, other) and {node, other} <= {center, *others}):
-                await cluster.faults.partition([node], [other])
-    for node in cluster.nodes:
-        if cluster.process_state(node).alive and node not in spared:
-            await cluster.faults.power_cut(node)
-            await cluster.faults.restart(node)
 
 
 async def arrived(cluster, node, command, within_s=8.0):
@@ -333,7 +317,7 @@ def committed_commands_are_never_lost(log, rng):
     async def stale(cluster, client, nodes):
         await client.append("first", nodes)
         await arrived(cluster, "n1", "first")  # without it, n1 may not lead
-        await only(cluster, "n1", ["n2", "n3", "n4"])
+        await restart_around(cluster, "n1", ["n2", "n3", "n4"])
         # The others try in vain, and each time n1 has to wait again.
         await client.append(
             "second",
@@ -341,7 +325,7 @@ def committed_commands_are_never_lost(log, rng):
             within_s=60.0,
             hint="n1 can reach three other nodes, and has all committed entries. Can it be elected?",
         )
-        await only(cluster, "n5", ["n3", "n4"])
+        await restart_around(cluster, "n5", ["n3", "n4"])
         for _ in range(12):
             await cluster.sleep(0.5)
             await client.try_once("n5", "third")
@@ -365,7 +349,7 @@ def committed_commands_are_never_lost(log, rng):
         await asyncio.gather(*(client.try_once(old, f"lost {number}") for number in range(8)))
         await client.append("kept", others)
         await cluster.sleep(0.5)
-        await only(cluster, old, others[:2])
+        await restart_around(cluster, old, others[:2])
         for _ in range(6):
             await cluster.sleep(0.5)
             await client.try_once(old, "third")
@@ -478,7 +462,7 @@ def uncommitted_entries_are_replaced(log, rng):
         await cluster.faults.partition([leader, heir], others)
         await client.try_once(leader, "old")
         await cluster.faults.power_cut(leader)
-        await only(cluster, heir, others[:2])
+        await restart_around(cluster, heir, others[:2])
         await cluster.faults.delay(0.1, source=heir)
         asking = []
         for number in range(200):
@@ -518,22 +502,22 @@ def figure_8(log, rng):
     """Directed: an old entry is on a majority, and its leader is gone again."""
 
     async def script(cluster, client, nodes):
-        await only(cluster, "n1", nodes[1:])
+        await restart_around(cluster, "n1", nodes[1:])
         await client.append("a", ["n1"], within_s=60.0)
         await cluster.faults.partition(["n1"], ["n3", "n4", "n5"])
         await client.try_once("n1", "old")
         await cluster.faults.power_cut("n1")
-        await only(cluster, "n5", ["n3", "n4"])
+        await restart_around(cluster, "n5", ["n3", "n4"])
         await cluster.sleep(4.0)
         await cluster.faults.partition(["n5"], ["n3", "n4"])
         await client.try_once("n5", "other")
         await cluster.faults.power_cut("n5")
         await cluster.faults.restart("n1")
-        await only(cluster, "n1", ["n2", "n3"])
+        await restart_around(cluster, "n1", ["n2", "n3"])
         await cluster.sleep(6.0)
         await cluster.faults.power_cut("n1")
         await cluster.faults.restart("n5")
-        await only(cluster, "n5", ["n2", "n3", "n4"])
+        await restart_around(cluster, "n5", ["n2", "n3", "n4"])
         await cluster.sleep(6.0)
         await client.try_once("n5", "new")
         await cluster.sleep(1.0)
@@ -602,7 +586,7 @@ def a_repeated_command_counts_once(log, rng):
         await cluster.faults.heal(cut)
         await arrived(cluster, old, "kept 2")
         await client.try_once(old, "lost 2")
-        await only(cluster, old, others[:2], spared=[old])
+        await restart_around(cluster, old, others[:2], spared=[old])
         for number in range(3):
             await client.append(f"lost {number}", [old], within_s=60.0, hint=client.hint)
         await calm_end(cluster, client, nodes)

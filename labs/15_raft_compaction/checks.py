@@ -12,7 +12,7 @@ from gostore.check import Outcome
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates, restart_around
 
 NODES = 5
 IMPATIENT_S = 0.25
@@ -400,7 +400,7 @@ def answered_requests_are_durable(store, rng):
         await clients.shown(others)
         await cluster.faults.partition(others[:2], [leader, *others[2:]])
         await clients.add("ann", [leader, *others[2:]])
-        await only(cluster, clients.nodes[0], others[:2])
+        await restart_around(cluster, clients.nodes[0], others[:2])
         await clients.repeat(clients.request("ann"), clients.nodes[:1], within_s=60.0)
 
     twice = "Every node was restarted. Does it apply entries again that its saved state already includes?"
@@ -564,7 +564,7 @@ def new_leader_continues(store, rng):
         await cluster.faults.restart(late)
         await clients.shown([late])
         await cluster.faults.power_cut(leader)
-        await only(cluster, late, others[:2])
+        await restart_around(cluster, late, others[:2])
         await clients.repeat(request, [late], within_s=60.0)  # the others try in vain, and each time it has to wait
 
     def lengths(count):
@@ -577,7 +577,7 @@ def new_leader_continues(store, rng):
             await cluster.faults.power_cut(late)
             await clients.many(count)
             await cluster.faults.power_cut(leader)
-            await only(cluster, late, others[:2])
+            await restart_around(cluster, late, others[:2])
             for _ in range(12):
                 await cluster.sleep(0.5)
                 await clients.try_once(late, clients.latest["ann"])
@@ -653,7 +653,7 @@ def new_leader_continues(store, rng):
             await cluster.sleep(0.5)
             if await clients.totals(old) == await clients.totals(clients.nodes[0]):
                 break
-        await only(cluster, old, others[:2], spared=[old])
+        await restart_around(cluster, old, others[:2], spared=[old])
         for request in requests:
             await clients.repeat(request, [old], within_s=60.0)
         await waiting
@@ -710,25 +710,6 @@ def new_leader_continues(store, rng):
     play(store, rng, partial(deposed, waiting=CLIENTS), LONGER)
     play(store, rng, long_outage, OUTAGE, nodes=3)
     play(store, rng, retry_at_a_deposed_leader, REPLACED)
-
-
-async def only(cluster, center, others, spared=()):
-    """``center`` can reach ``others``; nobody else can reach anybody. So only ``center`` can have a majority.
-
-    All running nodes but the ``spared`` ones are restarted, so that none follows a leader that is now cut off.
-    """
-    await cluster.faults.heal()
-    for node in cluster.nodes:
-        for other in cluster.nodes:
-            if node < other and not (center in (node, other) and {node, other} <= {center, *others}):
-                await cluster.faults.partition([node], [other])
-        if node in spared:
-            continue
-        alive = cluster.process_state(node).alive
-        if alive:
-            await cluster.faults.power_cut(node)
-        if alive or node in (center, *others):
-            await cluster.faults.restart(node)
 
 
 class Adds(Target):

@@ -82,7 +82,7 @@ class SandboxConnection:
         self._has_started = False
         self._inspected_s = self._began_s = _now()
         self._is_new_call = True
-        self._call_began_cpu_s = self._progress_cpu_s = self._asleep_s = 0.0
+        self._start_cpu_s = self._call_began_cpu_s = self._progress_cpu_s = self._asleep_s = 0.0
         self._start_bytes = self._growth_bytes = 0
         self.missing: list[str] = []
         """Descriptions of the protections that this system lacks."""
@@ -110,6 +110,7 @@ class SandboxConnection:
             raise
         self._start_bytes = memory_bytes(self._child.pid) or 0
         self._has_started = True
+        self._start_cpu_s = self.processor_s() or 0.0
         if self.processor_s() is None:
             self.missing.append(f"CPU time cannot be measured, so each call gets {limits.start_s:.0f} s of real time")
 
@@ -119,8 +120,9 @@ class SandboxConnection:
         return None if self._child.is_reaped else self._child.pid
 
     def processor_s(self) -> float | None:
-        """Return the CPU time that the process has used, in seconds, or None if it is unknown."""
-        return None if self._child.is_reaped else processor_s(self._child.pid)
+        """Return the CPU time that the process has used since it was ready, in seconds, or None if it is unknown."""
+        used_s = None if self._child.is_reaped else processor_s(self._child.pid)
+        return None if used_s is None else used_s - self._start_cpu_s
 
     def exchange(self, question: bytes) -> bytes:
         """Send a message and return the reply. Raises :class:`StudentError`, after which the process must be killed."""
