@@ -187,6 +187,10 @@ class Probe:
                 ranges.append((float(function(draw.value)), float(low), float(high)))
         return tuple(ranges)
 
+    def close(self) -> None:
+        """Drop the draws, which refer back to this probe and would otherwise wait for the garbage collector."""
+        self._draws.clear()
+
 
 def _has_failed(batches: Batches) -> bool:
     return any(isinstance(action, Failed) for batch in batches for action in batch)
@@ -215,6 +219,8 @@ def branches_of(run: Callable[[Probe | Draws], tuple[Batches, Callable[[], T]]],
             paths.extendleft(reversed(replacements))
             continue
         is_cut_off = runs >= runs_max and bool(paths)
-        yield Branch(finish(), probe.timer_ranges(), TOO_MANY if is_cut_off else probe.gap)
+        timer_ranges = probe.timer_ranges()
+        probe.close()
+        yield Branch(finish(), timer_ranges, TOO_MANY if is_cut_off else probe.gap)
         if is_cut_off:
             return

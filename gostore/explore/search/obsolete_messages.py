@@ -52,10 +52,8 @@ class _Knowledge:
     """The claims that fail in this state or in a later one."""
     live: int = 0
     """The messages that change this state or a later one, or that have an effect on the clients there."""
-    effective: int = 0
-    """The messages that are known to have another effect than replies in this very state."""
-    suspects: int = 0
-    """The messages for which a claim was wanted in vain. They are tried first, as one failure settles a comparison."""
+    given_up: int = 0
+    """The messages for which no claim was found once. A further attempt would rarely be worth its time."""
     ignored: int = 0
     """Caches messages that are assumed to be ignored."""
     witnesses: dict[int, int] = field(default_factory=dict)
@@ -108,33 +106,32 @@ class ObsoleteMessages:
     def is_covered(self, key: int, mask: int, others: Iterable[int]) -> bool:
         """Return whether one of the masks ``others`` covers ``mask``. The claims that this needs become assumed."""
         head, layer = self._head, self._layers[mask & self._kinds]
-        nodes = [layer[key >> shift & NODE_MASK] for shift in self._shifts]
-        live = effective = suspects = ignored = 0
-        for node in nodes:
+        nodes, live, given_up, ignored = [], 0, 0, 0
+        for shift in self._shifts:
+            nodes.append(node := layer[key >> shift & NODE_MASK])
             live |= node.live
-            effective |= node.effective
-            suspects |= node.suspects
+            given_up |= node.given_up
             ignored |= node.ignored
-        needed = mask & ((live | effective) + 1 << head) - 1
+        needed = mask & ((live | given_up) + 1 << head) - 1
         for other in others:
             if needed | other == other and other != mask:
                 missing = (mask & ~other) >> head & ~ignored
                 lasting = other >> head if self._stays_in_flight else 0
-                if not missing or self._assume_obsolete(nodes, missing, suspects, lasting, live):
+                if not missing or self._assume_obsolete(nodes, missing, lasting, live):
                     return True
         return False
 
-    def _assume_obsolete(self, nodes: list[_Knowledge], missing: int, suspects: int, lasting: int, live: int) -> bool:
+    def _assume_obsolete(self, nodes: list[_Knowledge], missing: int, lasting: int, live: int) -> bool:
         """Assume that the messages ``missing`` are obsolete while ``lasting`` stay in flight, if that is plausible."""
         transitions, needed = self._rules.nodes, []
         while missing:
-            message = (missing & suspects or missing).bit_length() - 1
+            message = missing.bit_length() - 1
             missing ^= 1 << message
             node = nodes[transitions.messages[message].to]
             if node.witnesses.get(message, 0) & lasting:
                 continue
             if not (claims := self._claims_for(nodes, node, transitions.original(message), lasting, live)):
-                node.suspects |= 1 << message
+                node.given_up |= 1 << message
                 return False
             needed += claims
         for node, message, witness in needed:
@@ -192,9 +189,7 @@ class ObsoleteMessages:
         """Return the messages that ``message`` causes in a node state, or None if it has any other effect there."""
         if message not in node.replies:
             sent = node.replies[message] = self._only_replies(node, message)
-            if sent is None:
-                node.effective |= 1 << message
-            elif sent:
+            if sent:
                 node.causes[sent] = node.causes.get(sent, 0) | 1 << message
         return node.replies[message]
 
