@@ -30,6 +30,7 @@ from gostore.explore.model.ids_in_properties import watch_ids
 from gostore.explore.model.node_instance import CALLS, CLOCK, LIFE, NAMES, HiddenStateFound, NodeInstance
 from gostore.explore.model.random_branches import RUNS_MAX, SAMPLING_RUNS_MAX, Batches, Probe, TimerRange, branches_of
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
+from gostore.explore.model.timer_draws import draws_only_durations
 from gostore.protocol.call_messages import answered_call
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import attributes_of
@@ -197,7 +198,7 @@ class LocalCallbacks:
                 return instance, self._batches(core, core.start())
 
         NEW_SETS.was_created = NEW_SETS.was_received = False
-        result = self._branches(draws, execute)
+        result = self._branches(node, draws, execute)
         is_ordered = result.app >= 0 and self._orders_other_sets(self._states[result.app][0])
         return self._with_order_dependence("start", result, probed) if is_ordered else result
 
@@ -216,7 +217,7 @@ class LocalCallbacks:
         return self._finish(instance, self._apply(instance, step, step.draws), (before, step))._replace(batches=batches)
 
     def _branches(
-        self, draws: Draws, execute: Callable[[Probe | Draws], tuple[Batches, Callable[[], CallbackResult]]]
+        self, node: int, draws: Draws, execute: Callable[[Probe | Draws], tuple[Batches, Callable[[], CallbackResult]]]
     ) -> CallbackResult:
         """Return the result of a callback for ``draws``, or its distinct results for all draws if there are none."""
         answers = self._answers
@@ -232,7 +233,9 @@ class LocalCallbacks:
             return run(draws)[1]()
         results: dict[Hashable, CallbackResult] = {}
         approximations: dict[Approximation, None] = {}
-        for result, timer_ranges, gap in branches_of(run, SAMPLING_RUNS_MAX if answers.kind == SAMPLING else RUNS_MAX):
+        runs_max = SAMPLING_RUNS_MAX if answers.kind == SAMPLING else RUNS_MAX
+        only_durations = draws_only_durations(self._programs[node].source.source)
+        for result, timer_ranges, gap in branches_of(run, runs_max, only_durations=only_durations):
             if not result.draws:
                 return result
             gaps = [Approximation(Cause.RANDOMNESS, gap)] if gap else []
@@ -293,7 +296,7 @@ class LocalCallbacks:
             return instance, batches
 
         NEW_SETS.was_created = NEW_SETS.was_received = False
-        result = self._branches(draws, execute)
+        result = self._branches(instance.node, draws, execute)
         is_ordered = app in self._with_sets or self._orders_other_sets(instance)
         return self._with_order_dependence(callback, result, probed) if is_ordered else result
 

@@ -196,20 +196,24 @@ def _has_failed(batches: Batches) -> bool:
     return any(isinstance(action, Failed) for batch in batches for action in batch)
 
 
-def branches_of(run: Callable[[Probe | Draws], tuple[Batches, Callable[[], T]]], runs_max: int) -> Iterator[Branch[T]]:
+def branches_of(
+    run: Callable[[Probe | Draws], tuple[Batches, Callable[[], T]]], runs_max: int, *, only_durations: bool
+) -> Iterator[Branch[T]]:
     """Yield the result of a callback for each way in which its draws can turn out. Results may repeat.
 
     ``run`` executes the callback from its beginning, with the draws of a probe or with given ones. It returns the
     actions, and a function that stores the state that the callback has left and returns the result. After about
-    ``runs_max`` runs, the remaining results are left out.
+    ``runs_max`` runs, the remaining results are left out. ``only_durations`` says that every draw goes straight to a
+    timer; see :mod:`gostore.explore.model.timer_draws`.
     """
     paths: deque[Path] = deque([()])
     runs = 0
     while paths:
         probe, runs = Probe(paths.popleft()), runs + 1
         batches, finish = run(probe)
-        replacements: list[Path] = []
-        if probe.has_symbols and not (replacements := probe.replacements(batches)):
+        replacements = probe.replacements(batches) if probe.has_symbols else []
+        is_only_path = runs == 1 and not probe.alternatives and not probe.gap
+        if probe.has_symbols and not replacements and (not (only_durations and is_only_path) or _has_failed(batches)):
             probed = checksum_of(batches), _has_failed(batches)
             batches, finish = run(tuple(probe.values))
             if (checksum_of(batches), _has_failed(batches)) != probed:

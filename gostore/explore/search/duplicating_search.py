@@ -7,7 +7,7 @@ this removes most of the state space.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, MutableSequence
+from collections.abc import MutableSequence
 from functools import reduce
 from operator import or_
 from typing import Any
@@ -143,9 +143,9 @@ class DuplicatingSearch(Search):
                         responded |= 1 << state.node
         return mask, responded
 
-    def _real_masks(self, key: int, masks: Iterator[int]) -> Iterator[int]:
+    def _is_real(self, key: int, mask: int) -> bool:
         # A set keeps the masks that eager responses have replaced.
-        return (mask for mask in masks if not self._with_responses(key, mask)[1])
+        return not self._with_responses(key, mask)[1]
 
     def _is_quiet(self, key: int, mask: int) -> bool:
         return not any(mask & self._states[key >> shift & NODE_MASK].moving for _, shift in self._everyone)
@@ -163,6 +163,8 @@ class DuplicatingSearch(Search):
         for position in bits(new):
             bit = 1 << position
             branches = self._branches(state.number, Event("message", position - self._head))
+            if len(branches) == 1 and branches[0].is_idle_in(state.number) and not branches[0].cuts:
+                continue
             if any(map(is_externally_visible, branches)):
                 state.moving |= bit
                 state.telling |= bit

@@ -25,7 +25,7 @@ No message is removed from a state, so every state is reachable as it stands, an
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import chain
 from typing import Final
@@ -33,7 +33,7 @@ from typing import Final
 from gostore.explore.model.global_state import Rules, bits
 from gostore.explore.model.network import Network
 from gostore.explore.model.transitions import Event
-from gostore.explore.search.packed_transitions import NODE_BITS, NODE_MASK, NodeMoves, is_externally_visible, nodes_in
+from gostore.explore.search.packed_transitions import NODE_BITS, NODE_MASK, NodeMoves, is_externally_visible
 
 _IGNORED: Final = -1
 _ONLY_REPLIES: Final = -2
@@ -103,8 +103,13 @@ class ObsoleteMessages:
 
     # covering
 
-    def is_covered(self, key: int, mask: int, others: Iterable[int]) -> bool:
-        """Return whether one of the masks ``others`` covers ``mask``. The claims that this needs become assumed."""
+    def is_covered(
+        self, key: int, mask: int, others: Iterable[int], is_eligible: Callable[[int, int], bool] | None = None
+    ) -> bool:
+        """Return whether one of the masks ``others`` covers ``mask``. The claims that this needs become assumed.
+
+        ``is_eligible`` is a costly test of the key and another mask, which is left for the promising ones.
+        """
         head, layer = self._head, self._layers[mask & self._kinds]
         nodes, live, given_up, ignored = [], 0, 0, 0
         for shift in self._shifts:
@@ -114,7 +119,7 @@ class ObsoleteMessages:
             ignored |= node.ignored
         needed = mask & ((live | given_up) + 1 << head) - 1
         for other in others:
-            if needed | other == other and other != mask:
+            if needed | other == other and other != mask and (is_eligible is None or is_eligible(key, other)):
                 missing = (mask & ~other) >> head & ~ignored
                 lasting = other >> head if self._stays_in_flight else 0
                 if not missing or self._assume_obsolete(nodes, missing, lasting, live):
@@ -232,7 +237,7 @@ class ObsoleteMessages:
 
     def is_doubted(self, key: int, doubted: set[int]) -> bool:
         """Return whether ``key`` has one of the node states that :meth:`review` has returned."""
-        return not doubted.isdisjoint(nodes_in(key, self._rules.count))
+        return not doubted.isdisjoint([key >> shift & NODE_MASK for shift in self._shifts])
 
     def _add_transitions(self, layer: _Layer, kinds: int) -> list[_Knowledge]:
         """Add the search's new transitions that the budget ``kinds`` allow; return the states that they concern."""

@@ -153,7 +153,8 @@ class PackedTransitions:
 
     def _outcome(self, number: int, event: Event) -> Outcome:
         outcome = self.rules.nodes.after(number, event)
-        self._number_messages()
+        if self._numbered < len(self.rules.nodes.messages):
+            self._number_messages()
         return outcome
 
     def _branches(self, number: int, event: Event) -> tuple[Outcome, ...]:

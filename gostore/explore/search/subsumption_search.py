@@ -276,12 +276,12 @@ class Search(PackedTransitions):
         assert self._obsolete is not None
         others = self._seen[key]
         if others.__class__ is set:
-            others = self._real_masks(key, islice(others, COVERS_MAX))
+            return self._obsolete.is_covered(key, mask, islice(others, COVERS_MAX), self._is_real)
         return self._obsolete.is_covered(key, mask, (others,) if others.__class__ is int else others)
 
-    def _real_masks(self, key: int, masks: Iterator[int]) -> Iterator[int]:
-        """Yield those of the ``masks`` in a set of ``_seen`` with which a state is expanded as it stands."""
-        return masks
+    def _is_real(self, key: int, mask: int) -> bool:
+        """Return whether a state whose ``mask`` is in a set of ``_seen`` is expanded as it stands."""
+        return True
 
     def _put_aside(self, key: int, mask: int, index: int) -> bool:
         """Set the state ``index`` aside if another of the several masks of its key covers it; return whether so."""

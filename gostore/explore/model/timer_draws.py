@@ -1,0 +1,49 @@
+"""Recognizes a protocol that uses random numbers only for the durations of its timers, as most elections do.
+
+Such code cannot tell a symbol from a number, so :mod:`gostore.explore.model.random_branches` need not repeat its
+callbacks with plain numbers. This analysis only saves time: in doubt, they are repeated.
+"""
+
+from __future__ import annotations
+
+import ast
+import functools
+from typing import Final
+
+from gostore.explore.model.copying.set_uses import REFLECTION
+from gostore.usercode.syntax_trees import parse
+
+_DRAWS: Final = ("random", "uniform", "randint", "randrange")
+_MODULES_WITHOUT_DRAWS: Final = ("__future__", "collections", "collections.abc", "dataclasses", "enum", "typing")
+
+
+@functools.lru_cache(maxsize=100)
+def draws_only_durations(source: str) -> bool:
+    """Return whether each draw in ``source`` is part of a formula that is passed directly to ``me.timer``."""
+    in_durations: set[ast.AST] = set()
+    for node in ast.walk(parse(source)):  # parents come before their children
+        match node:
+            case ast.Call(ast.Attribute(ast.Name("me") | ast.Attribute(attr="me"), "timer"), [_, duration]):
+                in_durations.update(ast.walk(duration) if _is_formula(duration) else ())
+            case ast.Name(id=name) | ast.Attribute(attr=name):
+                if name in REFLECTION or (name == "random" and node not in in_durations):
+                    return False
+            case ast.Import([ast.alias("random", None)]):
+                pass
+            case ast.Import() | ast.FunctionDef(name="timer"):
+                return False
+            case ast.ImportFrom(module) if module not in _MODULES_WITHOUT_DRAWS:
+                return False
+    return True
+
+
+def _is_formula(node: ast.expr) -> bool:
+    """Return whether ``node`` only combines constants, variables and draws with arithmetic operators."""
+    match node:
+        case ast.BinOp(left, _, right):
+            return _is_formula(left) and _is_formula(right)
+        case ast.Call(ast.Attribute(ast.Name("random") | ast.Attribute(attr="random") as generator, draw), args, []):
+            return draw in _DRAWS and all(map(_is_formula, (generator, *args)))
+        case ast.Attribute(value):
+            return _is_formula(value)
+    return isinstance(node, ast.Constant | ast.Name)
