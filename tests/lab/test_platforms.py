@@ -27,7 +27,7 @@ from gostore.lab.lms.submission_folders import submissions_in
 from gostore.lab.lms.submitter_identity import read_secret, seed_of, student_of
 from gostore.lab.reports import Row, grade_files, write_gradescope, write_junit
 from gostore.lab.results import CheckResult, Grade
-from gostore.lab.sandbox import client
+from gostore.lab.sandbox import client, connection
 
 GOOD = "class Five:\n    def say(self):\n        return 5\n"
 FALLS = GOOD.replace("5\n", "'the grader falls over'\n")
@@ -212,6 +212,12 @@ def test_a_submission_that_takes_for_ever_in_small_steps_is_ended(five: Lab, mon
     monkeypatch.setattr(client, "SUBMISSION_S_MAX", -1.0)
     result = grade(five, GOOD)
     assert "all checks together" in result.checks[0].message
+
+
+def test_cpu_time_before_the_submission_arrives_is_not_charged(five: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    measure = connection.processor_s
+    monkeypatch.setattr(connection, "processor_s", lambda pid: (measure(pid) or 0.0) + client.SUBMISSION_S_MAX + 1)
+    assert grade(five, GOOD).points == five.points_max
 
 
 @pytest.mark.parametrize(
