@@ -14,7 +14,10 @@ from gostore.explore.model.copying.set_uses import REFLECTION
 from gostore.usercode.syntax_trees import parse
 
 _DRAWS: Final = ("random", "uniform", "randint", "randrange")
-_MODULES_WITHOUT_DRAWS: Final = ("__future__", "collections", "collections.abc", "dataclasses", "enum", "typing")
+_MODULES_WITHOUT_DRAWS: Final = frozenset({
+    "__future__", "collections", "collections.abc", "contextlib", "dataclasses", "enum", "functools", "itertools",
+    "math", "typing",
+})  # fmt: skip
 
 
 @functools.lru_cache(maxsize=100)
@@ -30,7 +33,9 @@ def draws_only_durations(source: str) -> bool:
                     return False
             case ast.Import([ast.alias("random", None)]):
                 pass
-            case ast.Import() | ast.FunctionDef(name="timer"):
+            case ast.Import(aliases) if not _MODULES_WITHOUT_DRAWS.issuperset(alias.name for alias in aliases):
+                return False
+            case ast.FunctionDef(name="timer"):
                 return False
             case ast.ImportFrom(module) if module not in _MODULES_WITHOUT_DRAWS:
                 return False

@@ -12,6 +12,7 @@ from gostore.usercode.capture.from_text import Cell, source_in_text
     ("code", "expected"),
     [
         ("self.me.timer('t', 0.5 + BASE * self.me.random.random())", True),
+        ("import math, itertools\nfrom contextlib import suppress", True),
         ("import random\nme.timer(name, random.uniform(self.low, 2) / 1000)", True),
         *((code, False) for code in (
             "x = me.random.random(); me.timer('t', x)",
@@ -24,7 +25,7 @@ from gostore.usercode.capture.from_text import Cell, source_in_text
             "getattr(me, name)",
             "import random as r",
             "from random import uniform",
-            "import uuid",
+            "import math, uuid",
         )),
     ],
 )  # fmt: skip
