@@ -1,8 +1,19 @@
-"""The duration of a timer that a random draw has set, which stands for every duration in a range."""
+"""Timer durations that random draws have set: each stands for a range, and is often the only use of a draw."""
 
 from __future__ import annotations
 
-from typing import Self
+import ast
+import functools
+from typing import Final, Self
+
+from gostore.explore.model.copying.set_uses import REFLECTION
+from gostore.usercode.syntax_trees import parse
+
+_DRAWS: Final = ("random", "uniform", "randint", "randrange")
+_MODULES_WITHOUT_DRAWS: Final = frozenset({
+    "__future__", "collections", "collections.abc", "contextlib", "dataclasses", "enum", "functools", "itertools",
+    "math", "typing",
+})  # fmt: skip
 
 
 class Duration(float):
@@ -27,3 +38,41 @@ def shortest(seconds: float) -> float:
 def longest(seconds: float) -> float:
     """Return the greatest time after which a timer that was set to ``seconds`` expires."""
     return seconds.longest if isinstance(seconds, Duration) else seconds
+
+
+@functools.lru_cache(maxsize=100)
+def draws_only_durations(source: str) -> bool:
+    """Return whether each draw in ``source`` is part of a formula that is passed directly to ``me.timer``.
+
+    Such code cannot tell a symbol from a number, so :mod:`gostore.explore.model.random_branches` need not repeat its
+    callbacks with plain numbers. This analysis only saves time: in doubt, they are repeated.
+    """
+    in_durations: set[ast.AST] = set()
+    for node in ast.walk(parse(source)):  # parents come before their children
+        match node:
+            case ast.Call(ast.Attribute(ast.Name("me") | ast.Attribute(attr="me"), "timer"), [_, duration]):
+                in_durations.update(ast.walk(duration) if _is_formula(duration) else ())
+            case ast.Name(id=name) | ast.Attribute(attr=name):
+                if name in REFLECTION or (name == "random" and node not in in_durations):
+                    return False
+            case ast.Import([ast.alias("random", None)]):
+                pass
+            case ast.Import(aliases) if not _MODULES_WITHOUT_DRAWS.issuperset(alias.name for alias in aliases):
+                return False
+            case ast.FunctionDef(name="timer"):
+                return False
+            case ast.ImportFrom(module) if module not in _MODULES_WITHOUT_DRAWS:
+                return False
+    return True
+
+
+def _is_formula(node: ast.expr) -> bool:
+    """Return whether ``node`` only combines constants, variables and draws with arithmetic operators."""
+    match node:
+        case ast.BinOp(left, _, right):
+            return _is_formula(left) and _is_formula(right)
+        case ast.Call(ast.Attribute(ast.Name("random") | ast.Attribute(attr="random") as generator, draw), args, []):
+            return draw in _DRAWS and all(map(_is_formula, (generator, *args)))
+        case ast.Attribute(value):
+            return _is_formula(value)
+    return isinstance(node, ast.Constant | ast.Name)

@@ -24,13 +24,13 @@ from gostore.explore.model.copying.state_recipes import (
     StoredState,
     checksum_of,
 )
+from gostore.explore.model.durations import draws_only_durations
 from gostore.explore.model.fixed_random import KINDS, SAMPLING, Draws, FixedRandom, first_unique_id
 from gostore.explore.model.id_uses import NOT_AN_ID, IdUses
 from gostore.explore.model.ids_in_properties import watch_ids
 from gostore.explore.model.node_instance import CALLS, CLOCK, LIFE, NAMES, HiddenStateFound, NodeInstance
 from gostore.explore.model.random_branches import RUNS_MAX, SAMPLING_RUNS_MAX, Batches, Probe, TimerRange, branches_of
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
-from gostore.explore.model.timer_draws import draws_only_durations
 from gostore.protocol.call_messages import answered_call
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import attributes_of

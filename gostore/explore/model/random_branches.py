@@ -204,7 +204,7 @@ def branches_of(
     ``run`` executes the callback from its beginning, with the draws of a probe or with given ones. It returns the
     actions, and a function that stores the state that the callback has left and returns the result. After about
     ``runs_max`` runs, the remaining results are left out. ``only_durations`` says that every draw goes straight to a
-    timer; see :mod:`gostore.explore.model.timer_draws`.
+    timer; see :func:`~gostore.explore.model.durations.draws_only_durations`.
     """
     paths: deque[Path] = deque([()])
     runs = 0

@@ -4,7 +4,7 @@ import pytest
 
 import gostore as gs
 from gostore.explore.model import object_states
-from gostore.explore.model.timer_draws import draws_only_durations
+from gostore.explore.model.durations import draws_only_durations
 from gostore.usercode.capture.from_text import Cell, source_in_text
 
 
