@@ -130,9 +130,11 @@ pythons: setup-core
 # Only the files that have such tests: to read all others takes each worker half a minute.
 SLOW = $(shell grep -rlE --include='test_*.py' "mark.slow|a_third_of" tests)
 
+# EVERY=4 runs every fourth notebook, counted from TURN, and every fourth case of each test.
 slow: setup-dev $(if $(shell command -v npm),$(VENV)/.tab $(VENV)/.hub)
+	@test "$$(date +%s)" -gt "$${UNTIL:-$$(date +%s)}" || \
+	  $(NBVAL) $(shell printf '%s\n' $(LATER) | awk '(NR + $(or $(TURN),0)) % $(or $(EVERY),1) == 0')
 	$(PYTEST) -n $(WORKERS) --dist loadfile --no-loadscope-reorder -m slow $(SLOW)
-	@test "$$(date +%s)" -gt "$${UNTIL:-$$(date +%s)}" || $(NBVAL) $(LATER)
 
 # `make test-all` runs two of the labs' notebooks, which have the same cells; `make slow` the others, the published experiments,
 # and the notebooks that take longest.
