@@ -25,7 +25,7 @@ import operator
 import pickle
 import traceback
 import types
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Any, Final, NoReturn
 
 from gostore.core.errors import PolicyError
@@ -41,6 +41,7 @@ DEPTH_MAX: Final = 200
 """The maximum nesting depth of the values in a node's state."""
 
 _ATOMS: Final = frozenset({int, str, bytes, type(None)})
+_MUTABLE: Final = frozenset({list, dict, set})
 _SHARED: Final = (type, types.BuiltinFunctionType, types.ModuleType, types.CodeType, types.MethodDescriptorType,
                   types.WrapperDescriptorType, functools._lru_cache_wrapper, Core, Me)  # fmt: skip
 
@@ -368,10 +369,10 @@ class _Keys:
             raise UncomparableValue(value, f"it is nested more than {DEPTH_MAX} deep")
         depth += 1
         if kind is tuple:
-            return "tuple", *[self.of(item, depth) for item in value]
+            return "tuple", *self._items(value, depth)
         kind = WATCHED.get(kind, kind)
         self._frames.sets += kind is set or kind is frozenset
-        if (key := self._without_identity(value, kind, depth)) is not None:
+        if kind not in _MUTABLE and (key := self._without_identity(value, kind, depth)) is not None:
             return key
         if id(value) in self._seen:
             return "again", self._seen[id(value)]
@@ -380,10 +381,13 @@ class _Keys:
         if kind is set:
             return "set", *self._members(value, depth)
         if kind is list:
-            return "list", *[self.of(item, depth) for item in value]
+            return "list", *self._items(value, depth)
         if kind is dict:
             return "dict", *[(self.of(name, depth), self.of(item, depth)) for name, item in value.items()]
         return self._frames.name_of(kind), *self._inside(value, depth)
+
+    def _items(self, items: Collection[Any], depth: int) -> Collection[Any]:
+        return items if _ATOMS.issuperset(map(type, items)) else [self.of(item, depth) for item in items]
 
     def _without_identity(self, value: Any, kind: type, depth: int) -> Any:
         """Return the key of a value that is immutable or shared by all states, else None."""
