@@ -16,14 +16,13 @@ import copy
 import json
 import re
 from collections.abc import Callable, Hashable, Iterable
-from typing import Any, Final, Unpack
+from typing import TYPE_CHECKING, Any, Final, Unpack
 
 import msgpack
 
 from gostore.core.errors import GoStoreError, PolicyError
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.sandbox.connection import Limits, SandboxConnection
-from gostore.lab.sandbox.remote_search import RemoteCallbacks
 from gostore.lab.sandbox.reply_decoding import StudentError, action_of
 from gostore.lab.sandbox.set_codec import Members, pack_with_sets, unpack_with_sets
 from gostore.protocol.class_loading import StartArguments, source_in_role
@@ -32,6 +31,9 @@ from gostore.protocol.state_observer import Observation
 from gostore.protocol.values import pack, short
 from gostore.usercode.runtime.error_reports import line_below
 from gostore.usercode.runtime.virtual_time import EPOCH_S, Clock
+
+if TYPE_CHECKING:
+    from gostore.lab.sandbox.remote_search import RemoteCallbacks
 
 ANSWER_BYTES_MAX: Final = 64 << 20
 PROCESSOR_S_MAX: Final = 10.0
@@ -347,6 +349,8 @@ class RemoteProgram:
 
         See :class:`gostore.explore.model.object_states.RemoteProgramHost` for the arguments.
         """
+        from gostore.lab.sandbox.remote_search import RemoteCallbacks  # real nodes start faster without the checker
+
         return RemoteCallbacks(self.student, answers, shared, clock, self.role)
 
     def core(self, name: str, peers: tuple[str, ...], **start: Unpack[StartArguments]) -> Core:

@@ -29,7 +29,7 @@ import msgpack
 from gostore.core.policy_slots import PolicySource
 from gostore.explore.model.copying.frame_state import FRAME_OWNERS, values_in
 from gostore.explore.model.fixed_random import FixedRandom
-from gostore.lab.sandbox import library_stand_ins
+from gostore.lab.sandbox import generated_code, library_stand_ins
 from gostore.lab.sandbox.confine import confine
 from gostore.lab.sandbox.remote_search import SearchHost, generator_of
 from gostore.lab.sandbox.search_path import importable_in, shared_libraries
@@ -411,6 +411,7 @@ def _serve(read: Callable[[int], bytes], write: Callable[[bytes | memoryview], i
     missing = confine([*paths, *shared_libraries()], folders)
     _test_confinement()
     library_stand_ins.install()
+    generated_code.install_cache()
     os.dup2(nothing, 2)  # until now, the grader needed stderr for start-up errors
     pipe_framing.send(write, _pack(missing))
     # From here on, the student's code is in this process, and the grader holds it responsible for every failure.
