@@ -513,10 +513,25 @@ def move_completes_despite_faults(store, rng):
         await cluster.faults.heal(wall)
         await clients.repeat_move(*move)
 
+    async def uncommitted(cluster, clients):
+        """The new group's leader gets the shard while it cannot commit, and is then replaced."""
+        await clients.add("ann")
+        await clients.move("b", 2)
+        leader = await clients.add("bob", "bananas")
+        others = [node for node in GROUPS[2] if node != leader]
+        wall = await cluster.faults.partition(others, [node for node in cluster.nodes if node not in others])
+        move = await clients.begin_move("a", 2)
+        await cluster.sleep(2.0)
+        request = clients.request("bob", "bananas")
+        await asyncio.gather(*(clients.try_once(node, request) for node in others))
+        await cluster.faults.heal(wall)
+        await clients.repeat_move(*move)
+
     play(store, rng, cut, "The message with the shard was lost. Is it sent again?")
     play(store, rng, old_group, "The old group restarted during the move. Had it saved the shard in transit?")
     play(store, rng, new_group, "The new group restarted after the move. Had it saved the shard?")
     play(store, rng, long_silence, "No acknowledgement came for a long time. May the old group take the shard back?")
+    play(store, rng, uncommitted, "The new group's leader was replaced. Did it confirm the shard before the commit?")
 
 
 async def restart(cluster, nodes):

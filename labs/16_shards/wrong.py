@@ -60,6 +60,14 @@ MISTAKES = [
         ("return shard not in self.given, True", "return True, True"),
     ),
     Mistake(
+        "confirms a shard before it is committed", "move_completes_despite_faults",
+        "The new group's leader was replaced. Did it confirm the shard before the commit?",
+        ('            self.propose(["take", number, shard, content])\n',
+         '            self.propose(["take", number, shard, content])\n'
+         "            if self.leader == self.me.name:\n"
+         '                self.me.send(sender, {"type": "there", "number": number, "shard": shard})\n'),
+    ),
+    Mistake(
         "does not save what is on its way", "move_completes_despite_faults",
         "The old group restarted during the move. Had it saved the shard in transit?",
         ("return [self.upto, self.shards, self.moved, self.given]", "return [self.upto, self.shards, self.moved, {}]"),
