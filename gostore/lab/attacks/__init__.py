@@ -4,7 +4,8 @@ An *episode* is one simulated run that follows a *plan*: a few *phases*, each wi
 (:mod:`~gostore.lab.attacks.plan`). Within a phase, messages travel in rounds, so that a crash or the next phase can
 follow one particular step of the protocol (:mod:`~gostore.lab.attacks.phase_run`). A step is recognized only by the
 sender, receiver, label and size of its messages. Plans that have led to new steps are continued in later episodes, and
-a plan that fails is shrunk (:mod:`~gostore.lab.attacks.search`).
+a plan that fails is shrunk (:mod:`~gostore.lab.attacks.search`). After the random plans, a few systematic ones
+interrupt each step of a first decision (:mod:`~gostore.lab.attacks.systematic_plans`).
 
 The adversary never changes a message, and never makes a timer expire early. Timers expire late, and then together,
 only if a lab lets it pause nodes. A lab's :class:`~gostore.lab.attacks.target.Target` may demand progress only after

@@ -26,8 +26,10 @@ class Episode:
         """The node that has last answered a request, or has begun something by sending to several nodes."""
         self.repliers: list[str] = []
         """The node of each request that has succeeded."""
-        self.topology = Topology()
+        self.topologies: list[Topology] = []
         self.late: list[Message] = []
+        self.interrupted: set[Message] = set()
+        """The messages that were about to arrive when the first phase ended."""
         self.delivered: dict[tuple[str, str], list[Message]] = {}
         """For each link, one message of each size from each earlier phase, if messages may be duplicated."""
         self.requests_left = target.requests_max

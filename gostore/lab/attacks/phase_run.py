@@ -41,9 +41,8 @@ class PhaseRun:
         self._episode, self._phase = episode, phase
         self._target, self._cluster, self._network = episode.target, episode.cluster, episode.network
         self._rng = Random(phase.seed)
-        self._topology = episode.topology = draw_topology(
-            phase, self._rng, self._target, episode.latest, episode.topology
-        )
+        self._topology = draw_topology(phase, self._rng, self._target, episode.latest, episode.topologies)
+        episode.topologies.append(self._topology)
         self._wake = asyncio.Event()
         self._queue: list[Message] = []
         """The messages on working links that wait for their round."""
@@ -71,7 +70,10 @@ class PhaseRun:
         finally:
             unsubscribe()
             self._is_over = True
-        self._hold_back([*self._queue, *self._network.take()])
+        pending = [*self._queue, *self._network.take()]
+        if len(self._episode.topologies) == 1:
+            self._episode.interrupted = set(filter(self._has_link, pending))
+        self._hold_back(pending)
         for message in self._delivered.values() if any(self._target.faults.duplicate) else ():
             if self._has_faults(message):
                 self._episode.delivered.setdefault((message.sender, message.receiver), []).append(message)
@@ -90,7 +92,7 @@ class PhaseRun:
         if event.kind == "send" and event.node in self._episode.nodes:  # a program's services get no faults
             label, size = event.data["function"], event.data["bytes"]
             self._acted[event.node] = label, size
-            if (kind := (event.node, event.data["to"], label, size)) not in self._seen:
+            if (kind := (event.node, event.data["to"], label, size)) not in self._seen or self._phase.is_stepwise:
                 self._seen.add(kind)
                 self._new.setdefault(event.node, []).append(label)
 
@@ -114,6 +116,10 @@ class PhaseRun:
         await self._await_actors()
         await episode.restart(waits)
         self._news_s = self._cluster.sim.now
+        if phase.resumes:
+            due = [message for message in episode.late if message in episode.interrupted and self._has_link(message)]
+            episode.late = [message for message in episode.late if message not in due]
+            self._deliver(due)
 
     async def _await_actors(self) -> None:
         """Let the other nodes run until each actor has sent a message, or while the phase pauses nodes."""
@@ -141,7 +147,8 @@ class PhaseRun:
             now_s = self._cluster.sim.now
             if self._new:
                 steps, self._news_s = steps + 1, now_s
-            if 0 < phase.steps < steps or self._is_done() or now_s >= self._news_s + patience_s:
+            is_cut_short = phase.steps is not None and steps > phase.steps
+            if is_cut_short or self._is_done() or now_s >= self._news_s + patience_s:
                 return
             self._ask_initiators()
             if now_s >= self._tick_s:
@@ -203,13 +210,15 @@ class PhaseRun:
         nodes = self._episode.nodes
         return message.sender != message.receiver and message.sender in nodes and message.receiver in nodes
 
+    def _has_link(self, message: Message) -> bool:
+        return (message.sender, message.receiver) not in self._topology.blocked
+
     def _sort(self, messages: list[Message]) -> list[Message]:
         """Hold back the messages on blocked links and a few others, and return the rest."""
         prompt: list[Message] = []
         late: list[Message] = []
         for message in messages:
-            link = message.sender, message.receiver
-            is_late = link in self._topology.blocked or (
+            is_late = not self._has_link(message) or (
                 self._rng.random() < self._phase.hold and self._has_faults(message)
             )
             (late if is_late else prompt).append(message)
@@ -233,10 +242,14 @@ class PhaseRun:
     def _next_round(self) -> list[Message]:
         """Return the messages of this round. A node that is to crash after each message gets only one."""
         messages, self._queue = self._queue, []
-        self._rng.shuffle(messages)
+        if not self._phase.is_stepwise:  # otherwise two actors advance in step
+            self._rng.shuffle(messages)
         fragile = [message for message in messages if self._is_fragile(message.receiver)]
         self._queue = fragile[1:]
         messages = [message for message in messages if message not in self._queue]
+        if self._phase.duplicates:
+            new = [one for one in messages if one.sender in self._new and self._has_faults(one)]
+            messages += [one for one in new if one.sender in self._topology.cut_off]
         if self._phase.replays:
             asked = dict.fromkeys((one.receiver, one.sender) for one in messages if one.sender in self._new)
             messages += [old for link in asked for old in self._earlier_messages(link)]

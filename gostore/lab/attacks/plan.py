@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
+from itertools import permutations
 from random import Random
 from typing import Any, Final
 
@@ -21,6 +22,10 @@ class Shape(Enum):
     """One node, the actor, reaches a bare majority. The other nodes of its group reach nobody."""
     DUEL = auto()
     """Two actors reach majorities that share one node, and perhaps each other. Their first messages leave together."""
+    SPLIT = auto()
+    """The largest minority of a group is cut off from the other nodes."""
+    SHIFT = auto()
+    """One more node joins those that were cut off in the phase before. It is not the one that acted last."""
 
 
 class Restart(Enum):
@@ -41,8 +46,8 @@ class Phase:
 
     seed: int
     shape: Shape = Shape.ALL
-    steps: int = 0
-    """The number of rounds with a new kind of message after which the phase is cut short, or 0 for no limit."""
+    steps: int | None = None
+    """The number of rounds with a new kind of message after which the phase is cut short, or None for no limit."""
     requests: int = 1
     """The number of successful requests that ends the phase."""
     concurrency: int = 1
@@ -70,6 +75,14 @@ class Phase:
     """The probability that a message on a working link is held back, or that a crash precedes its sending."""
     release: float = 0.0
     """The probability that a round also delivers messages that were held back earlier."""
+    duplicates: bool = False
+    """Whether each new kind of message between the nodes that are cut off arrives twice."""
+    resumes: bool = False
+    """Whether the messages that were about to arrive when the first phase ended do so now, if their links work."""
+    is_stepwise: bool = False
+    """Whether every message counts as a new kind. Label and size may not tell two steps apart, such as two votes."""
+    focus: int | None = None
+    """The index of an actor of the first phase. That node is isolated, or else reaches the same majority again."""
 
 
 Plan = tuple[Phase, ...]
@@ -92,7 +105,7 @@ def draw_phase(rng: Random, target: type[Target], *, is_first: bool) -> Phase:
     phase = Phase(
         rng.getrandbits(32),
         shape,
-        steps=rng.randint(1, 7) if rng.random() < (0.5 if shape is Shape.QUORUM else 0.2) else 0,
+        steps=rng.randint(1, 7) if rng.random() < (0.5 if shape is Shape.QUORUM else 0.2) else None,
         requests=rng.choice((0, 1, 1, 1, 2) if shape is Shape.QUORUM else (1, 1, 2)),
         concurrency=rng.choice((1, 1, 1, 2, 3)),
         duration=0.0 if target.has_quorums else rng.choice((1.0, 1.0, 1.0, 0.2)) if shape is Shape.ISOLATE else 0.2,
@@ -133,7 +146,8 @@ def simpler_phases(phase: Phase) -> Iterator[dict[str, Any]]:
     """Yield changes to a phase, as values of its fields, each of which removes one kind of fault."""
     harmless = Phase(phase.seed)
     crashes = "crashes_unsaved", "crashes_members", "restart", "keeps_down"
-    for name in (*crashes, "concurrency", "stale_requests", "pauses", "replays", "hold", "release"):
+    messages = "replays", "hold", "release", "duplicates", "resumes"
+    for name in (*crashes, "concurrency", "stale_requests", "pauses", *messages):
         if getattr(phase, name) != getattr(harmless, name):
             yield {name: getattr(harmless, name)}
 
@@ -150,19 +164,27 @@ class Topology:
     """The links that carry no message, as pairs of a sender and a receiver."""
 
 
-def draw_topology(phase: Phase, rng: Random, target: Target, latest: str, previous: Topology) -> Topology:
-    """Assign the nodes to the parts of a phase. ``latest`` is the node that acted last."""
+def draw_topology(phase: Phase, rng: Random, target: Target, latest: str, earlier: Sequence[Topology]) -> Topology:
+    """Assign the nodes to the parts of a phase. ``latest`` acted last, and ``earlier`` is from the phases so far."""
+    if phase.focus is not None and earlier and phase.focus < len(earlier[0].actors):  # shrinking may remove that phase
+        return _isolate([earlier[0].actors[phase.focus]], target) if phase.shape is Shape.ISOLATE else earlier[0]
     if phase.shape is Shape.ALL:
         return Topology(members=[_draw_member(rng, target)])
     if phase.shape is Shape.ISOLATE:
         return _draw_partition(phase, rng, target, latest)
     group = list(rng.choice(target.quorum_groups))
     rng.shuffle(group)
+    if phase.shape is Shape.SPLIT:
+        return _isolate(group[: len(group) // 2], target)
+    if phase.shape is Shape.SHIFT:
+        side = earlier[-1].cut_off if earlier else ()
+        joining = [node for node in group if node not in (*side, latest)]
+        return _isolate([*side, *joining[:1]], target)
     if phase.shape is Shape.QUORUM:  # Most often, the node that knows most is left out, and one that knows least acts.
         if rng.random() < 0.5:
             group.sort(key=lambda node: node == latest)
-        if rng.random() < 0.3:
-            group.sort(key=lambda node: node not in previous.cut_off)
+        if rng.random() < 0.3 and earlier:
+            group.sort(key=lambda node: node not in earlier[-1].cut_off)
     half = len(group) // 2
     first, shared, *rest = group
     majorities = {first: [shared, *rest[: half - 1]]}
@@ -174,6 +196,11 @@ def draw_topology(phase: Phase, rng: Random, target: Target, latest: str, previo
         links.add(frozenset(majorities))
     blocked = {(one, other) for one in group for other in group if one != other and {one, other} not in links}
     return Topology(list(majorities), members, [node for node in rest if node not in (*majorities, *members)], blocked)
+
+
+def _isolate(side: Sequence[str], target: Target) -> Topology:
+    blocked = {(one, other) for one, other in permutations(target.nodes, 2) if (one in side) != (other in side)}
+    return Topology(members=side, cut_off=side, blocked=blocked)
 
 
 def _draw_member(rng: Random, target: Target) -> str:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from gostore.core.errors import PolicyError
 from gostore.lab.attacks.episode import Episode
 from gostore.lab.attacks.plan import Phase, Plan, Restart, Shape, draw_backlog_plan, draw_plan, simpler_phases
+from gostore.lab.attacks.systematic_plans import systematic_plans
 from gostore.lab.attacks.target import Target
 from gostore.lab.checks import Draws, Inconclusive, Wrong
 
@@ -21,6 +22,9 @@ Nodes = int | Mapping[str, Any]
 
 START_COST: Final = 5
 """The CPU time of starting a node, in callbacks."""
+
+SYSTEMATIC_SHARE: Final = 0.5
+"""The most callbacks that the systematic plans add to the budget of the random ones, as a fraction of it."""
 
 BACKLOG_EVERY: Final = 12
 """One in this many episodes has a backlog, which makes it about ten times as long as the others."""
@@ -52,11 +56,20 @@ RESTARTED: Final = (
     "state was older?"
 )
 LATE: Final = "A message was lost, late or duplicated. Does its receiver check its term, round or ID?"
+OVERTAKEN: Final = (
+    "A message arrived after other nodes had proceeded without it. Does its receiver check that the term, ballot or "
+    "request is still current, also after an await, and does it remember what it has granted meanwhile?"
+)
+DUPLICATED: Final = "A minority of the nodes got each other's messages twice. Do you count replies, or their senders?"
 PAUSED: Final = "Several timers expired at the same instant, after a pause. Does each check whether it still applies?"
 PARTITION: Final = (
     "Some nodes could not reach each other. What did each node know when it acted without the others, and "
     "which check should have stopped it?"
 )
+
+
+class _NodeFailed(Exception):
+    """Ends an attack in which the student's class has raised an exception."""
 
 
 class _Case(NamedTuple):
@@ -77,15 +90,36 @@ def attack(
 ) -> None:
     """Let the adversary attack the student's class, and raise :class:`~gostore.lab.Wrong` for the first failure.
 
-    Each episode runs on one of ``nodes``, which are numbers of nodes or mappings of roles. Episodes begin until the
-    nodes have run ``budget`` callbacks, so a grade does not depend on the machine. The failure is shrunk, and unless
-    ``target`` has given it a hint, it gets one that names the kind of fault which remains. ``options`` are
-    those of ``protocol.simulate``, such as ``channels="fifo"``.
+    Each episode runs on one of ``nodes``, which are numbers of nodes or mappings of roles, smallest first. Random
+    episodes begin until the nodes have run ``budget`` callbacks, so a grade does not depend on the machine. If the
+    target has quorums, systematic episodes follow for at most half as many.
+
+    The failure is shrunk, and unless ``target`` has given it a hint, it gets one that names the kind of fault which
+    remains. ``options`` are those of ``protocol.simulate``, such as ``channels="fifo"``.
     """
+    allowed = budget * protocol.attack_share
+    with suppress(_NodeFailed):  # the grader reports the exception
+        _search_randomly(protocol, rng, target, nodes, allowed, options)
+        spent = 0
+        for cluster, plan in systematic_plans(Random(rng.number), target, nodes[0], nodes[-1]):
+            if spent >= SYSTEMATIC_SHARE * allowed:
+                break
+            spent += _cost(_try(protocol, target, _Case(cluster, plan[0].seed, plan, options)))
+
+
+def _search_randomly(
+    protocol: ProtocolSubject,
+    rng: Random,
+    target: type[Target],
+    nodes: Sequence[Nodes],
+    budget: float,
+    options: Mapping[str, Any],
+) -> None:
+    """Run random plans, and continue those that have led to new steps."""
     seen: set[Hashable] = set()
     promising: list[_Case] = []
     spent = episodes = 0
-    while spent < budget * protocol.attack_share:
+    while spent < budget:
         episodes += 1
         case = _Case(rng.choice(nodes), rng.getrandbits(32), (), options)
         if target.backlog and episodes % BACKLOG_EVERY == 0:
@@ -94,21 +128,31 @@ def attack(
             if promising and rng.random() < CONTINUED:
                 case = rng.choice(promising[-RECENT:])
             case = case._replace(plan=draw_plan(rng, target, case.plan))
-        try:
-            episode = _run(protocol, target, case)
-        except Inconclusive:
-            raise
-        except Wrong:
-            _report(protocol, target, case)
-            raise
-        if episode.cluster.failures:
-            return  # the grader reports the exception
+        episode = _try(protocol, target, case)
         for count, steps in enumerate(episode.steps, 1):
             if not (steps <= seen or case.plan[count - 1].backlog):
                 promising.append(case._replace(plan=case.plan[:count]))
             seen |= steps
-        starts = len(episode.cluster.events.of_kind("node_started"))
-        spent += episode.cluster.totals_sync()["callbacks"] + START_COST * starts
+        spent += _cost(episode)
+
+
+def _try(protocol: ProtocolSubject, target: type[Target], case: _Case) -> Episode:
+    """Return an episode that has passed. Otherwise raise its shrunk failure, or :class:`_NodeFailed`."""
+    try:
+        episode = _run(protocol, target, case)
+    except Inconclusive:
+        raise
+    except Wrong:
+        _report(protocol, target, case)
+        raise
+    if episode.cluster.failures:
+        raise _NodeFailed
+    return episode
+
+
+def _cost(episode: Episode) -> int:
+    callbacks: int = episode.cluster.totals_sync()["callbacks"]
+    return callbacks + START_COST * len(episode.cluster.events.of_kind("node_started"))
 
 
 def _run(protocol: ProtocolSubject, target: type[Target], case: _Case) -> Episode:
@@ -164,6 +208,8 @@ def _hint(plan: Plan) -> str:
         (BACKLOG, any(phase.backlog for phase in plan)),
         (UNSAVED, any(phase.crashes_unsaved for phase in plan)),
         (FORGOTTEN, any(phase.crashes_members for phase in plan)),
+        (DUPLICATED, any(phase.duplicates for phase in plan)),
+        (OVERTAKEN, any(phase.resumes for phase in plan)),
         (f"{RESTARTED} {CONCURRENT}", restarts and is_concurrent),
         (RESTARTED, restarts),
         (CONCURRENT, is_concurrent),

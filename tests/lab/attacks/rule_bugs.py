@@ -212,10 +212,10 @@ BUGS = {
 MISSED = {
     "11": (),
     "12": (),
-    "13": ("a leader ignores a higher term",),
+    "13": (),
     "15": ("a follower commits all that it has",),
     "16": ("a leader ignores a higher term", "a follower commits all that it has"),
-    "17": ("counts promises of other ballots",),
+    "17": (),
     "18": (),
     "20": ("the duplicate table is not transferred",),
 }
