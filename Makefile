@@ -12,7 +12,7 @@ WORKERS ?= 3
 # For all but the notebooks; the plugin for them takes seconds to load.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -p no:nbval
 NBVAL := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder --nbval --nbval-current-env \
-  --nbval-cell-timeout 500
+  --nbval-cell-timeout 500 -p tests.support.kernel_sockets
 
 SETUPS := setup-core setup-test setup-dev setup-docs setup-mutation
 .PHONY: help demo lab test test-all test-rest docs pictures lint types platform-types windows windows-smoke macos macos-smoke spawn \
