@@ -376,9 +376,10 @@ def test_silence_is_said(tools: ModuleType, opened: Open, feed: ModuleType) -> N
     assert query(page, ".gs-status")[0].text == "live"
     well = query(page, ".gs-story b")[0].text
     assert well.startswith("Five nodes")
+    page.execute_script("clearInterval(window.heartbeat)")
     tools.wait_for("the silence to be noticed", lambda: query(page, ".gs-status")[0].text.startswith("no update for"))
     assert query(page, ".gs-story b")[0].text == f"Disconnected. Last update: {well}"
-    emit(page)
+    page.execute_script("window.stayAlive()")
     tools.wait_for("life again", lambda: query(page, ".gs-status")[0].text == "live")
     assert query(page, ".gs-story b")[0].text == well
 

@@ -53,7 +53,7 @@ def test_a_lecture_is_legible_from_the_back_row_and_needs_no_code(
     click(page, ".gs-to-lecture")
     tools.wait_for("the lecture", lambda: query(page, "[data-layout=lecture]"))
     assert page.execute_script(WORDS_SMALLER_THAN, 28) == []
-    assert query(page, ".gs-story b")[0].text.endswith("n5 is down.")  # "Disconnected. Last update: " on a slow machine
+    assert query(page, ".gs-story b")[0].text.endswith("n5 is down.")
     click(page, "[data-node=n2]")
     assert query(page, ".gs-why h3")[0].text == "What is the state of n2?"
     for what in ("kill", "restart", "cut", "heal"):
