@@ -37,7 +37,7 @@ def systematic_plans(rng: Random, target: type[Target], small: N, large: N) -> I
         yield small, _with_late_requests(replace(first, shape=Shape.DUEL, steps=2 * trips))
         for plan in _with_late_replies(replace(first, shape=Shape.QUORUM, steps=2 * trips + 1)):
             yield small, plan
-    if any(target.faults.duplicate) and large != small:
+    if any(target.faults.duplicate):
         yield large, _with_duplicates(rng.getrandbits(32))
 
 

@@ -72,3 +72,10 @@ def test_the_plans_stay_within_the_fault_model():
     phases = [phase for _, plan in systematic_plans(Random(1), OnlyDelays, 3, 5) for phase in plan]
     assert any(phase.resumes for phase in phases)
     assert not any(phase.duplicates or phase.crashes_members or phase.restart is not Restart.NONE for phase in phases)
+
+
+def test_a_lab_with_one_cluster_size_gets_duplicates_too():
+    class Duplicates(Target):
+        faults = FaultModel(duplicate=[0.1])
+
+    assert any(plan[0].duplicates for _, plan in systematic_plans(Random(1), Duplicates, 5, 5))
