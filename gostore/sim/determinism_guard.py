@@ -64,14 +64,14 @@ def current_scheduler() -> Scheduler | None:
     return _worlds.get(get_ident())
 
 
-def forbid(what: str) -> NoReturn:
+def forbid(what: str, world: Scheduler | None = None) -> NoReturn:
     """Raise :class:`DeterminismError` for the nondeterministic call that ``what`` describes, with the call stack.
 
-    The simulation raises the error again if the caller suppresses it.
+    The simulation ``world``, by default the running one, raises the error again if the caller suppresses it.
     """
     frames = [f for f in traceback.extract_stack()[:-1] if not any(part in f.filename for part in _UNINTERESTING)]
     stack = "".join(traceback.format_list(frames[-12:]))
-    world = current_scheduler()
+    world = world or current_scheduler()
     node = None if world is None or world.current is None else world.current.name
     error = DeterminismError(
         f"{what}\nThe same seed would not give the same run. The call came from:\n{stack}",

@@ -35,7 +35,7 @@ FIRST_DESCRIPTOR: Final = 1_000_000
 
 _REAL: Final = SimpleNamespace(open=inspect.unwrap(open), stat=os.stat, listdir=os.listdir)
 _WRITES: Final = os.O_WRONLY | os.O_RDWR
-_DEVICES: Final = ("/dev/null", "/dev/stdout", "/dev/stderr", "/dev/tty", os.devnull)
+DEVICES: Final = ("/dev/null", "/dev/stdout", "/dev/stderr", "/dev/tty", os.devnull)
 
 
 def _error(number: int, path: object = None) -> OSError:
@@ -188,7 +188,7 @@ class HostFiles:
     # descriptors
 
     def open(self, path: Any, flags: int, mode: int = 0o777, *, dir_fd: int | None = None) -> Any:
-        if os.fsdecode(path) in _DEVICES:
+        if os.fsdecode(path) in DEVICES:
             return NotImplemented
         full, changes = self._path(path, dir_fd), flags & (_WRITES | os.O_CREAT | os.O_TRUNC)
         if not changes and dir_fd is None and self._is_real(full) and stat.S_ISREG(_real_mode(full)):

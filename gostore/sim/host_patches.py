@@ -31,10 +31,11 @@ import time
 import uuid
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
+from contextvars import ContextVar
 from types import ModuleType
 from typing import Any, Final
 
-from gostore.sim import determinism_guard
+from gostore.sim import determinism_guard, host_audit
 from gostore.sim.determinism_guard import forbid
 from gostore.sim.host_file_objects import DirectoryScan, open_file
 from gostore.sim.host_files import FIRST_DESCRIPTOR, OF_DESCRIPTORS, OF_PATHS
@@ -115,11 +116,28 @@ def _wait(loop: HostLoop, condition: threading.Condition, timeout: float | None 
     return NotImplemented
 
 
+_importer: Final[ContextVar[HostLoop | None]] = ContextVar("importer", default=None)
+
+
+@contextmanager
+def _importing_for(loop: HostLoop) -> Iterator[None]:
+    token = _importer.set(loop)
+    try:
+        with determinism_guard.suspended():
+            yield
+    finally:
+        _importer.reset(token)
+
+
+def _audited_host() -> HostLoop | None:
+    return current_host() or _importer.get()
+
+
 def _import(loop: HostLoop, name: str, *args: Any) -> Any:
     """Import a shared module outside the simulation. Only the first run imports it, and must not differ for that."""
     bindings: EarlyBindings = loop.bindings
     is_private, is_new = bindings.is_private(name), name not in sys.modules
-    with nullcontext() if is_private else determinism_guard.suspended():
+    with nullcontext() if is_private else _importing_for(loop):
         module = _REAL_IMPORT(name, *args)
     if is_new:
         if is_private and is_own(name):
@@ -305,6 +323,7 @@ def _bind(bindings: Iterable[Binding]) -> None:
 def installed(bindings: Iterable[Binding]) -> Iterator[None]:
     """Patch the standard library and ``bindings`` until no thread runs hosts. Use it inside the determinism guard."""
     with _lock:
+        host_audit.add_hook(_audited_host)
         for (owner, name), new in () if _users else _PATCHES.items():
             _undo.callback(setattr, owner, name, vars(owner)[name])
             setattr(owner, name, new)
