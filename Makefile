@@ -34,7 +34,7 @@ help:
 	@echo 'make kills     kill -9 on real clusters under load (ROUNDS=200)'
 	@echo 'make bench     the launch benchmark against dask'
 	@echo 'make soak      simulated runs with random faults on all CPUs; resumes where it stopped (SEEDS=1000 SECONDS=30)'
-	@echo 'make mutation  mutants of the pure cores: writes docs/mutation.md (an hour of one core; resumes where it stopped)'
+	@echo 'make mutation  mutants of the pure cores: writes docs/development/mutation.md (an hour of one core; resumes where it stopped)'
 
 $(SETUPS): setup-%:
 	@$(RUN) setup $*
@@ -77,7 +77,7 @@ platform-types: setup-dev
 	$(BIN)/mypy --platform win32 --cache-dir .mypy_cache/win32
 	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
 
-# Other systems: see docs/platforms.md. .ci/wine installs what is missing, or says what to install.
+# Other systems: see docs/start/platforms.md. .ci/wine installs what is missing, or says what to install.
 PORTABLE := -m pytest -p no:cacheprovider @tests/platforms/portable_tests.txt
 SMOKE := -m pytest -p no:cacheprovider -p no:nbval -m smoke $(filter-out %/test_across_systems.py,$(wildcard tests/platforms/test_*.py))
 ACROSS := $(PYTEST) tests/platforms/test_across_systems.py

@@ -24,7 +24,7 @@ html_show_copyright = False
 
 extensions = ["myst_nb", "sphinx.ext.autodoc", *(f"docs.website.{name}" for name in ("sources", "api", "search"))]
 source_suffix = {".md": "myst-nb", ".ipynb": "myst-nb"}
-exclude_patterns = ["container/**", "tab/**"]
+exclude_patterns = ["container/**", "tab/**", "README.md"]
 myst_enable_extensions = ["colon_fence", "deflist"]
 myst_heading_anchors = 3
 nb_execution_mode = "off"  # the notebooks hold their outputs, and `make notebooks` verifies them

@@ -289,7 +289,7 @@ def glossary() -> str:
 
 def events() -> str:
     """The page of events: as it is, but for the kinds at its end."""
-    lines = [(DOCS / "events.md").read_text(encoding="utf-8").partition("\n## Category ")[0]]
+    lines = [(DOCS / "reference/events.md").read_text(encoding="utf-8").partition("\n## Category ")[0]]
     for category in CATEGORIES + ON_REQUEST:
         lines += [f"## Category `{category}`", ""]
         for kind, (own, meaning, fields) in SCHEMA.items():
@@ -305,7 +305,7 @@ def source_map() -> str:
         "# Packages",
         "",
         "This page lists every package of `gostore/`. Use it to find the folder for a change; the docstring of each",
-        "file there says what the file does. [The architecture](../ARCHITECTURE.md) explains how the packages fit",
+        "file there says what the file does. [The architecture](../../ARCHITECTURE.md) explains how the packages fit",
         "together. Sizes are lines of code, without blank lines, comments, docstrings and subpackages.",
         "",
         "Generated from the docstrings by `python docs/generate.py`; do not edit.",
@@ -335,7 +335,7 @@ def limits() -> str:
             unit_name = constant.partition(":")[2].lower().replace("_s_max", "_s") or changer
             text = value if isinstance(value, str) else _number(unit_name, int(value))
             rows.append(("" if index else area, what, text, changer and f"`{changer}`"))
-    return _with_table("limits.md", rows)
+    return _with_table("reference/limits.md", rows)
 
 
 def faults() -> str:
@@ -351,12 +351,12 @@ def faults() -> str:
         (f"`{kind}`", effect, *(support(one, kind) for one in FAULT_INJECTORS.values()))
         for kind, effect in FAULTS.items()
     ]
-    return _with_table("faults.md", [("fault", "effect", *FAULT_INJECTORS), *rows])
+    return _with_table("protocols/faults.md", [("fault", "effect", *FAULT_INJECTORS), *rows])
 
 
 def teaching() -> str:
     """Return teaching.md, with the hours and prerequisites in its course plans taken from each ``lab.toml``."""
-    text = (DOCS / "teaching.md").read_text(encoding="utf-8")
+    text = (DOCS / "teaching/teaching.md").read_text(encoding="utf-8")
     return re.sub(r"(?m)(?<=\| hours \| builds on \| reading \|\n)(?:\|.*\n)+", lambda table: _plan(table[0]), text)
 
 
@@ -426,14 +426,14 @@ def _first_line(file: Path) -> str:
 
 
 PAGES: Final[dict[str, Callable[[], str]]] = {
-    "glossary.md": glossary,
-    "events.md": events,
-    "settings.md": settings,
-    "command-line.md": commands,
-    "map.md": source_map,
-    "teaching.md": teaching,
-    "limits.md": limits,
-    "faults.md": faults,
+    "reference/glossary.md": glossary,
+    "reference/events.md": events,
+    "reference/settings.md": settings,
+    "reference/command-line.md": commands,
+    "development/map.md": source_map,
+    "teaching/teaching.md": teaching,
+    "reference/limits.md": limits,
+    "protocols/faults.md": faults,
 }
 
 

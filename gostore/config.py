@@ -488,7 +488,7 @@ def read_settings(pairs: Iterable[str]) -> dict[str, Any]:
         hint = _hints(owner).get(last) if _is_section(owner) else None
         if not equals or hint is None or _is_section(hint):
             raise ConfigError(
-                f"{pair!r}: expected NAME=VALUE with a setting, such as db.shards=8; see docs/settings.md"
+                f"{pair!r}: expected NAME=VALUE with a setting, such as db.shards=8; see docs/reference/settings.md"
             )
         target[last] = _parse(name, text.strip(), hint)
     return values

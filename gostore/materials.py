@@ -16,8 +16,8 @@ from gostore.system.package_root import PACKAGE_ROOT
 
 KINDS: Final = ("notebooks", "labs", "docs")
 
-_PICTURES: Final = "images"
-"""The folder of ``docs`` that is copied with its pages. Its other files only build the website."""
+_MANUAL_FOLDERS: Final = ("start", "protocols", "teaching", "applications", "operations", "reference", "development")
+"""The folders of ``docs`` that hold pages, one for each kind of reader."""
 
 OF_TEACHER: Final = (
     "reference.py", "second.py", "third.py", "with_calls.py", "wrong.py", "hidden.py", "break_it.py", "mutants.json",
@@ -37,6 +37,17 @@ def folder(kind: str) -> Path:
         if candidate.is_dir():
             return candidate
     raise NotFound(f"no {kind} in {' or '.join(map(str, candidates))}: install GoStore again")
+
+
+def manual_pages() -> list[Path]:
+    """Return the Markdown files of the manual, sorted by path."""
+    docs = folder("docs")
+    return sorted(page for name in (".", *_MANUAL_FOLDERS) for page in (docs / name).glob("*.md"))
+
+
+def manual_files() -> list[Path]:
+    """Return the manual's pages and pictures. The other files in ``docs`` only build the website."""
+    return [*manual_pages(), *sorted(folder("docs").glob("images/*"))]
 
 
 @dataclass(slots=True)
@@ -60,12 +71,10 @@ def copy(target: Path, *, solutions: bool = False) -> MaterialsCopyResult:
     copied = MaterialsCopyResult()
     for kind in KINDS:
         source = folder(kind)
-        for file in sorted(source.rglob("*")):
+        files = manual_files() if kind == "docs" else sorted(source.rglob("*"))
+        for file in files:
             relative = file.relative_to(source)
             if not file.is_file() or any(part in skipped for part in relative.parts):
-                continue
-            is_page = file.suffix == ".md" and file.parent == source
-            if kind == "docs" and not (is_page or relative.parts[0] == _PICTURES):
                 continue
             if kind == "labs":
                 relative = _in_existing_lab(target / kind, relative)

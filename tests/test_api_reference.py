@@ -1,4 +1,4 @@
-"""Every public name has an entry in the API reference (``docs/api*.md``), and every entry has a description."""
+"""Every public name has an entry in the API reference, and every entry has a description."""
 
 from __future__ import annotations
 
@@ -19,7 +19,9 @@ PACKAGES = ("gostore", "gostore.check", "gostore.lab", "gostore.lab.adversary")
 """The modules whose ``__all__`` is public."""
 
 ENTRY = re.compile(r"^\.\. (?:auto)?(\w+):: ([\w.]+).*\n((?:(?: .*)?\n)*)", re.M)
-ENTRIES = [entry for page in sorted(ROOT.glob("docs/api*.md")) for entry in ENTRY.findall(page.read_text("utf-8"))]
+ENTRIES = [
+    entry for page in sorted(ROOT.glob("docs/reference/api*.md")) for entry in ENTRY.findall(page.read_text("utf-8"))
+]
 
 
 @cache
@@ -44,7 +46,7 @@ def test_every_exported_name_has_an_entry() -> None:
 
 
 def test_every_name_that_the_manual_or_a_notebook_imports_has_an_entry() -> None:
-    texts = [page.read_text("utf-8") for page in (*ROOT.glob("docs/*.md"), *ROOT.glob("labs/*/README.md"))]
+    texts = [page.read_text("utf-8") for page in (*ROOT.glob("docs/*/*.md"), *ROOT.glob("labs/*/README.md"))]
     for book in (*ROOT.glob("notebooks/*.ipynb"), *ROOT.glob("labs/*/*.ipynb")):
         texts += ["".join(cell["source"]) for cell in json.loads(book.read_text("utf-8"))["cells"]]
     imports = re.findall(r"from (gostore[\w.]*) import (\w+(?:, \w+)*)", "\n".join(texts))

@@ -18,11 +18,12 @@ from docs.links import LINK, headings_of, prose_of, target_of
 from gostore.core.errors import NotSupported
 from gostore.core.events import SCHEMA
 from gostore.faults.injector import WORDS
+from gostore.materials import manual_pages
 from gostore.testbed import Cluster
 from tests.support.modules import load
 
 ROOT = Path(__file__).parent.parent
-PAGES = [*sorted(ROOT.glob("*.md")), *sorted(ROOT.glob("docs/*.md"))]
+PAGES = [*sorted(ROOT.glob("*.md")), *manual_pages()]
 MATERIALS = sorted([*ROOT.glob("labs/*/README.md"), *ROOT.glob("labs/*/*.ipynb"), *ROOT.glob("notebooks/*.ipynb")])
 
 QUICK = ("README.md", "calls.md", "protocols.md", "simulation.md")
@@ -161,7 +162,15 @@ def generate() -> Any:
 
 
 @pytest.mark.parametrize(
-    "name", ["glossary.md", "events.md", "settings.md", "limits.md", "faults.md", "command-line.md"]
+    "name",
+    [
+        "reference/glossary.md",
+        "reference/events.md",
+        "reference/settings.md",
+        "reference/limits.md",
+        "protocols/faults.md",
+        "reference/command-line.md",
+    ],
 )
 def test_generated_pages_are_current(generate: Any, name: str, request: pytest.FixtureRequest) -> None:
     """``pytest tests/test_docs.py --rewrite`` writes them."""
@@ -196,7 +205,7 @@ class Idle:
     ids=["store", "protocol", "processes"],
 )
 def test_the_table_of_faults_says_what_a_cluster_refuses(column: int, start: Any) -> None:
-    page = (ROOT / "docs" / "faults.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "protocols" / "faults.md").read_text(encoding="utf-8")
     rows = [[cell.strip(" `") for cell in row.split("|")[1:]] for row in re.findall(r"^\| `.*", page, re.M)]
     assert {row[0] for row in rows} == set(WORDS) - {"heal"}
     arguments = dict.fromkeys(("delay", "loss", "duplicate", "reorder", "alter"), (0.001,)) | {"copy_disks": ()}
@@ -219,5 +228,5 @@ def test_every_package_has_its_group(generate: Any) -> None:
     named = [folder for _, folders in generate.GROUPS.values() for folder in generate.with_subpackages(folders)]
     there = {str(file.parent.relative_to("gostore")).strip(".") for file in generate.source_files()}
     assert sorted(named) == sorted(there)
-    page = (ROOT / "docs" / "map.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "development" / "map.md").read_text(encoding="utf-8")
     assert sorted(re.findall(r"^\| `(.+?)/` ", page, re.M)) == sorted(folder or "gostore" for folder in named)

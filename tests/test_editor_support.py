@@ -19,7 +19,9 @@ from gostore.cli import main
 
 ROOT = Path(__file__).parent.parent
 ENTRY = re.compile(r"^\.\. autoclass:: ([\w.]+).*\n((?:(?: .*)?\n)*)", re.M)
-ENTRIES = [entry for page in sorted(ROOT.glob("docs/api*.md")) for entry in ENTRY.findall(page.read_text("utf-8"))]
+ENTRIES = [
+    entry for page in sorted(ROOT.glob("docs/reference/api*.md")) for entry in ENTRY.findall(page.read_text("utf-8"))
+]
 
 
 class Register:

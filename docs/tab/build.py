@@ -187,7 +187,7 @@ def main(tools: Path, target: Path, libraries: Path | None = None) -> None:
     renamed = moved(file for notebooks in found.values() for file, _ in notebooks)
     (target / "static" / "moved.json").write_text(json.dumps(renamed), encoding="utf-8")  # busy.js follows old links
     size = sum(file.stat().st_size for file in target.rglob("*") if file.is_file())
-    lacking = "" if libraries is not None else f" It lacks {', '.join(OWN)}: see docs/tab.md."
+    lacking = "" if libraries is not None else f" It lacks {', '.join(OWN)}: see docs/start/tab.md."
     print(f"The site is in {target} ({size / 1e6:.0f} MB): put this folder on any static host.{lacking}")
 
 

@@ -65,7 +65,7 @@ def _places() -> dict[Path, str]:
     for book in sorted(ROOT.glob("labs/*/*.ipynb")):
         places |= {file: f"{file.parent.name}/{file.name}" for file in (book, book.with_name("README.md"))}
     for page in _linked(places, (".md",)):
-        if page.parent == ROOT / "docs":
+        if page.is_relative_to(ROOT / "docs"):
             places[page] = f"docs/{page.name}"
     for picture in _linked(places, PICTURES):
         places[picture] = picture.relative_to(ROOT).as_posix().removeprefix("labs/").removeprefix("notebooks/")

@@ -1,9 +1,9 @@
-"""Keeps the released addresses of renamed notebooks and labs working, with pages that redirect to the present ones."""
+"""Keeps the released addresses of pages, notebooks and labs working, with redirects to the present ones."""
 
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import PurePosixPath
 from typing import Final
 
@@ -44,9 +44,12 @@ def moved(paths: Iterable[str]) -> dict[str, str]:
     return {released: path for path in paths if (released := released_path(path)) != path}
 
 
-def redirect_pages(addresses: Iterable[str]) -> dict[str, str]:
-    """Map the released address of each of these pages that has been renamed to the HTML of its redirect."""
+def redirect_pages(addresses: Sequence[str]) -> dict[str, str]:
+    """Map the released address of each of these pages that has moved to the HTML of its redirect."""
+    present = moved(addresses)
+    # The manual's pages were released side by side, without folders.
+    present |= {posixpath.basename(address): address for address in addresses if not address.startswith("copies/")}
     return {
-        released: PAGE.format(target=posixpath.relpath(address, posixpath.dirname(released)))
-        for released, address in moved(addresses).items()
+        released: PAGE.format(target=posixpath.relpath(address, posixpath.dirname(released) or "."))
+        for released, address in present.items()
     }

@@ -18,7 +18,7 @@ from docs.links import LINK, target_of
 from docs.pictures.readme_example import counterexample
 from docs.website.navigation import FOLDER, overview_pages
 from docs.website.redirects import redirect_pages
-from gostore.materials import OF_TEACHER
+from gostore.materials import OF_TEACHER, manual_pages
 from gostore.viz.debugger.widget import Debugger
 
 DOCS: Final = Path(__file__).resolve().parents[1]
@@ -30,12 +30,16 @@ COURSE: Final = ROOT / "build" / "tab"
 
 SUBSTITUTES: Final = {
     ROOT / "README.md": DOCS / "index.md",
-    ROOT / "ARCHITECTURE.md": DOCS / "architecture.md",
-    ROOT / "CONTRIBUTING.md": DOCS / "contributing.md",
+    DOCS / "README.md": DOCS / "index.md",
+    ROOT / "ARCHITECTURE.md": DOCS / "development" / "architecture.md",
+    ROOT / "CONTRIBUTING.md": DOCS / "development" / "contributing.md",
     ROOT / "notebooks": DOCS / FOLDER / "tutorials.md",
     ROOT / "labs": DOCS / FOLDER / "labs.md",
 }
-"""Files and folders outside ``docs/``, and the pages that stand for them on the website."""
+"""Files and folders that are not on the website, and the pages that stand for them there."""
+
+PAGES: Final = [page for page in manual_pages() if page.parent != DOCS]
+"""The manual without its two indexes: the landing page and the README."""
 
 MATERIALS: Final = {
     file: COPIES / file.relative_to(ROOT)
@@ -93,13 +97,12 @@ def copy_of(file: Path) -> str:
 
 def listed_pages() -> dict[str, str]:
     """Map the repository path of each page to its document name, unless another page's table of contents lists it."""
-    texts = [page.read_text(encoding="utf-8") for page in DOCS.glob("*.md")]
+    texts = [page.read_text(encoding="utf-8") for page in PAGES]
     nested = {
-        "index",
         "quickstart",
         *" ".join(re.findall(r"^```\{toctree\}(.*?)^```", "\n".join(texts), re.M | re.S)).split(),
     }
-    pages = {page: page for page in DOCS.glob("*.md") if page.stem not in nested}
+    pages = {page: page for page in PAGES if page.stem not in nested}
     pages |= {file: copy for file, copy in MATERIALS.items() if file.parent.name == "notebooks" or file.suffix == ".md"}
     return {
         file.relative_to(ROOT).as_posix(): source.relative_to(DOCS).with_suffix("").as_posix()
@@ -111,18 +114,18 @@ def write_sources(_app: Any, config: Any) -> None:
     sections, overviews = overview_pages(listed_pages())
     diagram = counterexample().space_time()
     first_step = len(diagram.nodes)  # the rows before it are the nodes' starts
-    start = "tab/index.html" if COURSE.is_dir() else "tab.html"
+    start = "tab/index.html" if COURSE.is_dir() else "start/tab.html"
     files = {copy: copy_of(file) for file, copy in MATERIALS.items()}
     files |= {DOCS / f"{name}.md": text for name, text in overviews.items()}
     files[COPIES / "extra" / "counterexample.html"] = Debugger(diagram, start=first_step).html()
-    addresses = [copy.relative_to(DOCS).with_suffix(".html").as_posix() for copy in MATERIALS.values()]
+    addresses = [page.relative_to(DOCS).with_suffix(".html").as_posix() for page in (*MATERIALS.values(), *PAGES)]
     files |= {COPIES / "extra" / address: page for address, page in redirect_pages(addresses).items()}
     files[COPIES / "buttons.inc"] = (
         f'<p class="buttons"><a class="button primary" href="{start}">Start the course in your browser</a>\n'
-        '<a class="button" href="quickstart.html">Install GoStore</a></p>\n'
+        '<a class="button" href="start/quickstart.html">Install GoStore</a></p>\n'
     )
     entries = "".join(f"/{section}\n" for section in sections)
-    files[COPIES / "contents.inc"] = f"```{{toctree}}\n:hidden:\n\n/quickstart\n{entries}```\n"
+    files[COPIES / "contents.inc"] = f"```{{toctree}}\n:hidden:\n\n/start/quickstart\n{entries}```\n"
     for file in COPIES.rglob("*"):
         if file.is_file() and file not in files:
             file.unlink()
@@ -134,7 +137,7 @@ def write_sources(_app: Any, config: Any) -> None:
 
 
 def relink_page(_app: Any, docname: str, source: list[str]) -> None:
-    if "/" not in docname:
+    if not docname.startswith("copies/"):
         source[0] = relink(source[0], DOCS / f"{docname}.md", DOCS / f"{docname}.md")
 
 

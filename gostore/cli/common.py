@@ -33,7 +33,7 @@ at_option = click.option(
 
 set_option = click.option(
     "--set", "pairs", multiple=True, metavar="NAME=VALUE",
-    help="A setting, such as db.shards=8 (docs/settings.md); may be repeated.",
+    help="A setting, such as db.shards=8 (docs/reference/settings.md); may be repeated.",
 )  # fmt: skip
 
 

@@ -101,7 +101,7 @@ def lab_run(name: str, folder: str | None) -> None:
 @click.argument("name")
 @click.argument("files", type=click.Path(path_type=Path), nargs=-1)
 @click.option("--reference", is_flag=True, help="Grade the reference solution.")
-@click.option("--program", metavar="COMMAND", help="Grade a program in any language (docs/languages.md).")
+@click.option("--program", metavar="COMMAND", help="Grade a program in any language (docs/protocols/languages.md).")
 @click.option("--break-it", "schedules", is_flag=True, help="Grade the student's schedules that expose planted bugs.")
 @click.option(
     "--jobs",

@@ -430,7 +430,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         {"task": ("name", "name of the task or function"), "error": ("text", "class and message of the error")},
     ),
 }
-"""All event kinds: kind -> (category, description, field -> (unit, description)). Source of ``docs/events.md``."""
+"""All event kinds: kind -> (category, description, field -> (unit, description)). The manual lists them."""
 
 KINDS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     kind: (category, tuple(fields)) for kind, (category, _, fields) in SCHEMA.items()

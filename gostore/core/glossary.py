@@ -1,6 +1,6 @@
 """The glossary of the distributed systems terms that GoStore uses.
 
-It is the single source for ``gostore glossary``, the live view, ``docs/glossary.md`` and the last line of an error.
+It is the single source for ``gostore glossary``, the live view, the manual's glossary and the last line of an error.
 """
 
 from __future__ import annotations

@@ -82,12 +82,10 @@ def _package() -> Iterator[Entry]:
 
 def _materials(labs: Iterable[Lab]) -> Iterator[Entry]:
     """Yield the notebooks, the manual and the labs. A lab's files are chosen by name, so that no draft slips in."""
-    for kind in ("notebooks", "docs"):
-        source = materials.folder(kind)
-        for file in sorted([*source.glob("*.*"), *source.glob("images/*")]):
-            is_material = kind == "notebooks" or file.suffix == ".md" or file.parent != source
-            if file.is_file() and is_material:
-                yield f"gostore/_materials/{kind}/{file.relative_to(source).as_posix()}", file.read_bytes()
+    notebooks = materials.folder("notebooks")
+    for file in sorted([*notebooks.glob("*.*"), *notebooks.glob("images/*"), *materials.manual_files()]):
+        if file.is_file():
+            yield f"gostore/_materials/{file.relative_to(notebooks.parent).as_posix()}", file.read_bytes()
     for lab in labs:
         for name, content in public_files(lab).items():
             yield f"gostore/_materials/labs/{lab.name}/{name}", content

@@ -1,7 +1,7 @@
 """An interactive game in which you act as a protocol's network: deliver, drop and duplicate its messages by hand.
 
-See ``docs/play.md``. :mod:`gostore.play.game` holds the state of a game, :mod:`gostore.play.player` is its notebook
-widget, and :mod:`gostore.play.fault_coverage` reports which fault scenarios a passing run has covered.
+See ``docs/protocols/play.md``. :mod:`gostore.play.game` holds the state of a game, :mod:`gostore.play.player` is
+its notebook widget, and :mod:`gostore.play.fault_coverage` reports which fault scenarios a passing run covered.
 """
 
 from gostore.lazy import callable_package

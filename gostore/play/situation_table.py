@@ -76,7 +76,7 @@ class Situations:
     def example(self, situation: str | int) -> Player:
         """Open an interactive game with a short execution in which ``situation``, such as a lost message, occurs.
 
-        ``situation`` is its text, or its position in ``counts``, counted from 1. See ``docs/play.md``. Raises
+        ``situation`` is its text, or its position in ``counts``, counted from 1. See ``docs/protocols/play.md``. Raises
         :class:`BadRequest`.
         """
         names, situation = list(self.counts), current_situation(situation)

@@ -31,7 +31,7 @@ def program(
     Every node runs the program in a separate process, which reads and prints messages as lines of JSON. ``command`` is
     the program with its arguments; no shell is used. ``services`` lists built-in services to start as additional nodes:
     ``lin-kv``, ``seq-kv``, ``lww-kv`` and ``lin-tso``. ``logs`` is a directory for the nodes' stderr, which goes to
-    ``n1.log`` and so on. See ``docs/languages.md``.
+    ``n1.log`` and so on. See ``docs/protocols/languages.md``.
 
     ``await cluster.ask("n1", "read", {"key": 1})`` sends a request and returns the body of the reply.
 

@@ -1,4 +1,4 @@
-"""Run a user-defined protocol class on every node of a real or simulated cluster. See ``docs/protocols.md``.
+"""Run a user-defined protocol class on every node of a real or simulated cluster. See ``docs/protocols/protocols.md``.
 
 :mod:`gostore.protocol.node` turns the callbacks of the class into actions, and :mod:`gostore.protocol.driver` performs
 them. ``prepare(Turn)`` compiles a class once so that many clusters can run it.

@@ -1,4 +1,4 @@
-"""Records the inputs of a protocol's nodes so that the run can be replayed later. See ``docs/replay.md``.
+"""Records the inputs of a protocol's nodes so that the run can be replayed later. See ``docs/protocols/replay.md``.
 
 Theory of operation
 ===================

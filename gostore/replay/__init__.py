@@ -1,4 +1,4 @@
-"""``gs.replay``, and the replay of recorded runs in a simulated cluster. See ``docs/replay.md``.
+"""``gs.replay``, and the replay of recorded runs in a simulated cluster. See ``docs/protocols/replay.md``.
 
 The tokens of counterexamples are replayed by :mod:`gostore.explore.replay`, and those of ``gostore sim`` by
 :mod:`gostore.experiments.replay`.

@@ -106,7 +106,7 @@ def simulate(
     ``latency`` sets the delay of messages between nodes, in seconds. It is a number, a list of measured times, a
     distribution of ``scipy.stats``, a function that takes any of ``rng``, ``sender``, ``receiver`` and ``message``, or
     a table of regions such as ``{"eu": {"eu": 0.001, "us": 0.045}, "us": {"us": 0.001}}``. The defaults are in
-    ``docs/simulation.md``.
+    ``docs/protocols/simulation.md``.
 
     ``service_time`` is the time for which a protocol's node is busy with each message, request or timer, so that queues
     form. It has the forms of ``latency``; a function takes any of ``rng``, ``node``, ``callback`` and ``message``, and

@@ -315,7 +315,7 @@ class Journal(SyncTwins):
 
         The index ``order`` is the event's position among all events of the journal, in a total order that is consistent
         with happened-before. The columns are ``stamp``, ``time_s``, ``node``, ``seq``, ``kind``, ``category``, ``id``
-        and ``cause`` ((node, number), or None), then the fields of the kinds that occur (``docs/events.md``). If
+        and ``cause`` ((node, number), or None), then the events' fields (``docs/reference/events.md``). If
         ``plain`` is true, each column has a single type, as ``to_parquet`` and ``to_feather`` require. Raises
         :class:`BadRequest`, and :class:`NotSupported` if pandas is not installed.
         """

@@ -1,4 +1,4 @@
-"""Workloads and their checkers for programs that speak Maelstrom's protocol. See ``docs/languages.md``."""
+"""Workloads and their checkers for programs that speak Maelstrom's protocol. See ``docs/protocols/languages.md``."""
 
 from __future__ import annotations
 

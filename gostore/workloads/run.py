@@ -114,7 +114,7 @@ def workload(
     ``command`` is the program with its arguments, or a ``gs.program(...)``. ``rate`` is the total number of requests
     per second from all ``concurrency`` clients. ``faults`` may include partition, kill, pause, power_cut, loss, delay,
     duplicate and members; each fault starts and ends after random pauses of up to twice ``interval_s``. ``logs`` is a
-    directory for the nodes' stderr. See ``docs/languages.md``.
+    directory for the nodes' stderr. See ``docs/protocols/languages.md``.
 
     ``availability`` is the minimum fraction of requests that must succeed. ``twice`` repeats the run with the same
     seed; ``figures["repeats"]`` then says whether both runs were identical, and the result is that of the worse run.

@@ -52,19 +52,19 @@ TOPICS = {
 """The terms of a syllabus that each lab and notebook teaches."""
 
 LOOKUPS = {
-    "gs.explore": "api-explore",
-    "me.send": "api-protocols",
-    "Windows": "platforms",
-    "Maelstrom": "comparison",
-    "model checking": "explore",
-    "grading": "grading",
-    "inconclusive search": "explore",
-    "late submission nbgrader": "grading",
-    "Byzantine node": "faults",
-    "limits": "limits",
-    "lease": "time",
-    "fault injection": "faults",
-    "pytest": "pytest",
+    "gs.explore": "reference/api-explore",
+    "me.send": "reference/api-protocols",
+    "Windows": "start/platforms",
+    "Maelstrom": "start/comparison",
+    "model checking": "protocols/explore",
+    "grading": "teaching/grading",
+    "inconclusive search": "protocols/explore",
+    "late submission nbgrader": "teaching/grading",
+    "Byzantine node": "protocols/faults",
+    "limits": "reference/limits",
+    "lease": "protocols/time",
+    "fault injection": "protocols/faults",
+    "pytest": "protocols/pytest",
 }
 """Queries for the manual, and the page that each must find."""
 
@@ -128,7 +128,7 @@ def test_every_link_and_anchor_resolves(pages: dict[Path, Page]) -> None:
 
 
 def test_the_navigation_is_short_and_has_every_page(pages: dict[Path, Page]) -> None:
-    wanted = {f"{page.stem}.html" for page in ROOT.glob("docs/*.md") if page.stem != "index"}
+    wanted = {f"{page.parent.name}/{page.stem}.html" for page in ROOT.glob("docs/*/*.md")}
     for source in (*ROOT.glob("notebooks/*.ipynb"), *ROOT.glob("labs/*/README.md")):
         wanted.add(f"copies/{source.relative_to(ROOT).with_suffix('.html').as_posix()}")
     assert wanted - pages[SITE / "index.html"].links == set()
@@ -148,13 +148,13 @@ def test_a_blocking_method_is_mentioned_with_its_coroutine(pages: dict[Path, Pag
     entries = {anchor for file, page in pages.items() if file.name.startswith("api") for anchor in page.anchors}
     assert {"gostore.Me.send", "gostore.Request.reply", "gostore.client.files.FsHandle.read"} <= entries
     assert [entry for entry in entries if entry.endswith("_sync")] == []
-    assert "ask_sync" in (SITE / "api-protocols.html").read_text(encoding="utf-8")
+    assert "ask_sync" in (SITE / "reference" / "api-protocols.html").read_text(encoding="utf-8")
 
 
 def test_a_visitor_steps_through_the_counterexample(tools: ModuleType, chromium: Any) -> None:
     chromium.get((SITE / "index.html").as_uri())
     course = chromium.find_element("css selector", "a.button.primary").get_dom_attribute("href")
-    assert course == ("tab/index.html" if (SITE / "tab").is_dir() else "tab.html")
+    assert course == ("tab/index.html" if (SITE / "tab").is_dir() else "start/tab.html")
     chromium.switch_to.frame(chromium.find_element("css selector", "iframe.debugger"))
     debugger = DebuggerPage(tools, chromium)
     assert debugger.step == 1
@@ -168,15 +168,16 @@ def test_a_visitor_steps_through_the_counterexample(tools: ModuleType, chromium:
 @pytest.mark.parametrize(
     ("released", "present"),
     [
-        ("notebooks/12_every_order.html#an-anchor", "notebooks/12_model_checking.html#an-anchor"),
-        ("labs/07_turns/README.html", "labs/07_mutual_exclusion/README.html"),
-        ("labs/07_turns/07_turns.html", "labs/07_mutual_exclusion/07_mutual_exclusion.html"),
+        ("explore.html#an-anchor", "protocols/explore.html#an-anchor"),
+        ("copies/notebooks/12_every_order.html#an-anchor", "copies/notebooks/12_model_checking.html#an-anchor"),
+        ("copies/labs/07_turns/README.html", "copies/labs/07_mutual_exclusion/README.html"),
+        ("copies/labs/07_turns/07_turns.html", "copies/labs/07_mutual_exclusion/07_mutual_exclusion.html"),
     ],
 )
 def test_a_released_address_redirects(tools: ModuleType, chromium: Any, released: str, present: str) -> None:
-    copies = (SITE / "copies").as_uri()
-    chromium.get(f"{copies}/{released}")
-    tools.wait_for("the present address", lambda: chromium.current_url == f"{copies}/{present}")
+    site = SITE.as_uri()
+    chromium.get(f"{site}/{released}")
+    tools.wait_for("the present address", lambda: chromium.current_url == f"{site}/{present}")
 
 
 def test_the_search_finds_each_topic_among_its_first_three_results(tools: ModuleType, chromium: Any) -> None:

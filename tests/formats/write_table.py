@@ -30,7 +30,7 @@ ROOT = Path(__file__).parents[2]
 TABLE = ROOT / "gostore" / "compat" / "table.py"
 RELEASED = Path(__file__).with_name("released_names.txt")
 PUBLIC = Path(__file__).with_name("imports.txt")
-FOR_DEVELOPERS = ("architecture.md", "contributing.md", "map.md", "mutation.md")
+FOR_DEVELOPERS = ("architecture.md", "contributing.md", "map.md", "recipes.md", "mutation.md")
 
 HEADER = '''"""The present location of every module and public name that has moved since a release.
 
@@ -86,7 +86,7 @@ def public_paths():
 
 def documented_paths(root, modules):
     """Return each ``module`` and ``module:name`` that the manual, a notebook or a lab below ``root`` uses."""
-    files = [root / "README.md", *(file for file in root.glob("docs/*.md") if file.name not in FOR_DEVELOPERS)]
+    files = [root / "README.md", *(file for file in root.glob("docs/*/*.md") if file.name not in FOR_DEVELOPERS)]
     files += [file for part in ("labs", "notebooks") for file in (root / part).rglob("*")]
     texts = [file.read_text(encoding="utf-8") for file in files if file.suffix in (".py", ".md", ".ipynb")]
     text = "\n".join(texts).replace('\\n",', "")  # The ends of a notebook's lines.

@@ -138,7 +138,7 @@ class Cluster:
         self.start(host)
 
     def change_secret(self, host: str) -> None:
-        """The three steps of docs/security.md, with a restart of each node in each. The clients keep the old one."""
+        """Change the secret in the manual's three steps, each with a rolling restart. Clients keep the old one."""
         old, new = self.secret, f"{time.monotonic_ns():032x}"
         for secret, former in ((old, new), (new, old), (old, new)):
             self.secret, self.former = secret, former

@@ -25,7 +25,7 @@ from .namespaces import Switch, why_not
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.timeout(1800)]
 
-DOCS = Path(__file__).parents[2] / "docs"
+DOCS = Path(__file__).parents[2] / "docs" / "operations"
 WRITER = Path(__file__).with_name("writer.py")
 KINDS = ("objects", "files", "rest")
 
@@ -39,7 +39,7 @@ def page(name: str) -> str:
 def command(name: str, begin: str) -> str:
     """The line of a page with this command, in a block or between backquotes."""
     found = re.search(rf"{re.escape(begin)}[^\n`#]*", page(name))
-    assert found, f"docs/{name} has no command {begin!r}"
+    assert found, f"docs/operations/{name} has no command {begin!r}"
     return found[0].strip()
 
 
@@ -160,7 +160,7 @@ def cluster(operator: Operator) -> Operator:
 
 
 def test_hosts(cluster: Operator) -> None:
-    """docs/hosts.md and "Remove a node" of docs/disks.md."""
+    """docs/operations/hosts.md and "Remove a node" of docs/operations/disks.md."""
     cluster.write()
     (cluster.home(6) / "notes.txt").write_text("notes")
     cluster.type(6, command("hosts.md", "gostore fs put notes.txt"))
@@ -210,7 +210,7 @@ def test_hosts(cluster: Operator) -> None:
 
 
 def test_operations_and_disks(cluster: Operator) -> None:
-    """docs/backup.md, and the copies of docs/disks.md."""
+    """docs/operations/backup.md, and the copies of docs/operations/disks.md."""
     cluster.write()
     at = " --at 10.77.7.1:7100,10.77.7.2:7100"
     lines = {number: command("hosts.md", f"gostore node --name n{number}") for number in (1, 2, 3)}
@@ -248,7 +248,7 @@ def test_operations_and_disks(cluster: Operator) -> None:
 
 
 def test_a_setting_that_the_nodes_share(cluster: Operator) -> None:
-    """Restart them one by one, says docs/operations.md. Two replicas stop while one is away, so nobody writes."""
+    """The manual prescribes a rolling restart. Two replicas stop while one is away, so nobody writes."""
     (cluster.home(6) / "notes.txt").write_text("notes")
     cluster.type(6, command("hosts.md", "gostore fs put notes.txt"))
     for replicas in ("2", "3"):
@@ -261,7 +261,7 @@ def test_a_setting_that_the_nodes_share(cluster: Operator) -> None:
 
 
 def test_after_a_majority_is_lost(cluster: Operator) -> None:
-    """The last steps of docs/backup.md, and a backup that is restored."""
+    """The last steps of docs/operations/backup.md, and a backup that is restored."""
     (cluster.home(6) / "notes.txt").write_text("notes")
     cluster.type(6, command("hosts.md", "gostore fs put notes.txt"))
     for what in ("backup all.gsb", "restore all.gsb"):

@@ -14,7 +14,12 @@ HOURS = {"one": 1, "two": 2, "three": 3, "four": 4, "six": 6, "eight": 8, "twelv
 @pytest.mark.parametrize("heading", ["A survey course", "A project course"])
 def test_a_plan_keeps_its_weekly_hours_and_schedules_prerequisites_first(heading):
     """``docs/generate.py`` fills in both columns."""
-    section = (ROOT / "docs" / "teaching.md").read_text(encoding="utf-8").split(f"## {heading}")[1].split("\n## ")[0]
+    section = (
+        (ROOT / "docs" / "teaching" / "teaching.md")
+        .read_text(encoding="utf-8")
+        .split(f"## {heading}")[1]
+        .split("\n## ")[0]
+    )
     hours_max = HOURS[re.search(r"up to (\w+) hours of lab work", section)[1]]
     weeks = [line.split("|") for line in section.splitlines() if re.match(r"\| \d", line)]
     assert len(weeks) == 10

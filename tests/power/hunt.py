@@ -9,8 +9,8 @@ For each bug: seeds from 0 on until one fails with the bug and is clean without 
 duration are made smaller while it still fails, and it is run again, which must give the same trace. What is found goes
 into ``found.json`` after each bug, so that a hunt can be interrupted and goes on where it was; ``--again`` begins anew,
 and ``--refresh`` runs what was found again after the product has changed. ``--tries 0`` makes nothing smaller, which
-``--shrink`` can do later. ``docs/test-power.md`` is written from that file at the end. ``--replay`` runs a found one
-again and prints what breaks.
+``--shrink`` can do later. ``docs/development/test-power.md`` is written from that file at the end. ``--replay`` runs a
+found one again and prints what breaks.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ from gostore.faults import Step
 
 FOUND = Path(__file__).with_name("found.json")
 SOAK_FOUND = Path(__file__).with_name("soak_found.json")
-TABLE = Path(__file__).parents[2] / "docs" / "test-power.md"
+TABLE = Path(__file__).parents[2] / "docs" / "development" / "test-power.md"
 
 SEEDS_MAX = 500
 SHRINK_RUNS_MAX = 12
@@ -267,7 +267,7 @@ checks are those of the soak, or else of the targeted search.
 
 
 def table(found: dict[str, Found], tried: dict[str, int]) -> str:
-    """Return the page ``docs/test-power.md``, which also has the results of ``soak_search.py``."""
+    """Return the page ``docs/development/test-power.md``, which also has the results of ``soak_search.py``."""
     soak = load_soak()
 
     def runs(rows: Iterable[dict[str, Any]]) -> str:

@@ -24,7 +24,7 @@ DOCUMENTS = {
         "soak.md",
         "Soak test",
         "A soak test simulates the store for many seeds, each with its own workload and random faults, "
-        "and checks every run against the [guarantees](concepts.md#what-gostore-guarantees) of durability, "
+        "and checks every run against the [guarantees](../start/concepts.md#what-gostore-guarantees) of durability, "
         "consistency, integrity, at-most-once calls and no split brain. The faults include power failures of all "
         "nodes, failed syncs and flipped bits in chunks. It [misses some planted bugs](test-power.md). "
         "`make soak` runs it and writes this page.",
@@ -133,13 +133,13 @@ def main(arguments: Sequence[str]) -> int:
     for plan, (name, title, introduction) in DOCUMENTS.items():
         found = {row["seed"]: row for row in rows if SoakPlan.of(row) == plan}
         if found:
-            document = ROOT / "docs" / name
+            document = ROOT / "docs" / "development" / name
             date = datetime.fromtimestamp(tally.stat().st_mtime, UTC).date().isoformat()
             in_order = [found[seed] for seed in sorted(found)]
             document.write_text(page(in_order, ranges(list(found)), date, title, introduction))
             print(f"{document.relative_to(ROOT)}: {len(found):,} runs")
         else:  # expected after a soak with other settings
-            print(f"{tally} has no run of this code ({code_hash()}) with {plan}: docs/{name} stays as it is")
+            print(f"{tally} has no run of this code ({code_hash()}) with {plan}: {name} stays as it is")
     return 0
 
 

@@ -1,4 +1,4 @@
-"""``docs/protocols.md`` shows all of ``me``. ``tests/test_docs.py`` runs its examples."""
+"""``docs/protocols/protocols.md`` shows all of ``me``. ``tests/test_docs.py`` runs its examples."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 
 from gostore.protocol.node import Me
 
-PAGE = Path(__file__).parents[2] / "docs" / "protocols.md"
+PAGE = Path(__file__).parents[2] / "docs" / "protocols" / "protocols.md"
 
 
 def test_every_name_of_me_has_an_example() -> None:

@@ -14,7 +14,7 @@ from gostore.workloads import WORKLOADS
 from gostore.workloads.common_requirements import COMMON_REQUIREMENTS
 from tests.workloads.planted import COMMON, COUNTERS, KILLS, SETS, SPECIFIC, TXNS, Planted, run
 
-MANUAL = Path(__file__).parents[2] / "docs" / "languages.md"
+MANUAL = Path(__file__).parents[2] / "docs" / "protocols" / "languages.md"
 
 
 def documented_requirements() -> set[tuple[str, str]]:

@@ -1,1 +1,1 @@
-"""User-defined services, which run on every node of a full cluster. See "Services" in ``docs/protocols.md``."""
+"""User-defined services, which run on every node of a full cluster. See ``docs/applications/services.md``."""

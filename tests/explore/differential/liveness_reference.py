@@ -1,4 +1,4 @@
-"""Steering and ``eventually`` by brute force, as ``docs/explore.md`` and ``docs/liveness.md`` define them.
+"""Steering and ``eventually`` by brute force, as the manual defines them.
 
 Unlike the model checker, this lets faults stop in every reachable state with every subset of its messages, builds the
 whole graph, and leaves its components to networkx.

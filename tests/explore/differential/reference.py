@@ -84,8 +84,8 @@ def with_item(items: tuple, place: int, item: object) -> tuple:
 class ReferenceExplorer:
     """The transition system of one table.
 
-    By default it has the abstractions of ``docs/explore-model.md``. With ``clock``, timers follow real time. With
-    ``overlapping_saves``, a node handles events while a write is in progress, as it does in the simulator.
+    By default it has the abstractions of ``docs/protocols/explore-model.md``. With ``clock``, timers follow real
+    time. With ``overlapping_saves``, a node handles events while a write is in progress, as in the simulator.
     """
 
     def __init__(self, table: Table, duplicates: int, *, clock: bool = False, overlapping_saves: bool = False) -> None:

@@ -13,7 +13,8 @@
 ``GET /?part=health``                    also ``ready``, ``metrics`` (Prometheus) and ``openapi``
 =======================================  =============================================================================
 
-``docs/rest.md`` is the full reference. Resources other than files are selected by the query, so no path is reserved.
+``docs/applications/rest.md`` is the full reference. Resources other than files are selected by the query, so no path
+is reserved.
 
 Requests carry ``Authorization: Bearer <token>`` (or Basic, with the token as the password). The API token is derived
 from the cluster's secret by :func:`gostore.core.rest_token.rest_token`. Errors are returned as problem details with the
