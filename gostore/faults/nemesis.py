@@ -9,15 +9,21 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import Collection, Sequence
+import math
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, Final, Protocol
 
 from gostore.core.errors import BadRequest, GoStoreError
+from gostore.core.link_fault import check_probability, check_seconds
 from gostore.faults.injector import WORDS, Fault, Faults, unknown_fault
 
 Arguments = dict[str, Any]
+
+Timeline = list[tuple[float, Callable[[], Awaitable[None]]]]
+"""Actions in order, each with its time in seconds from the start."""
 
 STOPPING: Final = ("kill", "power_cut", "pause", "lose_disk")
 """The kinds of fault that keep a node from responding while they last."""
@@ -62,7 +68,19 @@ def _check_step(step: Step, nodes: Collection[str]) -> None:
         inspect.signature(getattr(Faults, step.word)).bind(None, **step.arguments)
     else:
         raise unknown_fault(step.word)
-    named = step.arguments.get("group", [step.arguments["node"]] if "node" in step.arguments else [])
+    # A nemesis skips a fault that the cluster rejects, so an invalid argument has to be found beforehand.
+    for name, value in step.arguments.items():
+        if name == "probability":
+            check_probability(name, value)
+        elif name in ("delay_s", "jitter_s", "sync_s", "wait_s"):
+            check_seconds(name, value)
+        elif name == "direction" and value not in ("in", "out", "both"):
+            raise BadRequest(f"direction must be one of out, in, both, got {value!r}")
+        elif name in ("node", "group", "source", "target") and value is not None:
+            _check_nodes([value] if isinstance(value, str) else value, nodes)
+
+
+def _check_nodes(named: Collection[str], nodes: Collection[str]) -> None:
     for name in named:
         if name not in nodes:
             raise BadRequest(f"node {name!r} does not exist; existing nodes: {', '.join(nodes)}")
@@ -75,9 +93,6 @@ class FaultTarget(Protocol):
     def faults(self) -> Faults: ...
     @property
     def nodes(self) -> Any: ...
-    def can_spare(self, name: str) -> bool:
-        """Return whether every Raft group keeps a majority of its disks if this node loses its disk."""
-        ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,17 +154,27 @@ class Nemesis:
         elif kind == "copy_disks":
             await faults.copy_disks(False)
 
+    def timeline(self, seconds: float = math.inf) -> Timeline:
+        """Return the actions that inject and undo the scheduled faults. Every fault ends by ``seconds``."""
+        steps = self._schedule
+        events = [(step.at_s, index, True) for index, step in enumerate(steps)]
+        events += [(step.until_s, index, False) for index, step in enumerate(steps)]
+
+        async def act(at_s: float, index: int, begins: bool) -> None:
+            if not begins:
+                await self._end(index, steps[index])
+            elif at_s < seconds:
+                await self._begin(index, steps[index])
+
+        return [(min(event[0], seconds), partial(act, *event)) for event in sorted(events)]
+
     async def run(self, seconds: float) -> None:
         """Inject and undo the scheduled faults for ``seconds`` from now, then heal all faults."""
         loop = asyncio.get_running_loop()
         start_s = loop.time()
-        events = [(step.at_s, index, True) for index, step in enumerate(self._schedule)]
-        events += [(step.until_s, index, False) for index, step in enumerate(self._schedule)]
-        for at_s, index, begins in sorted(events):
-            await asyncio.sleep(max(0.0, start_s + min(at_s, seconds) - loop.time()))
-            if at_s >= seconds and begins:
-                continue
-            await (self._begin if begins else self._end)(index, self._schedule[index])
+        for at_s, action in self.timeline(seconds):
+            await asyncio.sleep(max(0.0, start_s + at_s - loop.time()))
+            await action()
         await asyncio.sleep(max(0.0, start_s + seconds - loop.time()))
         await self.heal()
 
@@ -157,8 +182,9 @@ class Nemesis:
         arguments = dict(step.arguments)
         groups = [arguments.pop("group")] if "group" in arguments else []
         with suppress(BadRequest):  # The node's state does not allow the fault; it may have crashed by itself.
-            # No protocol survives the loss of a majority's disks, so such a step is skipped.
-            if step.word != "lose_disk" or self._target.can_spare(arguments["node"]):
+            # The store does not survive the loss of a majority's disks, so such a step is skipped there.
+            can_spare = getattr(self._target, "can_spare", None)
+            if step.word != "lose_disk" or can_spare is None or can_spare(arguments["node"]):
                 self._active[index] = await self.inject(step.word, *groups, **arguments)
 
     async def _end(self, index: int, step: Step) -> None:
@@ -179,11 +205,13 @@ class Nemesis:
         for step in self._schedule:
             if step.word in _SLOWING:
                 await self.undo(Injection(step.word, step.arguments, None))
-        for name in self._target.nodes:
+        for name in list(self._target.nodes):
             await self._revive(name)
 
     async def _revive(self, name: str) -> None:
         """Resume or restart a node, depending on its present state, which other faults may have changed."""
+        if name not in self._target.nodes:
+            return  # it has left the cluster
         state = str(self._target.nodes[name].life)
         try:
             if state == "paused":

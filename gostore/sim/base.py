@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import weakref
 from abc import abstractmethod
 from collections.abc import Callable, Mapping
@@ -12,6 +13,7 @@ from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.core.sync_wrappers import sync_twin
 from gostore.faults import Nemesis, Step, draw
+from gostore.faults.scripted_scenario import Schedule, perform, read_schedule
 from gostore.sim.client_runner import SimRunner
 from gostore.sim.errors import SimulationError, seed_time_suffix
 from gostore.sim.loop import Processor
@@ -75,6 +77,8 @@ class SimulatedCluster(Cluster):
         self.sim = world
         self._sim_runner = runner
         self.start_timeout_s = options.timeout_s
+        self._virtual_s_max = options.virtual_s_max
+        self._has_performed = False
         scheduler = self.sim.scheduler
         self.nodes.where = lambda: seed_time_suffix(scheduler.seed, scheduler.now)
         scheduler.on_uncaught = weak_method_callback(self._on_uncaught)
@@ -128,6 +132,19 @@ class SimulatedCluster(Cluster):
         return schedule
 
     random_faults_sync = sync_twin(random_faults)
+
+    async def perform(self, schedule: Schedule) -> None:
+        """Inject the faults and send the requests of a schedule, each at its time, then heal and wait for recovery.
+
+        :meth:`random_faults` returns a schedule, and a counterexample of :func:`gostore.explore` has one. A step is
+        ``(0.5, "ask", "n1", "get")``, ``(1.0, "loss", 0.1, {"source": "n1"})``, or a ``gostore.faults.Step``. A request
+        that gets no reply is not an error. Raises :class:`BadRequest` for an invalid schedule.
+        """
+        self._check_running()
+        self._has_performed = True
+        await perform(self, read_schedule(schedule, math.inf, self._virtual_s_max))
+
+    perform_sync = sync_twin(perform)
 
     def _publish_fault(self, kind: str, arguments: Mapping[str, object]) -> None:
         # The argument ``of`` of a heal only selects the cause of its event.

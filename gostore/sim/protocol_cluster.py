@@ -22,9 +22,7 @@ from gostore.check.predicates import Invariant, Invariants, SkippedState, functi
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Unavailable
-from gostore.core.sync_wrappers import sync_twin
 from gostore.faults.injector import cover_new_nodes
-from gostore.faults.scripted_scenario import Schedule, perform, read_schedule
 from gostore.protocol import auxiliary_programs, names_of, open_programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
@@ -153,7 +151,6 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._replies: dict[int, tuple[str, Reply]] = {}
         """Maps the number of a request whose reply is on its way to the node and that reply."""
         self._last_request = 0
-        self._has_performed = False
         given, role_names = options.service_time, tuple(roles.roles if roles else ())
         self._service_times = None if given is None else ServiceTimes(given, names, role_names)
         self._shown = True
@@ -345,17 +342,6 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def _post(self, node: str, function: Callable[..., None], *args: Any) -> None:
         self.sim.node(node).loop.post(SimHandle((function, *args), Context()))
-
-    async def perform(self, schedule: Schedule) -> None:
-        """Send the requests and inject the faults of a schedule, each at its time.
-
-        An example is the ``schedule`` of a counterexample from :func:`gostore.explore`. A request that gets no reply is
-        not an error. All faults are healed at the end. Raises :class:`BadRequest` for an invalid schedule.
-        """
-        self._has_performed = True
-        await perform(self, read_schedule(schedule))
-
-    perform_sync = sync_twin(perform)
 
     def _expects_errors(self) -> bool:
         return self._has_performed or super()._expects_errors()

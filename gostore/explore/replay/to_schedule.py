@@ -18,7 +18,7 @@ from gostore.explore.model.global_state import Step
 from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search_config import Setup
 from gostore.explore.walk import Walk
-from gostore.faults.scripted_scenario import STEPS_MAX
+from gostore.faults.scripted_scenario import STEPS_MAX, request_step
 from gostore.sim import simulate
 from gostore.usercode.runtime.error_reports import collecting
 
@@ -87,7 +87,7 @@ def _entries_for(walk: Walk, step: Step) -> Steps:
     rules, world, name = walk.rules, walk.world, walk.rules.nodes.names[node]
     if kind == "request":
         ask = rules.clients.next_request(world.clients, what)
-        return [("ask", name, ask.kind, *ask.args)]
+        return [request_step(name, ask.kind, ask.args)]
     cut: Steps = [("power_cut", name)] if rules.nodes.states[world.nodes[node]].is_up else []
     return cut if kind == "crash" else [*cut, ("restart", name)] if kind == "restart" else []
 

@@ -24,6 +24,7 @@ from gostore.check.result import MultilineText
 from gostore.core.errors import BadRequest, GoStoreError, NotFound
 from gostore.core.policy_slots import PolicySource
 from gostore.faults import WORDS
+from gostore.faults.nemesis import Step
 from gostore.faults.scripted_scenario import POLL_S, PlannedStep, Schedule, perform, read_schedule
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import ClassSubject, ProtocolSubject, Subject
@@ -141,7 +142,7 @@ class Game:
         when = f" at {wrong.time_s:.3f} s" if wrong.time_s is not None else ""
         return Finding(True, f"Bug exposed{when}: {wrong.text}", cluster, wrong.time_s, wrong.about)
 
-    def _play(self, source: str | Submission, steps: Sequence[PlannedStep]) -> tuple[Wrong | None, Any]:
+    def _play(self, source: str | Submission, steps: Sequence[PlannedStep | Step]) -> tuple[Wrong | None, Any]:
         subject = ProtocolSubject(extract_class_source(source, self.lab.class_name))
         subject.shown = True
         try:
