@@ -24,7 +24,7 @@ class check(_check.CheckResult):  # noqa: N801
     Access: TypeAlias = _check.Access
     CheckResult: TypeAlias = _check.CheckResult
     History: TypeAlias = _check.History
-    Invariant: TypeAlias = _check.Invariant
+    EventInvariant: TypeAlias = _check.EventInvariant
     InvariantMonitor: TypeAlias = _check.InvariantMonitor
     JournalResult: TypeAlias = _check.JournalResult
     Linearizability: TypeAlias = _check.Linearizability
@@ -33,8 +33,11 @@ class check(_check.CheckResult):  # noqa: N801
     Serializability: TypeAlias = _check.Serializability
     Serializable: TypeAlias = _check.Serializable
     Transaction: TypeAlias = _check.Transaction
-    Verdict: TypeAlias = _check.Verdict
-    Violation: TypeAlias = _check.Violation
+    Linearizable: TypeAlias = _check.Linearizable
+    InvariantViolation: TypeAlias = _check.InvariantViolation
+    Invariant: TypeAlias = _check.EventInvariant
+    Verdict: TypeAlias = _check.Linearizable
+    Violation: TypeAlias = _check.InvariantViolation
     check_journal = staticmethod(_check.check_journal)
     check_linearizable = staticmethod(_check.check_linearizable)
     check_serializable = staticmethod(_check.check_serializable)

@@ -14,6 +14,8 @@ from typing import Any
 
 import pytest
 
+from gostore.core.verdict import Verdict
+
 ROOT = Path(__file__).parent.parent
 PACKAGES = ("gostore", "gostore.check", "gostore.lab", "gostore.lab.adversary")
 """The modules whose ``__all__`` is public."""
@@ -66,3 +68,15 @@ def test_an_entry_and_its_members_have_docstrings(kind: str, name: str, options:
         ]
         public = [key for key in members if not key.startswith("_") and key not in excluded]
         assert [key for key in public if not inspect.getdoc(getattr(entry, key))] == []
+
+
+def documented_classes() -> list[type]:
+    return [resolve(name) for kind, name, _ in ENTRIES if kind == "class"]
+
+
+def test_every_documented_result_is_a_verdict() -> None:
+    members = ("verdict", "fine", "holds", "violation", "violations")
+    results = [one for one in documented_classes() if any(hasattr(one, member) for member in members)]
+    assert len(results) >= 8
+    # These two check nothing: a lesson holds a verdict, and a turning point explains a known violation.
+    assert {one.__name__ for one in results if not issubclass(one, Verdict)} == {"Lesson", "TurningPoint"}

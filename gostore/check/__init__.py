@@ -11,14 +11,14 @@ from gostore.check.api import check
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.history_answers import judge
 from gostore.check.io.formats import FORMATS, read_history
-from gostore.check.linearizability.checker import Linearizability, Verdict, check_linearizable
+from gostore.check.linearizability.checker import Linearizability, Linearizable, check_linearizable
 from gostore.check.models import REFUSED
 from gostore.check.result import CheckResult
 from gostore.check.store_invariants import (
-    Invariant,
+    EventInvariant,
     InvariantMonitor,
+    InvariantViolation,
     JournalResult,
-    Violation,
     check_journal,
     lost_writes,
     standard_invariants,
@@ -36,18 +36,18 @@ __all__ = [
     "TRANSACTIONS",
     "Access",
     "CheckResult",
+    "EventInvariant",
     "History",
-    "Invariant",
     "InvariantMonitor",
+    "InvariantViolation",
     "JournalResult",
     "Linearizability",
+    "Linearizable",
     "Operation",
     "Outcome",
     "Serializability",
     "Serializable",
     "Transaction",
-    "Verdict",
-    "Violation",
     "check",
     "check_journal",
     "check_linearizable",
@@ -60,6 +60,7 @@ __all__ = [
     "standard_invariants",
     "unequal_replicas",
 ]
+__all__ += ["Invariant", "Verdict", "Violation"]  # released names, which ``import *`` finds through gostore.compat
 
 
 callable_package(__name__, check)

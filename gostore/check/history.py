@@ -130,6 +130,8 @@ class History:
         """The seed of the simulation in which this history was recorded, if any."""
         self.run: Any = None
         """The cluster that recorded this history, if any. It is used to draw diagrams."""
+        self.notes: list[str] = []
+        """For a history that was read from a file, the parts that were skipped and the assumptions that were made."""
         self._saved_failures: list[str] = []
         self._now = now
         self._position = 0

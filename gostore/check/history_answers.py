@@ -23,6 +23,7 @@ from gostore.check.history import History
 from gostore.check.inconclusive_reasons import HistoryResult, history_coverage, why_history_inconclusive
 from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
 from gostore.check.io.list_append import REGISTERS
+from gostore.check.io.maelstrom import OPERATIONS as WORKLOAD_OPERATIONS
 from gostore.check.linearizability.checker import Linearizability, check_linearizable
 from gostore.check.linearizability.search import STEPS_MAX
 from gostore.check.request_mapping import MODEL as REQUESTS
@@ -48,6 +49,8 @@ def prepare_history(history: History, model: Any, kinds: Mapping[str, str | None
 
     Raises :class:`BadRequest` for requests without a ``model``, and for a request that ``model`` does not have.
     """
+    if history.model in WORKLOAD_OPERATIONS and model is None:
+        raise BadRequest(f"this is a history of Maelstrom's workload {history.model}; run gostore check on its file")
     if history.model == REQUESTS and model is None:
         raise BadRequest(
             'name the model of the requests: gs.check(history, "lock"), or queue, set, log, counter, register, '

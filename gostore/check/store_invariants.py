@@ -26,9 +26,19 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.models import FrozenValue, freeze, show_operation, show_value
+from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.plural import plural
-from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, outcome_of, verdict_line
+from gostore.core.verdict import (
+    HOLDS,
+    INCONCLUSIVE,
+    VIOLATED,
+    CheckCoverage,
+    CheckOutcome,
+    Verdict,
+    outcome_of,
+    verdict_line,
+)
 
 if TYPE_CHECKING:
     from gostore.trace import Journal
@@ -49,7 +59,7 @@ class InvariantVerdict(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Violation:
+class InvariantViolation:
     """A violation of an invariant. ``event`` is the event that violated it, or None for an invariant over states."""
 
     invariant: str
@@ -63,7 +73,7 @@ class Violation:
         return f"{self.invariant}: {self.message}{where}"
 
 
-class Invariant(Protocol):
+class EventInvariant(Protocol):
     """The interface of an invariant over events: a ``name``, the event ``kinds`` that it needs, and :meth:`look`."""
 
     @property
@@ -77,26 +87,59 @@ class Invariant(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class JournalResult:
+class JournalResult(Verdict):
     """The result of monitoring invariants: the verdict, the violations and the number of events checked.
 
     ``gaps`` describes missing events, which prevent the verdict "fine".
     """
 
     verdict: InvariantVerdict
-    violations: tuple[Violation, ...]
+    violations: tuple[InvariantViolation, ...]
     gaps: tuple[str, ...]
     events: int
+    evaluated: tuple[str, ...] = ()
 
-    def text(self) -> str:
-        outcome = outcome_of(self.violations, "".join(self.gaps))
+    @property
+    def outcome(self) -> CheckOutcome:
+        """The outcome of the check: "holds", "violated" or "inconclusive"."""
+        return outcome_of(self.violations, self.reason)
+
+    @property
+    def violation(self) -> str:
+        """The description of the first violation, or "" if there is none."""
+        return str(self.violations[0]) if self.violations else ""
+
+    @property
+    def reason(self) -> str:
+        """Why the outcome is inconclusive, or "" if it is not."""
+        if self.violations:
+            return ""
+        if self.gaps:
+            return "events are missing from the journal"
+        return "" if self.events else "the journal has no event"
+
+    @property
+    def checked(self) -> CheckCoverage:
+        """The invariants that received an event, and the number of events."""
+        return CheckCoverage(self.evaluated, seen={"events": self.events})
+
+    @property
+    def summary(self) -> str:
+        """The verdict in one line."""
         details = {
             HOLDS: f"({self.events:,} events)",
             VIOLATED: f"{plural(len(self.violations), 'violation')} in {self.events:,} events",
-            INCONCLUSIVE: "events are missing from the journal",
+            INCONCLUSIVE: self.reason,
         }
         names = [violation.invariant for violation in self.violations] or ["the invariants of the store"]
-        lines = [verdict_line(outcome, names, details[outcome])]
+        return verdict_line(self.outcome, names, details[self.outcome])
+
+    def space_time(self, **options: Any) -> Any:
+        """Raise :class:`BadRequest`, because a monitor keeps no events to draw."""
+        raise BadRequest("this result keeps no events; call space_time() of the cluster or the journal")
+
+    def text(self) -> str:
+        lines = [self.summary]
         return "\n".join(
             lines + [f"  {violation}" for violation in self.violations] + [f"  {gap}" for gap in self.gaps]
         )
@@ -111,27 +154,29 @@ class InvariantMonitor:
     Without it (for a subscription to only some categories), report the journal's known gaps with :meth:`gap`.
     """
 
-    def __init__(self, invariants: Iterable[Invariant], *, consecutive: bool = True) -> None:
-        self.violations: list[Violation] = []
+    def __init__(self, invariants: Iterable[EventInvariant], *, consecutive: bool = True) -> None:
+        self.violations: list[InvariantViolation] = []
         self.events = 0
         self._consecutive = consecutive
         self._gaps: dict[str, None] = {}
+        self._evaluated: dict[str, None] = {}
         self._latest: dict[str, int] = {}
-        self._wanting: dict[str, list[Invariant]] = {}
+        self._wanting: dict[str, list[EventInvariant]] = {}
         for invariant in invariants:
             for kind in invariant.kinds:
                 self._wanting.setdefault(kind, []).append(invariant)
 
-    def feed(self, event: Event) -> Violation | None:
+    def feed(self, event: Event) -> InvariantViolation | None:
         """Pass an event to the invariants that need its kind. Return the first violation that it causes, or None."""
         self.events += 1
         if self._consecutive:
             self._count(event)
-        first: Violation | None = None
+        first: InvariantViolation | None = None
         for invariant in self._wanting.get(event.kind, ()):
+            self._evaluated[invariant.name] = None
             message = invariant.look(event)
             if message is not None:
-                violation = Violation(invariant.name, message, event)
+                violation = InvariantViolation(invariant.name, message, event)
                 first = first or violation
                 if len(self.violations) < VIOLATIONS_MAX:
                     self.violations.append(violation)
@@ -157,7 +202,7 @@ class InvariantMonitor:
             if self._gaps
             else InvariantVerdict.FINE
         )
-        return JournalResult(verdict, tuple(self.violations), tuple(self._gaps), self.events)
+        return JournalResult(verdict, tuple(self.violations), tuple(self._gaps), self.events, tuple(self._evaluated))
 
 
 @dataclass(slots=True)
@@ -203,7 +248,7 @@ class EpochMonotonicity:
         return None if now >= before else f"{event.node} went back from epoch {before} to {now}"
 
 
-def standard_invariants() -> list[Invariant]:
+def standard_invariants() -> list[EventInvariant]:
     """Return new instances of all event invariants in this module."""
     return [
         _Agreement(
@@ -235,7 +280,7 @@ def standard_invariants() -> list[Invariant]:
     ]  # fmt: skip
 
 
-def check_journal(journal: Journal, invariants: Iterable[Invariant] | None = None) -> JournalResult:
+def check_journal(journal: Journal, invariants: Iterable[EventInvariant] | None = None) -> JournalResult:
     """Check a run's event journal against invariants, by default the standard ones, and return the result.
 
     If events are missing and no invariant is violated, the verdict is "unknown".
@@ -255,7 +300,7 @@ def check_journal(journal: Journal, invariants: Iterable[Invariant] | None = Non
 _WRITES: Final = ("write", "set", "put", "delete", "cas")
 
 
-def lost_writes(history: History, final: Mapping[Any, Any]) -> list[Violation]:
+def lost_writes(history: History, final: Mapping[Any, Any]) -> list[InvariantViolation]:
     """Return a violation for each key whose final value shows that an acknowledged write was lost.
 
     ``final`` maps each key to its value at the end, read while no write is running. Keys that are not in ``final``, or
@@ -269,7 +314,7 @@ def lost_writes(history: History, final: Mapping[Any, Any]) -> list[Violation]:
         refused = operation.kind == "cas" and operation.result is False
         if operation.kind in _WRITES and operation.outcome is not Outcome.FAIL and not refused:
             keys.setdefault(freeze(operation.key), []).append(operation)
-    violations: list[Violation] = []
+    violations: list[InvariantViolation] = []
     for key, value in final.items():
         writes = keys.get(freeze(key), [])
         last = max((w.invoked for w in writes if w.outcome is Outcome.OK), default=None)
@@ -282,7 +327,7 @@ def lost_writes(history: History, final: Mapping[Any, Any]) -> list[Violation]:
                 f"{show_value(key)} is {show_value(value)} at the end, but {show_operation(acknowledged)} "
                 f"of {acknowledged.process} (operation {acknowledged.id}) was acknowledged"
             )
-            violations.append(Violation("no acknowledged write is lost", message))
+            violations.append(InvariantViolation("no acknowledged write is lost", message))
     return violations
 
 
@@ -292,12 +337,12 @@ def _value_of(write: Operation) -> Any:
     return write.argument[1] if write.kind == "cas" else write.argument
 
 
-def unequal_replicas(digests: Mapping[Any, Mapping[str, Hashable]]) -> list[Violation]:
+def unequal_replicas(digests: Mapping[Any, Mapping[str, Hashable]]) -> list[InvariantViolation]:
     """Return a violation for each group (shard, chunk or directory) whose replicas differ.
 
     ``digests`` maps group -> node -> digest of the replica's state, taken when the cluster is quiescent.
     """
-    violations: list[Violation] = []
+    violations: list[InvariantViolation] = []
     for group, replicas in digests.items():
         by_digest: dict[Hashable, list[str]] = {}
         for node, digest in replicas.items():
@@ -305,5 +350,5 @@ def unequal_replicas(digests: Mapping[Any, Mapping[str, Hashable]]) -> list[Viol
         if len(by_digest) > 1:
             camps = sorted(by_digest.items(), key=lambda camp: (-len(camp[1]), camp[1]))
             message = "; ".join(f"{', '.join(nodes)} have {str(digest)[:24]}" for digest, nodes in camps)
-            violations.append(Violation("replicas are equal", f"group {group}: {message}"))
+            violations.append(InvariantViolation("replicas are equal", f"group {group}: {message}"))
     return violations

@@ -12,7 +12,7 @@ from gostore.check.consistency.result import Consistency
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.inconclusive_reasons import HistoryResult
 from gostore.check.initial_value import MODELS_OWN
-from gostore.check.linearizability.checker import KeyVerdict, Verdict
+from gostore.check.linearizability.checker import KeyVerdict, Linearizable
 from gostore.check.linearizability.counterexample import Counterexample
 from gostore.check.models import show_operation, show_value
 from gostore.check.request_mapping import client_of
@@ -83,7 +83,7 @@ def summarize_violation(history: History, result: HistoryResult) -> ViolationSum
         return ViolationSummary(text, violation.last.returned_s, violation.operations)
     if result.model == "lock" and (found := _two_holders(history) or _foreign_release(history)) is not None:
         return found
-    key = next(key for key in result.keys if key.verdict is Verdict.NOT)
+    key = next(key for key in result.keys if key.verdict is Linearizable.NOT)
     return _impossible(history, key, result.initial)
 
 

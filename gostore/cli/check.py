@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Iterator
+import warnings
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
@@ -15,10 +16,23 @@ from gostore.cli.common import INPUT_FILE, command, escape_control_characters, j
 from gostore.core.errors import BadRequest
 from gostore.core.verdict import EXIT_STATUS, INCONCLUSIVE, USAGE_STATUS, VIOLATED
 
+if TYPE_CHECKING:
+    from gostore.check import CheckResult, History
+
 NOT_FINE: Final = EXIT_STATUS[VIOLATED]
 UNREADABLE: Final = USAGE_STATUS
 UNKNOWN: Final = EXIT_STATUS[INCONCLUSIVE]
 """The exit status for an inconclusive check. 1 is a violation; 2 is unreadable input, as for click's usage errors."""
+
+_WEAKER_WORKLOADS: Final = {"set": "g-set", "counter": "g-counter or pn-counter"}
+"""The Maelstrom workloads that have the same operations as a data model."""
+
+_MODELLED_WORKLOADS: Final = {
+    "lin-kv": ("register", "linearizable"),
+    "txn-list-append": ("transactions", "strict-serializable"),
+    "txn-rw-register": ("transactions", "strict-serializable"),
+}
+"""The Maelstrom workloads that are a data model with a default consistency model."""
 
 
 class UnreadableInput(click.ClickException):
@@ -74,6 +88,8 @@ def unreadable() -> Iterator[None]:
     "--initial", metavar="VALUE",
     help="The initial value of every key, as JSON or plain text. By default it is inferred from the history.",
 )  # fmt: skip
+@click.option("--workload", metavar="NAME", help="Check the requirements of a Maelstrom workload, such as g-counter.")
+@click.option("--order", type=click.Choice(["lines", "time"]), help="The order of events, if lines and times disagree.")
 @unreadable()
 @command
 def check(
@@ -87,6 +103,8 @@ def check(
     refused_cas: bool,
     nil_unknown: bool,
     initial: str | None,
+    workload: str | None,
+    order: str | None,
 ) -> None:
     """Check a recorded history from GoStore, Jepsen, Knossos, Elle or Maelstrom for consistency violations.
 
@@ -99,37 +117,85 @@ def check(
     from gostore.check.history import validate_depth
     from gostore.check.history_answers import check_history, prepare_history
     from gostore.check.initial_value import FROM_HISTORY
+    from gostore.check.io.maelstrom import OPERATIONS
     from gostore.check.request_mapping import MODEL
 
     validate_consistency(consistency)
     if diagram is not None and diagram.suffix.lower() not in (".svg", ".png", ".pdf"):
         raise BadRequest(f"--diagram {diagram}: use a name that ends in .svg, .png or .pdf")
     begin = time.perf_counter()
-    custom_model = CustomModel(_class(model)) if model is not None and ".py:" in model else None
-    with file.open("rb") as lines:
-        history = read_history(
-            lines, str(file), form, refused_cas=refused_cas, nil_unknown=nil_unknown, model=custom_model or model
-        )
-    if history.model == MODEL and model is None:
-        raise BadRequest(f"{file} holds requests to a protocol: name their model, for example --model lock")
-    history = prepare_history(history, custom_model or model)
+    if workload is not None:
+        model, consistency = _options_of_workload(workload, model, consistency)
+    data_model = CustomModel(_class(model)) if model is not None and ".py:" in model else model
     first_value = FROM_HISTORY if initial is None else json_or_text(initial)
-    validate_depth((), first_value)  # the reader has checked the operations
-    answer = check_history(
-        history, custom_model or model, consistency, strict=strict, steps_max=steps, initial=first_value
-    )
+    validate_depth((), first_value)  # the reader checks the operations
+
+    def read_and_check(order: str | None) -> tuple[History, CheckResult]:
+        with file.open("rb") as lines:
+            read = read_history(
+                lines, str(file), form, refused_cas=refused_cas, nil_unknown=nil_unknown, model=data_model, order=order
+            )
+        if read.model in OPERATIONS and not isinstance(data_model, CustomModel):
+            from gostore.workloads.recorded import check_workload_history
+
+            if consistency or strict or nil_unknown or initial is not None:
+                options = "--consistency, --strict, --nil-unknown and --initial"
+                raise BadRequest(f"the workload {read.model} has its own requirements; omit {options}")
+            return read, check_workload_history(read)
+        if model in OPERATIONS:
+            raise BadRequest(f"{file} is in GoStore's format, and --workload {model} needs a history of Maelstrom")
+        if read.model == MODEL and model is None:
+            raise BadRequest(f"{file} holds requests to a protocol: name their model, for example --model lock")
+        history = prepare_history(read, data_model)
+        history.notes = read.notes
+        return history, check_history(
+            history, data_model, consistency, strict=strict, steps_max=steps, initial=first_value
+        )
+
+    history, answer = _check_in_order(read_and_check, order)
     wall_s = round(time.perf_counter() - begin, 6)
-    lines_shown = [answer.summary, *filter(None, [answer.details])]
+    lines_shown = [answer.summary, *filter(None, [answer.details]), *history.notes]
+    if answer.outcome == VIOLATED and history.model in _WEAKER_WORKLOADS and not (model or consistency):
+        weaker = _WEAKER_WORKLOADS[history.model]
+        lines_shown.append(f"Maelstrom requires only eventual consistency; to check that, pass --workload {weaker}.")
     click.echo(escape_control_characters("\n".join(lines_shown), lines=True))
     if diagram is not None and any(one.about for one in (answer, *answer.models.values())):
         answer.diagram().save(diagram)
     elif diagram is not None:
         click.echo(f"{diagram} was not written: there are no contradicting operations to draw", err=True)
     summary: dict[str, Any] = {"verdict": answer.verdict, "ops": len(history), "wall_s": wall_s, "file": str(file)}
-    summary |= {"model": history.model, "consistency": answer.consistency}
+    summary |= {"model": history.model, "consistency": answer.consistency, "notes": history.notes}
     print_json(summary | dict(answer.metrics) | answer.verdict_fields())
     if not answer:
         sys.exit(NOT_FINE if answer.outcome == VIOLATED else UNKNOWN)
+
+
+def _options_of_workload(workload: str, model: str | None, consistency: str | None) -> tuple[str, str | None]:
+    """Return the data model and the consistency model for ``--workload``."""
+    from gostore.workloads import workload_named
+
+    if model is not None:
+        raise BadRequest("--workload determines the data model; omit --model")
+    model, default = _MODELLED_WORKLOADS.get(workload_named(workload).name, (workload, None))
+    return model, consistency or default
+
+
+def _check_in_order(
+    read_and_check: Callable[[str | None], tuple[History, CheckResult]], order: str | None
+) -> tuple[History, CheckResult]:
+    """Check a file. If its lines and its times differ slightly, check both orders, and require the same outcome."""
+    from gostore.check.io.line_order import BY_TIME, AmbiguousOrderWarning
+
+    with warnings.catch_warnings(record=True, action="always", category=AmbiguousOrderWarning) as caught:
+        history, answer = read_and_check(order)
+    for warning in caught:
+        if warning.category is not AmbiguousOrderWarning:
+            history.notes.append(f"Warning: {warning.message}")
+        elif read_and_check(BY_TIME)[1].outcome == answer.outcome:
+            history.notes.append("The order of the lines differs from that of their times; both give this outcome.")
+        else:
+            raise BadRequest(f"the outcome depends on the order of events. {warning.message}")
+    return history, answer
 
 
 def _class(named: str) -> Any:

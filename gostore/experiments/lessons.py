@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from gostore.check import History, Linearizability, Operation, Outcome, Verdict, check_linearizable
+from gostore.check import History, Linearizability, Linearizable, Operation, Outcome, check_linearizable
 from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import CATEGORIES, Event
@@ -54,7 +54,7 @@ class Lesson:
 
     @property
     def is_violated(self) -> bool:
-        return self.verdict.verdict is Verdict.NOT
+        return self.verdict.verdict is Linearizable.NOT
 
     @property
     def guilty(self) -> tuple[Operation, ...]:

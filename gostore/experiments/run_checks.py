@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Final
 
 from gostore.check import (
     Linearizability,
+    Linearizable,
     Serializable,
-    Verdict,
     check_journal,
     check_linearizable,
     check_serializable,
@@ -125,11 +125,11 @@ def judge_clients(workload: Workload) -> ClientCheckResults:
     results = ClientCheckResults([*workload.wrong_sums, *_counters(workload)])
     for name, history in (("registers", workload.registers), ("files", workload.files)):
         verdict = check_linearizable(history)
-        if verdict.verdict is Verdict.NOT:
+        if verdict.verdict is Linearizable.NOT:
             results.violations.append(f"{name}: {verdict.text()}")
             if results.focus_s is None:
                 results.focus_s = _last_reply_s(verdict)
-        elif verdict.verdict is Verdict.UNKNOWN:
+        elif verdict.verdict is Linearizable.UNKNOWN:
             results.unknown.append(f"{name}: {verdict.text()}")
     serializable = check_serializable(workload.transactions(), strict=True)
     if serializable.verdict is Serializable.NOT:

@@ -9,11 +9,9 @@ from __future__ import annotations
 from typing import ClassVar, Final
 
 from gostore.check.history import History, Outcome
+from gostore.check.io.maelstrom import FINAL
 from gostore.workloads.requests import INTEGER, Request
 from gostore.workloads.workload import Judgement, Workload
-
-LAST: Final = "last"
-"""The argument that marks a final read in the history."""
 
 SUMS_SHOWN: Final = 10
 
@@ -35,12 +33,12 @@ class GrowOnlyCounter(Workload):
         return Request("add", {"delta": delta}, argument=delta)
 
     def last(self, worker: int, process: int) -> Request:
-        return self._read(LAST)
+        return self._read(FINAL)
 
     def _read(self, argument: str | None) -> Request:
         return Request(
             "read", {}, {"value": INTEGER}, lambda body: body["value"],
-            argument=argument, idempotent=True, last=argument == LAST,
+            argument=argument, idempotent=True, last=argument == FINAL,
         )  # fmt: skip
 
     def judge(self, history: History) -> Judgement:

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from gostore.check.api import check
 from gostore.check.history import History, Outcome
-from gostore.check.linearizability.checker import Verdict, check_linearizable
+from gostore.check.linearizability.checker import Linearizable, check_linearizable
 from gostore.core.errors import BadRequest
 from gostore.workloads.requests import ANY, Request
 from gostore.workloads.workload import Judgement, Workload
@@ -85,9 +85,9 @@ class Registers(Workload):
         if not any(operation.known for operation in complete):
             return judgement
         result = check_linearizable(complete, initial=None)
-        if result.verdict is Verdict.UNKNOWN:
+        if result.verdict is Linearizable.UNKNOWN:
             judgement.unknown.append("the linearizability check reached its step budget")
-        elif result.verdict is Verdict.NOT:
+        elif result.verdict is Linearizable.NOT:
             answer = check(complete, initial=None)
             text = f"not linearizable: {answer.violation}"
             judgement.violate(self._violated_requirement(history), text, answer.time_s)
@@ -102,7 +102,7 @@ class Registers(Workload):
         "key does not exist" errors too, and otherwise ``justified-refusals``.
         """
         for requirement, codes in (("linearizable", ()), ("no-lost-keys", (KEY_MISSING,))):
-            if check_linearizable(self._with_errors(history, codes), initial=None).verdict is Verdict.NOT:
+            if check_linearizable(self._with_errors(history, codes), initial=None).verdict is Linearizable.NOT:
                 return requirement
         return "justified-refusals"
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from gostore.check import Outcome, Verdict
+from gostore.check import Linearizable, Outcome
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.experiments.lessons import KEYS, run_scenario
 from gostore.experiments.replay import Token
@@ -49,7 +49,7 @@ def test_weak_policies_violate_linearizability_where_raft_does_not(lesson: str) 
         event.seq for event in past if event.node == CLIENT
     }
     again = run_scenario(found.seed, schedule, db={"replication": "raft"})
-    assert again.verdict.verdict is Verdict.LINEARIZABLE, again.text()
+    assert again.verdict.verdict is Linearizable.LINEARIZABLE, again.text()
     assert (again.focus, again.guilty) == (None, ())
     done = [operation for operation in again.history if operation.outcome is Outcome.OK]
     assert {operation.kind for operation in done} == {"read", "write"}
@@ -64,7 +64,7 @@ def test_weak_policies_violate_linearizability_where_raft_does_not(lesson: str) 
 def test_every_policy_is_linearizable_without_faults() -> None:
     for db in ({"replication": "quorum"}, {"replication": "primary_backup"}, {}):
         lesson = run_scenario(1, [], seconds=2.0, db=db)
-        assert lesson.verdict.verdict is Verdict.LINEARIZABLE, lesson.text()
+        assert lesson.verdict.verdict is Linearizable.LINEARIZABLE, lesson.text()
         assert all(operation.outcome is Outcome.OK for operation in lesson.history if operation.returned_s < 1.9)
 
 

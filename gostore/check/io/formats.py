@@ -14,15 +14,17 @@ of :mod:`gostore.system.files.input_limits` apply to all formats.
 from __future__ import annotations
 
 import re
+import warnings
 from array import array
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
 from functools import partial
 from itertools import chain, repeat
 from typing import Any, Final
 
 import gostore.check.builtin_models  # noqa: F401 - adds its models
 from gostore.check.custom_model import CustomModel
-from gostore.check.history import PLACE, History, line_error
+from gostore.check.history import PLACE, History, Operation, line_error
 from gostore.check.io.invocation_pairing import HistoryLine, HistoryReadOptions
 from gostore.check.io.jepsen import (
     LOG_LINE,
@@ -33,6 +35,16 @@ from gostore.check.io.jepsen import (
     read_maps,
     read_objects,
 )
+from gostore.check.io.line_order import (
+    BY_LINES,
+    BY_TIME,
+    REMEDY,
+    AmbiguousOrderWarning,
+    Moment,
+    find_ambiguity,
+    time_order,
+)
+from gostore.check.io.maelstrom import OPERATIONS
 from gostore.check.models import MODELS
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
@@ -61,20 +73,53 @@ def _read_foreign(
     """
     _, first, lines = _peek(lines)
     is_edn = first.lstrip()[:1] in ("{", "[", "(", "#", ";")
-    entries = read_maps("\n".join(lines), name) if is_edn else read_log(lines, name)
+    entries = read_maps("\n".join(lines), name, reading.report) if is_edn else read_log(lines, name, reading.report)
     return _foreign_history(entries, name, reading, models, expected)
 
 
 def _foreign_history(
     entries: list[HistoryLine], name: str, reading: HistoryReadOptions, models: tuple[str, ...], expected: str
 ) -> History:
-    if isinstance(reading.model, str) and reading.model not in (*MODELS, TRANSACTIONS):
+    if isinstance(reading.model, str) and reading.model not in (*MODELS, TRANSACTIONS, *OPERATIONS):
         raise BadRequest(f"model {reading.model!r} does not exist; existing models: {', '.join(MODELS)}")
     if not entries and reading.model is None:
         raise BadRequest(
             f"{name}: expected a history; it has no operation of a client (if that is right, name the model)"
         )
+    moments = [Moment(entry.line, entry.process, entry.type, entry.stamp) for entry in entries]
+    entries = [entries[index] for index in _order_of(moments, name, reading)]
     return history_of(entries, name, expected, models=models, reading=reading)
+
+
+def _order_of(moments: list[Moment], name: str, reading: HistoryReadOptions) -> Iterable[int]:
+    """Return the indexes of the moments in the order that the user chose. Without a choice, compare both orders."""
+    if reading.order == BY_TIME:
+        return time_order(moments, name)
+    if reading.order is None and (ambiguity := find_ambiguity(moments, name)):
+        warnings.warn(f"{ambiguity}; {REMEDY}", AmbiguousOrderWarning, stacklevel=2)
+    return range(len(moments))
+
+
+def _in_order(history: History, numbers: array[int], name: str, reading: HistoryReadOptions) -> History:
+    """Apply :func:`_order_of` to a history in GoStore's format. ``numbers`` has those of its non-blank lines."""
+    events = history.moments()
+    moments = []
+    for line, (operation, begins) in zip(numbers[1:], events, strict=True):
+        if begins:
+            moments.append(Moment(line, operation.id, "invoke", operation.invoked_s))
+        else:
+            moments.append(Moment(line, operation.id, operation.outcome, operation.returned_s))
+    order = _order_of(moments, name, reading)
+    if reading.order != BY_TIME:
+        return history
+    moved: dict[int, Operation] = {}
+    for position, index in enumerate(order):
+        operation, begins = events[index]
+        if begins:
+            moved[operation.id] = replace(operation, id=len(moved), invoked=position)
+        else:
+            moved[operation.id].returned = position
+    return history.derive(history.model, moved.values())
 
 
 def _read_gostore(lines: Iterable[str], name: str, reading: HistoryReadOptions) -> History:
@@ -82,15 +127,15 @@ def _read_gostore(lines: Iterable[str], name: str, reading: HistoryReadOptions) 
     start, first, lines = _peek(lines)
     source = LimitedInput(name, PLACE)
     if first.lstrip().startswith("["):
-        entries = read_objects(source.array_items("\n".join(lines), 1), name)
+        entries = read_objects(source.array_items("\n".join(lines), 1), name, reading.report)
         return _foreign_history(entries, name, reading, _MAP_MODELS, MAP_LINE)
     if _is_foreign_operation(_object(source, start, first)):
         objects = ((number, _object(source, number, line)) for number, line in enumerate(lines, 1) if line.strip())
-        return _foreign_history(read_objects(objects, name), name, reading, _MAP_MODELS, MAP_LINE)
+        return _foreign_history(read_objects(objects, name, reading.report), name, reading, _MAP_MODELS, MAP_LINE)
     numbers = array("q")
     history = History.load(_numbering(lines, numbers), name)
     if history.model == REQUESTS or isinstance(reading.model, CustomModel):
-        return history
+        return _in_order(history, numbers, name, reading)
     if history.model != TRANSACTIONS and history.model not in MODELS:
         known = ", ".join([*MODELS, TRANSACTIONS])
         raise BadRequest(
@@ -105,7 +150,7 @@ def _read_gostore(lines: Iterable[str], name: str, reading: HistoryReadOptions) 
             position = 1 + (operation.invoked if operation.returned is None else operation.returned)
             line = numbers[position]
             raise BadRequest(f"{name}:{line}: {error.message}", file=name, line=line) from None
-    return history
+    return _in_order(history, numbers, name, reading)
 
 
 def _peek(lines: Iterable[str]) -> tuple[int, str, Iterator[str]]:
@@ -150,6 +195,7 @@ def read_history(
     refused_cas: bool = False,
     nil_unknown: bool = False,
     model: str | CustomModel | None = None,
+    order: str | None = None,
 ) -> History:
     """Read a history from the lines of a file in one of :data:`FORMATS`. ``auto`` detects the format.
 
@@ -158,18 +204,27 @@ def read_history(
     whatever reason. With ``nil_unknown``, a read that returned nil gives no information, as in Knossos; by default it
     observed an absent value. ``model`` selects the model if the names of the operations are ambiguous.
 
+    ``order`` says whether the ``"lines"`` or their ``"time"`` give the order of events. By default, the lines do; times
+    that put two operations in the opposite order are then refused, and a smaller difference gives a warning. The
+    history's ``notes`` list what was skipped.
+
     Raises :class:`BadRequest` for a line that cannot be read, with ``name``, the line number and the expected form.
     That includes a line that is too long or nested too deeply. Pass the open file, so that it is read in pieces.
     """
     if format != "auto" and format not in FORMATS:
         raise BadRequest(f"format {format!r} does not exist; existing formats: auto, {', '.join(FORMATS)}")
+    if order not in (None, BY_LINES, BY_TIME):
+        raise BadRequest(f"order = {order!r}: choose {BY_LINES!r} or {BY_TIME!r}")
+    reading = HistoryReadOptions(refused_cas, nil_unknown, model, order)
     with LimitedInput(name, PLACE) as source, collection_paused():
         number, first, texts = _peek(_without_comments(source.text_lines(lines)))
         if not number:
             raise BadRequest(f"{name}: expected a history; the file is empty")
         if format == "auto":
             format = _format_of(first, name, number)
-        return FORMATS[format](texts, name, HistoryReadOptions(refused_cas, nil_unknown, model))
+        history = FORMATS[format](texts, name, reading)
+    history.notes = reading.report.sentences()
+    return history
 
 
 def _without_comments(texts: Iterable[str]) -> Iterator[str]:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from gostore.check.custom_model import CustomModel
 from gostore.check.history import History, Operation, line_error
+from gostore.core.plural import plural
 
 ONE_CLIENT: Final = -1
 """The process id given to operations that name no process. Such operations must not overlap."""
@@ -25,21 +27,46 @@ class HistoryLine:
     key: Any = None
     time_s: float | None = None
     text: str = ""
+    stamp: float | None = None
+    """The line's time in any unit, or its index. It is only compared with those of other lines."""
+    is_final: bool = False
+
+
+class ReadingReport:
+    """Collects what a reader of history files has skipped or assumed, so that nothing is dropped silently."""
+
+    def __init__(self) -> None:
+        self._skipped: Counter[str] = Counter()
+        self._first_lines: dict[str, int] = {}
+        self._remarks: list[str] = []
+
+    def skip(self, what: str, line: int) -> None:
+        """Record that a line, or a part of it, is not used."""
+        self._skipped[what] += 1
+        self._first_lines.setdefault(what, line)
+
+    def remark(self, sentence: str) -> None:
+        """Record an assumption about the file."""
+        self._remarks.append(sentence)
+
+    def sentences(self) -> list[str]:
+        """Return one sentence for each kind of skipped input, and the remarks."""
+        skipped = [
+            f"Skipped {what} ({plural(count, 'line')}, from line {self._first_lines[what]})."
+            for what, count in self._skipped.items()
+        ]
+        return skipped + self._remarks
 
 
 @dataclass(frozen=True, slots=True)
 class HistoryReadOptions:
-    """Options for interpreting a history that another tool recorded.
-
-    With ``refused_cas``, a ``:fail`` of a ``:cas`` means that the register held a different value. By default it
-    follows Jepsen's rule: the operation did not take place, for whatever reason. With ``nil_unknown``, a read that
-    returned nil gives no information, as in Knossos; by default it observed an absent value. ``model`` selects the
-    model if the names of the operations are ambiguous.
-    """
+    """The options of :func:`~gostore.check.read_history` for one file, and the report on reading it."""
 
     refused_cas: bool = False
     nil_unknown: bool = False
     model: str | CustomModel | None = None
+    order: str | None = None
+    report: ReadingReport = field(default_factory=ReadingReport)
 
 
 def finish(history: History, operation: Operation, entry: HistoryLine, result: Any = None) -> None:

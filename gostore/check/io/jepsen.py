@@ -12,7 +12,7 @@ determine the model::
     :txn, or no :f                   transactions: [[:append K V] [:r K [V ...]]], or [[:w K V] [:r K V]]
 
 ``:fail`` means that the operation did not take place. ``:info`` means that the outcome is unknown. Operations of the
-nemesis are skipped.
+nemesis are skipped. Every line and value is used, refused, or listed in the :class:`ReadingReport`.
 """
 
 from __future__ import annotations
@@ -21,13 +21,23 @@ import json
 import re
 from bisect import bisect_right
 from collections.abc import Iterable
-from typing import Any, Final
+from datetime import UTC, datetime
+from itertools import islice
+from typing import Any, Final, cast
 
 from gostore.check.custom_model import CustomModel
 from gostore.check.history import NOTES, History, Operation, line_error
 from gostore.check.io.edn import EdnSyntaxError, Keyword, Reader, Symbol
-from gostore.check.io.invocation_pairing import ONE_CLIENT, HistoryLine, HistoryReadOptions, finish, pair_completions
+from gostore.check.io.invocation_pairing import (
+    ONE_CLIENT,
+    HistoryLine,
+    HistoryReadOptions,
+    ReadingReport,
+    finish,
+    pair_completions,
+)
 from gostore.check.io.list_append import REGISTERS, transactions_history
+from gostore.check.io.maelstrom import KAFKA_FIELDS, OPERATIONS, workload_history, workload_of
 from gostore.system.files.input_limits import deep_values
 
 LOG_LINE: Final = "INFO jepsen.util - PROCESS :invoke|:ok|:fail|:info :read|:write|:cas VALUE"
@@ -36,6 +46,10 @@ MAP_LINE: Final = '{:process N, :type :invoke|:ok|:fail|:info, :f :get|:put|:app
 TYPES: Final = ("invoke", "ok", "fail", "info")
 
 _FIELDS: Final = ("process", "type", "f", "key", "value")
+_TIME_FIELDS: Final = ("time", "timestamp", "ts", "wall-time", "wall_time", "datetime", "index")
+"""The fields with which the order of the lines is compared, in the order of preference."""
+_USED_FIELDS: Final = frozenset({*_FIELDS, *_TIME_FIELDS, "final?", "final"})
+_NEMESIS: Final = "operations of the nemesis"
 _FAMILIES: Final[dict[str, tuple[str, ...]]] = {
     "key_value": ("get", "put", "append"),
     "lock": ("acquire", "release", "lock", "unlock"),
@@ -50,7 +64,7 @@ _READS: Final = frozenset({"read", "get", "dequeue", "drain"})
 
 
 @deep_values
-def read_maps(text: str, name: str) -> list[HistoryLine]:
+def read_maps(text: str, name: str, report: ReadingReport) -> list[HistoryLine]:
     """Parse a history of EDN maps into its lines. ``name`` is the file name for error messages.
 
     Like the other readers here, this raises :class:`BadRequest` with the file name, the line number and the cause.
@@ -61,7 +75,7 @@ def read_maps(text: str, name: str) -> list[HistoryLine]:
     try:
         for form in reader.items():
             line = bisect_right(ends, reader.start - 1) + 1
-            entries += _entry(form, line, name, reader.last_text())
+            entries += _entry(form, line, name, reader.last_text(), report)
     except EdnSyntaxError as error:
         line = bisect_right(ends, error.position - 1) + 1
         source_line = text[ends[line - 2] + 1 if line > 1 else 0 :].partition("\n")[0]
@@ -70,16 +84,16 @@ def read_maps(text: str, name: str) -> list[HistoryLine]:
 
 
 @deep_values
-def read_objects(objects: Iterable[tuple[int, Any]], name: str) -> list[HistoryLine]:
+def read_objects(objects: Iterable[tuple[int, Any]], name: str, report: ReadingReport) -> list[HistoryLine]:
     """Convert (line number, JSON object) pairs into history lines. Raises :class:`BadRequest` for an invalid one."""
-    return [entry for line, item in objects for entry in _entry(item, line, name, _as_json(item))]
+    return [entry for line, item in objects for entry in _entry(item, line, name, _as_json(item), report)]
 
 
 def _as_json(item: Any) -> str:
     return json.dumps(item, ensure_ascii=False, default=str)
 
 
-def _entry(form: Any, line: int, name: str, text: str) -> list[HistoryLine]:
+def _entry(form: Any, line: int, name: str, text: str, report: ReadingReport) -> list[HistoryLine]:
     """Convert one parsed Jepsen operation into a list with one :class:`HistoryLine`; empty for an injected fault."""
     if isinstance(form, list) and 3 <= len(form) <= 4 and isinstance(form[1], Keyword):
         form = dict(zip(("process", "type", "f", "value"), form, strict=False))  # Knossos' short notation
@@ -88,9 +102,13 @@ def _entry(form: Any, line: int, name: str, text: str) -> list[HistoryLine]:
     fields = {str(key).removeprefix(":"): value for key, value in form.items()}
     process = fields.get("process")
     process = ONE_CLIENT if process is None else process
-    if isinstance(process, Keyword | Symbol) or process in ("nemesis", ":nemesis"):
+    if _is_nemesis(process):
+        report.skip(_NEMESIS, line)
         return []
-    unknown = [field for field in fields if field not in _FIELDS and field not in NOTES]
+    for note in fields:
+        if note not in _USED_FIELDS:
+            report.skip(f"the field {note}", line)
+    unknown = [field for field in fields if field not in _FIELDS and field not in NOTES and field not in KAFKA_FIELDS]
     if unknown:
         raise line_error(
             name, line, f"the fields {', '.join(_FIELDS)} (and notes such as time, index, error); "
@@ -104,17 +122,44 @@ def _entry(form: Any, line: int, name: str, text: str) -> list[HistoryLine]:
         raise line_error(name, line, "the field f, the operation's name", text)
     time = fields.get("time")
     time_s = time / 1e9 if isinstance(time, int | float) and not isinstance(time, bool) else None
-    return [HistoryLine(line, process, type_, f, fields.get("value"), fields.get("key"), time_s, text)]
+    stamps = (_stamp(fields.get(field)) for field in _TIME_FIELDS)
+    stamp = next((one for one in stamps if one is not None), None)
+    is_final = bool(fields.get("final?") or fields.get("final"))
+    return [HistoryLine(line, process, type_, f, fields.get("value"), fields.get("key"), time_s, text, stamp, is_final)]
+
+
+def _is_nemesis(process: Any) -> bool:
+    """Return whether a process injects faults. Any other name, such as ``:final``, belongs to a client."""
+    return isinstance(process, str) and process.removeprefix(":").startswith("nemesis")
+
+
+def _stamp(value: Any) -> float | None:
+    """Return a number or a date in ISO format as a number, and None for any other value."""
+    if type(value) in (int, float):
+        return cast("float", value)
+    if not isinstance(value, str):
+        return None
+    try:
+        moment = datetime.fromisoformat(value)
+    except ValueError:
+        return None
+    return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
 
 
 # text logs
 
 _OPERATION: Final = re.compile(
-    r"(?:(?P<head>.*?\bjepsen\.util\b)\s*[:-]?\s*)?(?P<process>:\S+|\d+)\s+:(?P<type>invoke|ok|fail|info)\s+(?P<rest>.*)"
+    r"(?:(?P<head>.*?\bjepsen\.(?:util|print)\b)\s*[:-]?\s*)?"
+    r"(?P<process>:\S+|\d+)\s+:(?P<type>invoke|ok|fail|info)\s+(?P<rest>.*)"
 )
+_LIKE_OPERATION: Final = re.compile(
+    r'(?:^|[:-]\s)[\w"-]+\s+:(?:invoke|ok|fail|info)\s+:\S|\bjepsen\.(?:util|print)\b\s*[:-]?\s*\d+\s+:'
+)
+"""Matches an operation that is damaged or comes from an unknown logger. Skipping it could change the verdict."""
+_DATE: Final = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d(?:[.,]\d+)?")
 _LEVEL: Final = r"(?:TRACE|DEBUG|INFO|WARN|ERROR|FATAL)"
 _OTHER: Final = re.compile(
-    rf"(?:\d{{4}}-\d\d-\d\d\s.*\b{_LEVEL}\b|{_LEVEL}\s+\[|{_LEVEL}\s+(?!jepsen\.util)[\w.$-]+\s+-\s)"
+    rf"(?:\d{{4}}-\d\d-\d\d\s.*\b{_LEVEL}\b|{_LEVEL}\s+\[|{_LEVEL}\s+(?!jepsen\.(?:util|print))[\w.$-]+\s+-\s)"
 )
 """Matches a log line that is not an operation: it starts with a date or names another logger."""
 
@@ -125,7 +170,7 @@ def is_log_line(line: str) -> bool:
 
 
 @deep_values
-def read_log(text: str | Iterable[str], name: str) -> list[HistoryLine]:
+def read_log(text: str | Iterable[str], name: str, report: ReadingReport) -> list[HistoryLine]:
     """Parse the text or the lines of ``history.txt`` or a Jepsen log, skipping the messages of other loggers."""
     entries: list[HistoryLine] = []
     foreign = False
@@ -134,22 +179,35 @@ def read_log(text: str | Iterable[str], name: str) -> list[HistoryLine]:
         parsed = _OPERATION.fullmatch(stripped)
         if parsed is None:
             other = _OTHER.match(stripped) is not None
-            if stripped and not other and not foreign:  # another logger's message may continue with a stack trace
+            foreign = foreign or other  # another logger's message may continue with a stack trace
+            if stripped and (not foreign or _LIKE_OPERATION.search(stripped)):
                 raise line_error(name, number, LOG_LINE, line)
-            foreign = foreign or other
+            if stripped:
+                report.skip("log messages that are not operations", number)
             continue
         foreign = False
-        if parsed["process"].startswith(":"):
-            continue
-        try:
-            forms = list(Reader(parsed["rest"]).forms())
-        except EdnSyntaxError as error:
-            raise line_error(name, number, f"{LOG_LINE}; {error}", line) from None
-        if not forms or not isinstance(forms[0], Keyword) or any(isinstance(form, Symbol) for form in forms[1:2]):
-            raise line_error(name, number, LOG_LINE, line)
-        value = forms[1] if len(forms) > 1 else None
-        entries.append(HistoryLine(number, int(parsed["process"]), parsed["type"], str(forms[0]), value, text=line))
+        if _is_nemesis(parsed["process"]):
+            report.skip(_NEMESIS, number)
+        else:
+            entries.append(_log_entry(parsed, number, name, report))
     return entries
+
+
+def _log_entry(parsed: re.Match[str], number: int, name: str, report: ReadingReport) -> HistoryLine:
+    reader = Reader(parsed["rest"])
+    try:
+        forms = list(islice(reader.forms(), 2))  # the name and the value; an error in free text may follow
+    except EdnSyntaxError as error:
+        raise line_error(name, number, f"{LOG_LINE}; {error}", parsed.string) from None
+    if not forms or not isinstance(forms[0], Keyword) or isinstance(forms[-1], Symbol):
+        raise line_error(name, number, LOG_LINE, parsed.string)
+    if reader.start + len(reader.last_text()) < len(parsed["rest"]):
+        report.skip("the text after an operation's value", number)
+    process = int(parsed["process"]) if parsed["process"].isdecimal() else parsed["process"][1:]
+    value = forms[1] if len(forms) > 1 else None
+    date = _DATE.search(parsed["head"] or "")
+    stamp = _stamp(date[0]) if date else None
+    return HistoryLine(number, process, parsed["type"], str(forms[0]), value, text=parsed.string, stamp=stamp)
 
 
 # interpreting the lines
@@ -165,11 +223,15 @@ def history_of(
     """
     if isinstance(reading.model, CustomModel):
         return _own_history(entries, name, reading.model)
-    model = reading.model or _model(entries, name, expected, models)
+    model = reading.model or workload_of(entries) or _model(entries, name, expected, models)
+    if model in OPERATIONS:
+        return workload_history(entries, name, model, reading)
     if model in ("transactions", REGISTERS):
         return transactions_history(entries, name, reading)
     separate = _separate_keys(entries, model)
     history = History(model)
+    unused: dict[int | str, Any] = {}  # the value with which each process invoked a read or an operation of a lock
+    has_keywords = any(_has_keyword(entry.value) for entry in entries if entry.type == "invoke")
 
     def refuse(entry: HistoryLine, problem: str) -> None:
         if problem:
@@ -179,13 +241,18 @@ def history_of(
         refuse(entry, _split_key(entry, None) if separate else "")
         refuse(entry, _misfit(entry, model))
         argument = None if entry.f in _READS or model == "lock" else entry.value
+        unused[entry.process] = entry.value if argument is None else None
         return history.invoke(entry.process, entry.f, entry.key, argument, time_s=entry.time_s)
 
     for operation, entry in pair_completions(entries, name, begin):
         if entry is not None:
             refuse(entry, _split_key(entry, operation) if separate else "")
             if isinstance(entry.value, Keyword):
-                entry.value = None  # a keyword such as :timed-out is not a value
+                refuse(entry, _take_keyword(entry, operation, has_keywords, reading.report))
+            if model == "lock" and (entry.value, unused[entry.process]) != (None, None):
+                reading.report.skip("the values of a lock's operations; use :key to name several locks", entry.line)
+            elif unused[entry.process] not in (None, entry.value):
+                reading.report.skip("the values with which reads were invoked; use :key to name a key", entry.line)
             refuse(entry, _misfit(entry, model) or _finish(history, operation, entry, model, reading))
     return history
 
@@ -226,6 +293,10 @@ def _model(entries: list[HistoryLine], name: str, expected: str, models: tuple[s
     raise line_error(name, odd.line, expected, odd.text)
 
 
+def _has_keyword(value: Any) -> bool:
+    return isinstance(value, Keyword) or (isinstance(value, list) and any(map(_has_keyword, value)))
+
+
 def _reads_numbers(entries: list[HistoryLine], separate: bool) -> bool:
     reads = [entry.value for entry in entries if entry.type == "ok" and entry.f == "read"]
     return any(isinstance(v[-1] if separate and isinstance(v, list) and v else v, int) for v in reads)
@@ -260,7 +331,22 @@ def _split_key(entry: HistoryLine, operation: Operation | None) -> str:
         return ""
     if operation is None:
         return "a value [KEY VALUE], as the other operations have"
-    entry.key, entry.value = operation.key, None
+    entry.key = operation.key  # a completion may have a bare value
+    if entry.type != "ok":
+        entry.value = None  # the cause of the failure
+    return ""
+
+
+def _take_keyword(entry: HistoryLine, operation: Operation, has_keywords: bool, report: ReadingReport) -> str:
+    """Keep a completion's keyword if it is a value, and remove it if it is a status such as ``:timed-out``."""
+    if entry.type == "ok" and entry.f in _READS:
+        if has_keywords:
+            return ""
+        if (entry.f, entry.value) != ("dequeue", "empty"):
+            return "the value that was read, or nil; no operation writes a keyword, so use :fail or :info for an error"
+    elif entry.value != operation.argument:
+        report.skip("keywords in place of a completion's value", entry.line)
+    entry.value = None
     return ""
 
 

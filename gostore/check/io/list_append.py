@@ -52,6 +52,8 @@ def transactions_history(entries: list[HistoryLine], name: str, reading: History
         pairs = [(begin(entry), entry) for entry in entries]
     for operation, entry in pairs:
         if entry is not None:
+            if entry.type == "ok" and not of[id(entry)] and any(step[0] == "read" for step in operation.argument):
+                raise line_error(name, entry.line, "the transaction's steps with the values that it read", entry.text)
             finish(history, operation, entry)
         transactions.append((operation, of.get(id(entry)) or operation.argument))
     if history.model == REGISTERS:

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from gostore.check.custom_model import wrap_custom_model
 from gostore.check.history import History, Operation
+from gostore.check.history_verdict import CheckerInput, HistoryVerdict
 from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN, initial_candidates, with_initial_value
 from gostore.check.linearizability.counterexample import EXPLAIN_EACH, EXPLAIN_STEPS_MIN, Counterexample, explain
 from gostore.check.linearizability.search import MEMORY_BYTES_MAX, STEPS_MAX, Budget, Problem, Search, SearchOutcome
@@ -31,7 +32,7 @@ EXPLAINED_MAX: Final = 16
 """The most keys for which a counterexample is computed. Further non-linearizable keys are only counted."""
 
 
-class Verdict(StrEnum):
+class Linearizable(StrEnum):
     """The verdict of a linearizability check: linearizable, not linearizable, or unknown within the budget."""
 
     LINEARIZABLE = "linearizable"
@@ -47,17 +48,17 @@ class KeyVerdict:
     """
 
     key: Any
-    verdict: Verdict
+    verdict: Linearizable
     operations: int
     steps: int
     counterexample: Counterexample | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class Linearizability:
+class Linearizability(HistoryVerdict):
     """The result of a linearizability check of a whole history, with the verdict for each key."""
 
-    verdict: Verdict
+    verdict: Linearizable
     model: str
     operations: int
     keys: tuple[KeyVerdict, ...]
@@ -70,19 +71,23 @@ class Linearizability:
 
     @property
     def fine(self) -> bool:
-        return self.verdict is Verdict.LINEARIZABLE
+        return self.verdict is Linearizable.LINEARIZABLE
 
     def figures(self) -> dict[str, Any]:
         """Return statistics for reports: counts of keys and steps, the non-linearizable keys and the initial value."""
-        bad = [key.key for key in self.keys if key.verdict is Verdict.NOT]
+        bad = [key.key for key in self.keys if key.verdict is Linearizable.NOT]
         first = None if self.initial is MODELS_OWN else self.initial
         return {"keys": len(self.keys), "steps": self.steps, "keys_not": bad, "initial": first}
 
     @deep_values
     def text(self) -> str:
         """Return the verdict as text, with an explanation for each key that is not linearizable or is undecided."""
-        labels = {Verdict.LINEARIZABLE: "linearizable", Verdict.NOT: "not linearizable", Verdict.UNKNOWN: "unknown"}
-        unexplained = sum(key.verdict is Verdict.NOT and key.counterexample is None for key in self.keys)
+        labels = {
+            Linearizable.LINEARIZABLE: "linearizable",
+            Linearizable.NOT: "not linearizable",
+            Linearizable.UNKNOWN: "unknown",
+        }
+        unexplained = sum(key.verdict is Linearizable.NOT and key.counterexample is None for key in self.keys)
         model = self.model
         if self.initial is not MODELS_OWN:
             model += f", initially {show_value(self.initial)}"
@@ -91,7 +96,7 @@ class Linearizability:
         for key in self.keys:
             if key.counterexample is not None:
                 lines.append(key.counterexample.text())
-            elif key.verdict is Verdict.UNKNOWN:
+            elif key.verdict is Linearizable.UNKNOWN:
                 name = show_value(key.key)
                 lines.append(f"key {name}: undecided after {key.steps:,} steps; raise steps_max (--steps)")
         if unexplained:
@@ -124,7 +129,8 @@ def check_linearizable(
         model = history.model if isinstance(history, History) else "register"
     model = model_named(model) if isinstance(model, str) else wrap_custom_model(model)
     keys: dict[FrozenValue, list[Operation]] = {}
-    for operation in history:
+    given = CheckerInput(history, steps_max)
+    for operation in given.history:
         keys.setdefault(freeze(operation.key), []).append(operation)
     if initial is FROM_HISTORY:
         tried = initial_candidates(model, keys.values())
@@ -134,11 +140,11 @@ def check_linearizable(
     for first, started_model in tried:
         verdicts = _check_keys(started_model, keys.values(), Budget(steps_max, memory_bytes_max))
         kinds = [key.verdict for key in verdicts]
-        overall = next((v for v in (Verdict.NOT, Verdict.UNKNOWN) if v in kinds), Verdict.LINEARIZABLE)
-        results.append(Linearizability(overall, model.name, sum(map(len, keys.values())), verdicts, first))
-        if overall is Verdict.LINEARIZABLE:
+        overall = next((v for v in (Linearizable.NOT, Linearizable.UNKNOWN) if v in kinds), Linearizable.LINEARIZABLE)
+        results.append(Linearizability(overall, model.name, len(given.history), verdicts, first, checker_input=given))
+        if overall is Linearizable.LINEARIZABLE:
             return results[-1]
-    return next((result for result in results if result.verdict is Verdict.UNKNOWN), results[0])
+    return next((result for result in results if result.verdict is Linearizable.UNKNOWN), results[0])
 
 
 def _check_keys(model: Model, keys: Iterable[list[Operation]], budget: Budget) -> tuple[KeyVerdict, ...]:
@@ -151,9 +157,9 @@ def _check_keys(model: Model, keys: Iterable[list[Operation]], budget: Budget) -
     explained = 0
     for pass_steps in (FIRST_STEPS, budget.steps):
         for number, operations in enumerate(keys):
-            if number in verdicts and verdicts[number].verdict is not Verdict.UNKNOWN:
+            if number in verdicts and verdicts[number].verdict is not Linearizable.UNKNOWN:
                 continue
-            violated = any(verdict.verdict is Verdict.NOT for verdict in verdicts.values())
+            violated = any(verdict.verdict is Linearizable.NOT for verdict in verdicts.values())
             steps = min(pass_steps, budget.steps, SETTLED_STEPS if violated else budget.steps)
             if number in verdicts and verdicts[number].steps >= steps:
                 continue
@@ -184,9 +190,9 @@ def check_key(
             problem = Problem.of(model, sorted(conflicting, key=lambda operation: operation.invoked))
             stuck = len(problem.items) - 1
     if result is SearchOutcome.ORDER:
-        return KeyVerdict(key, Verdict.LINEARIZABLE, len(operations), steps)
+        return KeyVerdict(key, Linearizable.LINEARIZABLE, len(operations), steps)
     if result is SearchOutcome.OUT_OF_BUDGET:
-        return KeyVerdict(key, Verdict.UNKNOWN, len(operations), steps)
+        return KeyVerdict(key, Linearizable.UNKNOWN, len(operations), steps)
     effort = Budget(max(EXPLAIN_STEPS_MIN, EXPLAIN_EACH * steps) // share, budget.memory_bytes)
     counterexample = explain(key, problem, stuck, effort) if explained else None
-    return KeyVerdict(key, Verdict.NOT, len(operations), steps, counterexample)
+    return KeyVerdict(key, Linearizable.NOT, len(operations), steps, counterexample)

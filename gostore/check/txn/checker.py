@@ -28,7 +28,8 @@ from enum import StrEnum
 from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
-from gostore.check.history import History
+from gostore.check.history import History, Operation
+from gostore.check.history_verdict import CheckerInput, HistoryVerdict
 from gostore.check.initial_value import MODELS_OWN
 from gostore.check.linearizability.search import STEPS_MAX, Budget
 from gostore.check.models import show_value
@@ -149,7 +150,7 @@ class Anomaly:
 
 
 @dataclass(frozen=True, slots=True)
-class Serializability:
+class Serializability(HistoryVerdict):
     """The result of a serializability check, with the anomalies that it found.
 
     ``doubts`` lists the reasons why the check is incomplete. If there are any, and no anomaly, the verdict is
@@ -219,7 +220,16 @@ def check_serializable(
     if strict:
         anomalies += (a for a in cycles(graph, ("rt",), steps_max) if a.name.endswith("-realtime"))
     verdict = Serializable.NOT if anomalies else Serializable.UNKNOWN if graph.doubts else Serializable.SERIALIZABLE
-    return Serializability(verdict, len(transactions), graph.edges, tuple(anomalies), tuple(graph.doubts))
+    given = CheckerInput(history if isinstance(history, History) else _outcomes(transactions), steps_max, strict=strict)
+    return Serializability(
+        verdict, len(transactions), graph.edges, tuple(anomalies), tuple(graph.doubts), checker_input=given
+    )
+
+
+def _outcomes(transactions: Iterable[Transaction]) -> Iterator[Operation]:
+    """Yield an operation with the outcome of each transaction. It has no place in a history, so it is never drawn."""
+    for transaction in transactions:
+        yield Operation(-1, transaction.name, "txn", None, None, invoked=-1, outcome=transaction.outcome, returned=-1)
 
 
 def _in_every_order(found: Dependencies, budget: Budget) -> Iterator[Anomaly]:

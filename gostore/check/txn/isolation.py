@@ -26,6 +26,7 @@ from gostore.check.consistency.hierarchy import (
     STRICT_SERIALIZABLE,
 )
 from gostore.check.history import History, Operation, Outcome
+from gostore.check.history_verdict import CheckerInput
 from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
 from gostore.check.linearizability.search import STEPS_MAX
 from gostore.check.models import freeze
@@ -132,7 +133,13 @@ def _check_registers(history: History, level: str, first: Any, steps_max: int) -
     anomalies = [anomaly for anomaly in found if forbids(level, anomaly)]
     anomalies = anomalies or [anomaly for anomaly in _uncommitted_reads(history, first) if forbids(level, anomaly)]
     result = Serializability(
-        Serializable.NOT, len(history), graph.edges, (), (), MODELS_OWN if first is None else first
+        Serializable.NOT,
+        len(history),
+        graph.edges,
+        (),
+        (),
+        MODELS_OWN if first is None else first,
+        checker_input=CheckerInput(history, steps_max),
     )
     if level != SNAPSHOT_ISOLATION or anomalies:
         return _judged(result, level, anomalies)

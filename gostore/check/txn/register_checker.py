@@ -22,8 +22,9 @@ from typing import Any, Final
 
 from gostore.check.builtin_models import Registers
 from gostore.check.history import History, Operation, Outcome
+from gostore.check.history_verdict import CheckerInput
 from gostore.check.initial_value import EMPTY, FROM_HISTORY, MODELS_OWN
-from gostore.check.linearizability.checker import Verdict, check_linearizable
+from gostore.check.linearizability.checker import Linearizable, check_linearizable
 from gostore.check.linearizability.search import STEPS_MAX
 from gostore.check.models import freeze
 from gostore.check.txn.checker import Anomaly, Serializability, Serializable, cycles
@@ -59,9 +60,10 @@ def check_registers(
     if initial is FROM_HISTORY:
         written = {access for txn in txns for access in (*txn.writes.items(), *txn.passing)}
         tried = first_values({access for txn in txns for access in txn.reads.items()}, written)
+    given = CheckerInput(history, steps_max, strict=strict)
     results = []
     for first in tried:
-        result = _RegisterChecker(history, txns, first, strict, steps_max // len(tried)).judge()
+        result = _RegisterChecker(history, txns, first, strict, steps_max // len(tried)).judge(given)
         results.append(replace(result, initial=MODELS_OWN if first is None else first))
         if result.fine:
             return results[-1]
@@ -94,7 +96,7 @@ class _RegisterChecker:
         self._steps = steps
         self._reads_from = find_reads_from(txns, freeze(first))
 
-    def judge(self) -> Serializability:
+    def judge(self, given: CheckerInput) -> Serializability:
         reads_from = self._reads_from
         graph = known_order(reads_from, strict=False)
         anomalies = [Anomaly(name, (), text) for name, text in graph.anomalies] + cycles(graph, (), self._steps)
@@ -109,7 +111,7 @@ class _RegisterChecker:
                 verdict = Serializable.NOT if anomalies else Serializable.SERIALIZABLE
             except _OutOfStepsError as error:
                 verdict, doubts = Serializable.UNKNOWN, (str(error),)
-        return Serializability(verdict, self._count, graph.edges, tuple(anomalies), doubts)
+        return Serializability(verdict, self._count, graph.edges, tuple(anomalies), doubts, checker_input=given)
 
     def _replays(self) -> bool:
         """Return whether greedy execution finds a serial order: in real-time order or, unless strict, ignoring time."""
@@ -173,7 +175,7 @@ class _RegisterChecker:
         result = check_linearizable(operations, registers, steps_max=steps)
         if not result.fine and not self._strict:
             result = check_linearizable(_all_concurrent(operations), registers, steps_max=steps)
-        if result.verdict is Verdict.UNKNOWN:
+        if result.verdict is Linearizable.UNKNOWN:
             self._spend(self._steps + 1)
         name = f"{NO_ORDER}-realtime" if self._strict else NO_ORDER
         return [] if result.fine else [Anomaly(name, (), result.text())]

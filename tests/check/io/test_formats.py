@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from gostore.check import History, Verdict, check_linearizable, read_history
+from gostore.check import History, Linearizable, check_linearizable, read_history
 from gostore.check.io.edn import EdnSyntaxError, Reader
 from gostore.check.io.formats import LINE_CHARACTERS_MAX
 from gostore.cli import main
@@ -60,16 +60,18 @@ def test_jepsen() -> None:
         (4, "read", None, "fail", None),
         (5, "read", None, "ok", -4),
     ]
-    assert check_linearizable(history).verdict is Verdict.LINEARIZABLE
+    assert check_linearizable(history).verdict is Linearizable.LINEARIZABLE
     stale = JEPSEN + "INFO  jepsen.util - 5\t:invoke\t:read\tnil\nINFO  jepsen.util - 5\t:ok\t:read\t3\n"
-    assert check_linearizable(read_history(lines(stale))).verdict is Verdict.NOT
+    assert check_linearizable(read_history(lines(stale))).verdict is Linearizable.NOT
 
 
 def test_a_refused_compare_and_set_says_what_the_register_was_not() -> None:
     refused = "INFO jepsen.util - 1 :invoke :write 3\nINFO jepsen.util - 1 :ok :write 3\n"
     refused += "INFO jepsen.util - 1 :invoke :cas [3 4]\nINFO jepsen.util - 1 :fail :cas [3 4]\n"
-    assert check_linearizable(read_history(lines(refused), refused_cas=True)).verdict is Verdict.NOT
-    assert check_linearizable(read_history(lines(refused))).verdict is Verdict.LINEARIZABLE, "it did not take place"
+    assert check_linearizable(read_history(lines(refused), refused_cas=True)).verdict is Linearizable.NOT
+    assert check_linearizable(read_history(lines(refused))).verdict is Linearizable.LINEARIZABLE, (
+        "it did not take place"
+    )
 
 
 def test_key_value() -> None:
@@ -81,9 +83,9 @@ def test_key_value() -> None:
         (2, "put", "2", "", "info", None),
         (3, "put", "2", "x", "info", None),
     ]
-    assert check_linearizable(history).verdict is Verdict.LINEARIZABLE
+    assert check_linearizable(history).verdict is Linearizable.LINEARIZABLE
     lost = KEY_VALUE.replace(':ok, :f :get, :key "k 1", :value "a\\"b\\\\"', ':ok, :f :get, :key "k 1", :value "z"')
-    assert check_linearizable(read_history(lines(lost))).verdict is Verdict.NOT
+    assert check_linearizable(read_history(lines(lost))).verdict is Linearizable.NOT
 
 
 def test_our_own() -> None:
@@ -155,7 +157,7 @@ def test_recorded_histories_get_their_known_verdicts() -> None:
     for name, linearizable in verdicts.items():
         with (SHARED / name).open("rb") as file:
             result = check_linearizable(read_history(file, name))
-        if result.verdict is not (Verdict.LINEARIZABLE if linearizable else Verdict.NOT):
+        if result.verdict is not (Linearizable.LINEARIZABLE if linearizable else Linearizable.NOT):
             wrong[name] = result.text()
     assert wrong == {}
 

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from gostore.check import History, Operation, Outcome, Verdict, check_linearizable
+from gostore.check import History, Linearizable, Operation, Outcome, check_linearizable
 from gostore.check.linearizability.counterexample import explain, time_line
 from gostore.check.linearizability.search import Budget, Problem
 from gostore.check.models import MODELS, REFUSED
@@ -180,7 +180,7 @@ def test_an_atomic_object_is_linearizable(model: str, data: st.DataObject) -> No
             if operation.outcome is Outcome.OK and data.draw(st.booleans()):  # the client did not learn the version
                 operation.result = [operation.result[0], None] if operation.kind == "get" else None
     result = check_linearizable(history)
-    assert result.verdict is Verdict.LINEARIZABLE, result.text()
+    assert result.verdict is Linearizable.LINEARIZABLE, result.text()
 
 
 @every
@@ -189,7 +189,7 @@ def test_an_atomic_object_is_linearizable(model: str, data: st.DataObject) -> No
 def test_agrees_with_brute_force(model: str, data: st.DataObject) -> None:
     history = data.draw(arbitrary(model))
     result = check_linearizable(history)
-    assert (result.verdict is Verdict.LINEARIZABLE) == brute(list(history), model)
+    assert (result.verdict is Linearizable.LINEARIZABLE) == brute(list(history), model)
     assert_sound(history, result.keys[0].counterexample)
 
 
@@ -204,7 +204,7 @@ def test_agrees_with_brute_force_on_damaged_histories(model: str, data: st.DataO
         damaged = data.draw(st.sampled_from(known))
         damaged.result = data.draw(RESULTS[model, damaged.kind])
     result = check_linearizable(history)
-    assert (result.verdict is Verdict.LINEARIZABLE) == brute(list(history), model)
+    assert (result.verdict is Linearizable.LINEARIZABLE) == brute(list(history), model)
     assert_sound(history, result.keys[0].counterexample)
 
 
@@ -292,7 +292,7 @@ def test_keys_are_judged_alone() -> None:
     other = history.invoke("d", "read", ["y", 2])
     history.ok(other, 5)
     result = check_linearizable(history)
-    assert result.verdict is Verdict.NOT
+    assert result.verdict is Linearizable.NOT
     assert [(key.key, key.verdict.value) for key in result.keys] == [("x", "linearizable"), (["y", 2], "not")]
     assert result.figures()["keys_not"] == [["y", 2]]
 
@@ -308,12 +308,12 @@ def hard(clients: int) -> History:
 
 
 def test_out_of_budget_is_unknown() -> None:
-    assert check_linearizable(hard(4)).verdict is Verdict.NOT
+    assert check_linearizable(hard(4)).verdict is Linearizable.NOT
     result = check_linearizable(hard(12), steps_max=5_000)
-    assert result.verdict is Verdict.UNKNOWN
+    assert result.verdict is Linearizable.UNKNOWN
     assert result.steps < 6_000
     assert "undecided after" in result.text()
-    assert check_linearizable(hard(12), memory_bytes_max=200_000).verdict is Verdict.UNKNOWN
+    assert check_linearizable(hard(12), memory_bytes_max=200_000).verdict is Linearizable.UNKNOWN
     assert not result.fine
 
 
@@ -322,7 +322,7 @@ def test_one_key_that_is_wrong_outweighs_one_that_is_unknown() -> None:
     history.ok(history.invoke("z", "read", "y"), -1)
     result = check_linearizable(history, steps_max=1_000)
     assert [key.verdict.value for key in result.keys] == ["unknown", "not"]
-    assert result.verdict is Verdict.NOT
+    assert result.verdict is Linearizable.NOT
 
 
 @pytest.mark.parametrize("wrong", ["", "order", "twice"])
@@ -340,7 +340,7 @@ def test_distinct_texts_need_no_search(wrong: str) -> None:
         final[:2] = final[1::-1]
     history.ok(history.invoke("r", "get", "x"), "".join(final) + words[3] * (wrong == "twice"))
     result = check_linearizable(history)
-    assert result.verdict is (Verdict.NOT if wrong else Verdict.LINEARIZABLE)
+    assert result.verdict is (Linearizable.NOT if wrong else Linearizable.LINEARIZABLE)
     assert result.steps < 100_000
 
 
@@ -377,7 +377,7 @@ def test_a_long_history_takes_steps_in_proportion() -> None:
     history, state = busy(5_000)
     history.ok(history.invoke("r", "read", "x"), state)
     result = check_linearizable(history)
-    assert result.verdict is Verdict.LINEARIZABLE
+    assert result.verdict is Linearizable.LINEARIZABLE
     assert result.steps < 20 * len(history)
 
 
@@ -409,7 +409,7 @@ def test_many_unknown_writes_stay_cheap() -> None:
         history.ok(history.invoke("r", "read", "x"), number % 5)
     history.ok(history.invoke("r", "read", "x"), 9)
     result = check_linearizable(history)
-    assert result.verdict is Verdict.NOT
+    assert result.verdict is Linearizable.NOT
     assert result.steps < 50_000
     counterexample = result.keys[0].counterexample
     assert counterexample is not None
@@ -427,10 +427,10 @@ def test_which_unknown_operation_was_used_matters(swap: bool) -> None:
         if seen == 2:
             history.ok(history.invoke("a", "write", "x", 2))
         history.ok(history.invoke("r", "read", "x"), seen)
-    assert check_linearizable(history).verdict is Verdict.LINEARIZABLE
+    assert check_linearizable(history).verdict is Linearizable.LINEARIZABLE
     history.ok(history.invoke("a", "write", "x", 2))
     history.ok(history.invoke("r", "read", "x"), 1)
-    assert check_linearizable(history).verdict is Verdict.NOT
+    assert check_linearizable(history).verdict is Linearizable.NOT
 
 
 def test_object_versions() -> None:
@@ -440,9 +440,9 @@ def test_object_versions() -> None:
     history.ok(history.invoke("c", "get", "k"), [{"n": 2}, 6])
     history.ok(history.invoke("c", "delete", "k"), 7)
     history.ok(history.invoke("c", "get", "k"), [None, 0])
-    assert check_linearizable(history).verdict is Verdict.LINEARIZABLE
+    assert check_linearizable(history).verdict is Linearizable.LINEARIZABLE
     history.ok(history.invoke("c", "get", "k"), [{"n": 2}, 6])
-    assert check_linearizable(history).verdict is Verdict.NOT
+    assert check_linearizable(history).verdict is Linearizable.NOT
 
 
 def test_what_a_read_taught_is_not_forgotten() -> None:
@@ -451,10 +451,10 @@ def test_what_a_read_taught_is_not_forgotten() -> None:
     history.info(history.invoke("a", "set", "k", 5))
     for version in (6, 7):
         history.ok(history.invoke("c", "get", "k"), [5, version])
-    assert check_linearizable(history).verdict is Verdict.NOT
+    assert check_linearizable(history).verdict is Linearizable.NOT
 
 
 def test_empty_and_wrong_input() -> None:
-    assert check_linearizable(History("register")).verdict is Verdict.LINEARIZABLE
+    assert check_linearizable(History("register")).verdict is Linearizable.LINEARIZABLE
     with pytest.raises(BadRequest, match="model .* does not exist"):
         check_linearizable(History("stack"))
