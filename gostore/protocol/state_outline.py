@@ -6,9 +6,12 @@ The outline is a flat list of :class:`Field` values. Nested objects and records 
 
 from __future__ import annotations
 
+import contextlib
 import enum
+import numbers
+import sys
 from collections import deque
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -29,6 +32,10 @@ SORTED_MAX: Final = 200
 """A set with more items than this is not sorted, so that its text takes constant time."""
 CHARACTERS_MAX: Final = 80
 TIMERS_MAX: Final = 12
+TARGETS_MAX: Final = 1_000
+"""The number of items of a collection that are searched for the names of nodes."""
+WIRE_PARTS: Final = 6
+"""The number of a field's parts that a node sends. Released clients expect exactly these."""
 
 _SCALARS: Final = (str, int, float, bytes, enum.Enum, type(None))
 
@@ -39,6 +46,7 @@ class Field(NamedTuple):
     ``kind`` is ``none``, ``flag``, ``integer``, ``real``, ``enum``, ``word`` (a short string), ``class`` (of a nested
     object), ``list``, ``collection`` or ``value``. ``node`` is the node that the value names, if any. ``size`` is the
     length of a collection. ``cells`` has (position from 1, term or "", text) for the last entries of a list.
+    ``number`` is the value if that is a finite number, ``point`` if it is two, and ``targets`` are the nodes in it.
     """
 
     path: str
@@ -47,6 +55,9 @@ class Field(NamedTuple):
     node: str = ""
     size: int = 0
     cells: tuple[tuple[int, str, str], ...] = ()
+    number: float | None = None
+    targets: tuple[str, ...] = ()
+    point: tuple[float, float] | None = None
 
 
 class Outline(NamedTuple):
@@ -58,14 +69,22 @@ class Outline(NamedTuple):
 
     def to_wire(self) -> list[Any]:
         """Return the outline as plain lists, for a message."""
-        return [[list(field) for field in self.fields], self.timers, self.requests]
+        return [[list(field[:WIRE_PARTS]) for field in self.fields], self.timers, self.requests]
 
     @classmethod
     def from_wire(cls, wire: Any) -> Outline:
         """Restore an outline whose tuples have become lists in a message."""
         fields, timers, requests = wire
-        restored = (Field(*head, tuple(map(tuple, cells))) for *head, cells in fields)  # type: ignore[call-arg]
+        restored = (_restored_field(*parts) for parts in fields)
         return cls(tuple(restored), tuple(map(tuple, timers)), tuple(requests))
+
+
+def _restored_field(path: str, kind: str, text: str, node: str, size: int, cells: Any) -> Field:
+    number = None
+    if kind in ("integer", "real"):
+        with contextlib.suppress(ValueError):  # a very long number has been shortened
+            number = _finite(float(text))
+    return Field(path, kind, text, node, size, tuple(map(tuple, cells)), number, (node,) if node else ())
 
 
 def outline_of(driver: Driver, fields: tuple[Field, ...]) -> Outline:
@@ -79,6 +98,47 @@ def fields_in(state: Any, nodes: Container[str]) -> tuple[Field, ...]:
     """Flatten a protocol object, or a dictionary of named values. ``nodes`` holds the names of the cluster's nodes."""
     attributes = state if isinstance(state, dict) else _attributes(state)
     return tuple(islice(_flatten("", attributes, nodes, DEPTH_MAX), FIELDS_MAX))
+
+
+def selected_field(path: str, value: Any, nodes: Container[str], *, is_log: bool = False) -> Field:
+    """Return the field of a value that the user has asked to see, with all the nodes that it names.
+
+    Raises ``TypeError`` if ``is_log`` is true and the value has no positions.
+    """
+    field = _field(path, value, nodes)
+    field = field._replace(targets=tuple(sorted(_named_nodes(value, nodes, DEPTH_MAX))))
+    if isinstance(value, list | tuple) and len(value) == 2:
+        x, y = map(_finite, value)
+        if x is not None and y is not None:
+            field = field._replace(point=(x, y))
+    if is_log and value and not field.cells:
+        if not isinstance(value, list | tuple | deque):
+            raise TypeError(f"{path} must be a list, or a dictionary with integer keys, got {field.text}")
+        field = field._replace(size=len(value), cells=_last_cells(value))
+    return field
+
+
+def _named_nodes(value: Any, nodes: Container[str], depth: int) -> set[str]:
+    """Return the nodes within a value. A dictionary's keys count only if its values, such as next hops, name none."""
+    if isinstance(value, str):
+        return {value} if value in nodes else set()
+    if isinstance(value, _SCALARS) or not depth:
+        return set()
+    if isinstance(value, Mapping):
+        return _named_nodes(value.values(), nodes, depth) or _named_nodes(value.keys(), nodes, depth)
+    items = value if isinstance(value, Collection) else (_fields_of(value) or {}).values()
+    return {name for item in islice(items, TARGETS_MAX) for name in _named_nodes(item, nodes, depth - 1)}
+
+
+def _finite(value: Any) -> float | None:
+    if isinstance(value, bool | enum.Enum) or not isinstance(value, numbers.Real):
+        return None
+    return float(value) if abs(value) <= sys.float_info.max else None
+
+
+def _last_cells(entries: Sequence[Any]) -> tuple[tuple[int, str, str], ...]:
+    last = list(islice(reversed(entries), CELLS_MAX))[::-1]
+    return _cells(enumerate(last, len(entries) - len(last) + 1))
 
 
 def _attributes(holder: Any) -> dict[str, Any]:
@@ -125,24 +185,25 @@ def _field(path: str, value: Any, nodes: Container[str]) -> Field:
     text = compact_text(value)
     if isinstance(value, _SCALARS):
         if isinstance(value, str) and value in nodes:
-            return Field(path, "value", text, value)
-        return Field(path, _scalar_kind(value), text)
+            return Field(path, "value", text, value, targets=(value,))
+        return Field(path, _scalar_kind(value), text, number=_finite(value))
     if isinstance(value, tuple) or _is_pair(value):
         # A node with its incarnation names that node. A ballot, which starts with a number, does not.
         first = value[0] if value else None
-        return Field(path, "value", text, first if isinstance(first, str) and first in nodes else "")
+        if isinstance(first, str) and first in nodes:
+            return Field(path, "value", text, first, targets=tuple(sorted(_named_nodes(value, nodes, 1))))
+        return Field(path, "value", text)
     if isinstance(value, list | deque):
-        last = list(islice(reversed(value), CELLS_MAX))[::-1]
-        if last and all(isinstance(item, str) and item in nodes for item in last):
+        if value and all(isinstance(item, str) and item in nodes for item in islice(reversed(value), CELLS_MAX)):
             return Field(path, "collection", text, "", len(value))
-        return Field(path, "list", text, "", len(value), _cells(enumerate(last, len(value) - len(last) + 1)))
+        return Field(path, "list", text, "", len(value), _last_cells(value))
     if isinstance(value, dict):
         slots = list(islice(reversed(value), CELLS_MAX))
         if slots and all(type(slot) is int and abs(slot) < 2**53 for slot in slots):
             return Field(path, "list", text, "", len(value), _cells((slot, value[slot]) for slot in sorted(slots)))
     if isinstance(value, dict | set | frozenset):
         return Field(path, "collection", text, "", len(value))
-    return Field(path, "value", text)
+    return Field(path, "value", text, number=_finite(value))
 
 
 def _scalar_kind(value: Any) -> str:
