@@ -7,7 +7,9 @@ from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
+from gostore.protocol.graph_conversion import resolve_nodes
 from gostore.protocol.roles import node_names, roles_in
+from gostore.protocol.topology import Topology, is_graph
 
 DEFAULT_CHANNELS: Final = "lossy"
 
@@ -17,7 +19,7 @@ _EXAMPLE: Final = "write the class first, as in gs.simulate(Register, 3)"
 class ClusterArguments(NamedTuple):
     """The nodes of a cluster and their classes. ``protocol`` is None for the store.
 
-    ``nodes`` is a number or a tuple of names. It is None for the default, and if the roles in ``protocol`` give them.
+    ``nodes`` is a number, a tuple of names or a topology. It is None for the default, and if roles give the nodes.
     """
 
     nodes: Any
@@ -32,7 +34,7 @@ def cluster_arguments(what: Any, nodes: Any, protocol: Any, others: Any, channel
     It is the nodes, a protocol, a mapping of roles or a specification, whose fields the other arguments replace.
     Raises :class:`ConfigError` if the arguments contradict each other.
     """
-    if _is_protocol(what):
+    if _is_protocol(what) or (isinstance(what, Mapping) and _is_network(nodes)):
         if protocol is not None:
             raise ConfigError("protocol: the first argument already gives the protocol; leave it out")
         protocol = what
@@ -48,13 +50,21 @@ def cluster_arguments(what: Any, nodes: Any, protocol: Any, others: Any, channel
         if protocol is not None:
             raise ConfigError("protocol: the roles already name the class of every node; leave it out")
         nodes, protocol = None, nodes
-    if isinstance(protocol, Mapping) and nodes is not None:
+    if _is_network(nodes):
+        if protocol is None:
+            raise ConfigError("only a protocol runs on a graph; write its class first, as in gs.simulate(Echo, graph)")
+        nodes = resolve_nodes(nodes, protocol)
+    elif isinstance(protocol, Mapping) and nodes is not None:
         raise ConfigError(f"nodes = {nodes!r:.100}: the roles already give the number of nodes; leave it out")
-    if isinstance(nodes, list | tuple):
+    elif isinstance(nodes, list | tuple):
         nodes = _checked_names(nodes, protocol)
     return ClusterArguments(
         from_numpy_scalar(nodes), protocol, others, DEFAULT_CHANNELS if channels is None else channels
     )
+
+
+def _is_network(nodes: Any) -> bool:
+    return is_graph(nodes) or isinstance(nodes, Topology)
 
 
 def _is_specification(value: Any) -> bool:
@@ -71,7 +81,7 @@ def _from_specification(spec: Any, **given: Any) -> ClusterArguments:
     spec = spec.replace(**{name: value for name, value in given.items() if value is not None})
     if spec.protocol is None:
         raise ConfigError("the specification has no protocol; add your class with spec.replace(protocol=...)")
-    if not (roles := roles_in(spec.protocol)):
+    if not (roles := roles_in(spec.protocol)) or _is_network(spec.nodes):
         return cluster_arguments(None, spec.nodes, spec.protocol, spec.others, spec.channels)
     if spec.names != node_names(roles):
         raise ConfigError(f"nodes = {spec.nodes!r:.100}: a cluster's roles name its nodes; change the roles' counts")

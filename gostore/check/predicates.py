@@ -18,6 +18,8 @@ from typing import Any, Final, Literal, NamedTuple
 from gostore.check.messages_in_flight import MessageInFlight
 from gostore.check.shrinking import minimal_failing_subset
 from gostore.core.errors import ConfigError
+from gostore.protocol.state_graph import with_graph
+from gostore.protocol.topology import topology_in
 from gostore.usercode.copied_names import refuse_copied_names
 
 Predicate = Callable[[Mapping[str, Any]], object]
@@ -65,6 +67,7 @@ class Invariants:
         self._functions = tuple((function, reads_messages(function)) for function in functions)
         self._names, self._on_skip = names, on_skip
         self._nodes_seen = 0
+        self._is_on_graph = topology_in(names) is not None
         self.reads_messages = any(reads for _, reads in self._functions)
         """Whether an invariant needs the messages in flight."""
 
@@ -82,6 +85,8 @@ class Invariants:
             for function, _ in self._functions:
                 refuse_copied_names(function, nodes)
             self._nodes_seen = len(nodes)
+        if self._is_on_graph:
+            nodes = with_graph(nodes, self._names)
         for function, reads in self._functions:
             try:
                 result = function(nodes, list(_given(messages))) if reads else function(nodes)
@@ -203,7 +208,7 @@ def satisfies(argument: str, predicate: Predicate, nodes: Mapping[str, Any], nam
     """
     refuse_copied_names(predicate, nodes)
     try:
-        result: Any = predicate(nodes)
+        result: Any = predicate(with_graph(nodes, names))
     except KeyError as error:
         if _missing_node(error, nodes, names) is not None:
             return False

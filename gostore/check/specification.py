@@ -11,7 +11,7 @@ import functools
 import inspect
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, fields, replace
-from typing import Any, Final, ParamSpec, Self, TypeVar
+from typing import Any, Final, ParamSpec, Self, TypeVar, cast
 
 from gostore.check.consistency.hierarchy import NAMES, validate_consistency
 from gostore.check.custom_model import CustomModel, is_custom_model
@@ -21,7 +21,9 @@ from gostore.check.predicates import Invariant, Predicate, functions_in, name_of
 from gostore.check.user_properties import Replied
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
+from gostore.protocol.graph_conversion import keyed_by_name, resolve_nodes
 from gostore.protocol.roles import node_names, role_of, roles_in, with_protocol
+from gostore.protocol.topology import NetworkxGraph, Topology
 
 BUDGET_MAX: Final = 50
 """The largest value allowed for ``timers`` and for ``crashes``."""
@@ -64,12 +66,14 @@ class Specification:
     * ``protocol`` is the class that the nodes run, and ``others`` maps single nodes to other classes. A lab leaves
       ``protocol`` out, and supplies the student's class with :meth:`replace`.
     * ``nodes`` is the number of nodes, which are then called ``n1``, ``n2``, ..., or a list of their names.
+      It may be a networkx graph, whose labels can then stand for names in the other fields.
     * A mapping of roles as ``protocol`` gives both: ``{"server": gs.role(Server, 3), "client": Client}``. A lab writes
       None for the student's class, and :meth:`replace` fills it in.
     * ``ask`` lists the requests of each client, in order: ``{"n1": ["enter", ("add", 5)], "n1/2": [...]}``. A request
       that begins with the name of a node goes to that node: ``{"alice": [("n1", "write", 5), ("n2", "read")]}``.
     * ``timers`` and ``crashes`` are the fault budget: how many timers may expire, and how many power cuts may occur, on
-      all nodes together. ``channels`` is ``"lossy"``, ``"reliable"`` (exactly once, in any order) or ``"fifo"``.
+      all nodes together. ``channels`` is ``"lossy"``, ``"reliable"`` (exactly once, in any order), ``"fifo"`` or
+      ``"synchronous"`` (rounds, with crashed nodes that stay down).
     * ``timers={"n1": 2, "n3": 1}`` gives each node a budget of its own; the timers of the other nodes do not expire.
     * ``partition`` lists groups of nodes between which no message arrives, as for ``cluster.faults.partition``.
     * ``prune`` is a predicate over the nodes. A search checks a state in which it is true, but does not continue there.
@@ -97,7 +101,7 @@ class Specification:
     """
 
     protocol: Any = None
-    nodes: int | Sequence[str] = DEFAULT_NODES
+    nodes: int | Sequence[str] | NetworkxGraph = DEFAULT_NODES
     _: KW_ONLY
     others: Mapping[str, Any] | None = None
     channels: str = "lossy"
@@ -124,6 +128,7 @@ class Specification:
         if isinstance(self.nodes, Mapping):  # as in gs.simulate, the roles may stand in place of the nodes
             object.__setattr__(self, "protocol", _filled(self.nodes, self.protocol))
             object.__setattr__(self, "nodes", DEFAULT_NODES)
+        self._resolve_graph()
         check, always = normalize_checks(self.check, self.always)
         given = {"always": always, "sometimes": self.sometimes, "eventually": self.eventually}
         functions = {name: normalize_functions(name, value) for name, value in given.items()}
@@ -137,6 +142,22 @@ class Specification:
         self._validate_symmetric()
         self._validate_time()
         self._validate_properties()
+
+    def _resolve_graph(self) -> None:
+        """Convert a graph to a topology, and its labels in the other fields to names."""
+        topology = resolve_nodes(self.nodes, self.protocol)
+        if not isinstance(topology, Topology):
+            return
+
+        def named(group: Any) -> Any:
+            name = topology.name_of(group)
+            return [named(member) for member in name] if isinstance(name, _LISTS) else name
+
+        object.__setattr__(self, "nodes", topology)
+        for field in ("others", "ask", "timers"):
+            object.__setattr__(self, field, keyed_by_name(getattr(self, field), topology))
+        for field in ("partition", "symmetric"):
+            object.__setattr__(self, field, named(getattr(self, field)))
 
     def _validate_scenario(self) -> None:
         nodes = self.nodes
@@ -252,7 +273,7 @@ class Specification:
         """The names of the nodes."""
         if isinstance(self.nodes, int):
             return node_names(roles_in(self.protocol)) or tuple(f"n{number}" for number in range(1, self.nodes + 1))
-        return tuple(self.nodes)
+        return self.nodes if isinstance(self.nodes, Topology) else tuple(cast(Sequence[str], self.nodes))
 
     @property
     def roles(self) -> dict[str, tuple[str, ...]]:

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from enum import StrEnum
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from gostore.core.errors import BadRequest
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
+
+if TYPE_CHECKING:
+    from gostore.protocol.topology import Topology
 
 
 class ProcessState(StrEnum):
@@ -165,10 +168,12 @@ class Nodes(Mapping[str, NodeHandle]):
         self._nodes: dict[str, NodeHandle] = {}
         self.where: Callable[[], str] = lambda: ""
         """A function that returns a suffix for error messages. In a simulation, the suffix identifies the run."""
+        self.topology: Topology | None = None
+        """The graph on which the nodes run, if any. Its labels find nodes too."""
 
-    def __getitem__(self, name: str) -> NodeHandle:
+    def __getitem__(self, name: Any) -> NodeHandle:
         try:
-            return self._nodes[name]
+            return self._nodes[name if self.topology is None else self.topology.name_of(name)]
         except KeyError:
             raise UnknownNode(
                 f"node {name!r} does not exist; existing nodes: {', '.join(self._nodes)}{self.where()}"

@@ -377,6 +377,11 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         "The user's node has delivered a value to the application.",
         {"value": ("value", "the value")},
     ),
+    "round": (
+        "protocol",
+        "The nodes begin to receive the messages of a synchronous round, or all have ended that round.",
+        {"number": ("count", "the round, from 1"), "has_ended": ("flag", "whether all nodes have ended it")},
+    ),
     "saved": (
         "protocol",
         "The value that the user's node saved has reached the disk.",

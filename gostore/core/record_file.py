@@ -36,7 +36,7 @@ class RecordFileWriter:
     """Base class for writing a checksummed record file. Subclasses define the records and finish with :meth:`_seal`."""
 
     magic: ClassVar[bytes]
-    version: ClassVar[int]
+    version: int
 
     def __init__(self, file: BinaryIO, facts: dict[str, Any]) -> None:
         self._file = file
@@ -70,6 +70,7 @@ class RecordFileReader:
 
     magic: ClassVar[bytes]
     version: ClassVar[int]
+    older_versions: ClassVar[tuple[int, ...]] = ()
     kind: ClassVar[str]
     """The name of this type of file, for error messages."""
     other_version: ClassVar[str]
@@ -85,7 +86,7 @@ class RecordFileReader:
         magic, version = HEAD.unpack(self._take(HEAD.size))
         if magic != self.magic:
             raise self._wrong("its first bytes belong to another file format")
-        if version != self.version:
+        if version != self.version and version not in self.older_versions:
             age = "a newer" if version > self.version else "an older"
             raise NotSupported(
                 f"{name}: the {self.kind} has format version {version}, {age} one; this release reads version "

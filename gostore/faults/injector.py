@@ -94,7 +94,7 @@ def unknown_fault(word: str) -> UnknownFault:
     return UnknownFault(f"fault {word!r} does not exist; {hint}existing faults: {', '.join(WORDS)}")
 
 
-@hidden_members("plain_messages")
+@hidden_members("name_of", "plain_messages")
 class Faults(SyncTwins, ABC):
     """Injects faults into a cluster: ``cluster.faults``.
 
@@ -112,6 +112,8 @@ class Faults(SyncTwins, ABC):
         self._runner = runner
         self._names = names
         self._publish = publish
+        self.name_of: Callable[[Any], Any] = lambda node: node
+        """Replaces a label of the cluster's graph by the name of its node."""
         self._active: list[Fault] = []
         self._rules: dict[Fault, tuple[Callable[[], list[Link]], LinkFault, dict[Link, LinkFault]]] = {}
         """For each active fault: a function that lists its links among the present nodes, its effect, and its links."""
@@ -417,12 +419,14 @@ class Faults(SyncTwins, ABC):
             await self._set_links(changed)
 
     def _node(self, node: NodeLike) -> str:
+        node = self.name_of(node)
         name = node if isinstance(node, str) else getattr(node, "name", None)
         if name not in self._names():
             raise BadRequest(f"node {node!r} does not exist; existing nodes: {', '.join(self._names())}")
         return str(name)
 
     def _group(self, group: Iterable[NodeLike] | NodeLike) -> list[str]:
+        group = self.name_of(group)
         if isinstance(group, str) or not isinstance(group, Iterable):
             return [self._node(group)]
         return [self._node(node) for node in group]

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import warnings
 import weakref
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from gostore.client.connection import Connection
 from gostore.client.nodes import ProcessState
+from gostore.client.status.wait_conditions import successful_statuses
 from gostore.config import NodeConfig
 from gostore.core.errors import (
     BadRequest,
@@ -27,11 +29,17 @@ from gostore.core.errors import (
 from gostore.core.events import Event
 from gostore.launch.cluster_dir import FILES, ClusterDirectory
 from gostore.launch.process_cluster import ProcessClusterBase
+from gostore.launch.rounds import run_rounds, wait_quiet
 from gostore.protocol import auxiliary_programs, prepare_nodes
 from gostore.protocol.attribute_values import unpack_attributes
 from gostore.protocol.class_loading import Program, Runnable
+from gostore.protocol.neighbourhood import (
+    peers_to_wire,
+)
 from gostore.protocol.roles import role_of
+from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.saved_value import LIFE
+from gostore.protocol.topology import Topology, peers_for, topology_in
 from gostore.protocol.value_classes import table_of
 from gostore.protocol.values import pack, unpack, unpack_embedded
 from gostore.recordings.input_log import delete_input_logs, read_input_logs
@@ -64,7 +72,8 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         timeout_s: float,
     ) -> None:
         check_number("timeout_s", timeout_s)
-        self._program, overrides, self._roles = prepare_nodes(protocol, others, channels)
+        topology = topology_in(nodes)
+        self._program, overrides, self._roles = prepare_nodes(protocol, others, channels, topology)
         if services := auxiliary_programs(self._program):
             raise ConfigError(f"services = {list(services)}: only a simulated cluster has them; use gs.simulate(...)")
         self._others_run = overrides if self._roles is None else self._roles.others
@@ -79,6 +88,11 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         super().__init__(place, nodes, name=name, secret=secret, timeout_s=timeout_s, settings=settings)
         self.protocol, self.channels = self._program.name, channels
         self.faults.plain_messages = True
+        self._set_topology(topology)
+        self._rounds: asyncio.Task[None] | None = None
+        self._unbegun: set[str] = set()
+        """The nodes whose process may be running, but whose protocol has not started."""
+        self._link_changes = asyncio.Lock()
         self._subscriptions.append(("messages", ("message",), -1.0))
         if unknown := [node for node in self._others_run if node not in self.nodes]:
             raise ConfigError(f"others: node {unknown[0]!r} does not exist; existing nodes: {', '.join(self.nodes)}")
@@ -129,6 +143,46 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
             copies[name] = unpack_attributes(reply, self.classes, cls or object)
         return copies
 
+    # the graph
+
+    def _set_topology(self, topology: Topology | None, ends: Sequence[str] = ()) -> None:
+        known = self.topology.network_attributes() if self.topology else []
+        if ignored := [key for key in (topology.network_attributes() if topology else ()) if key not in known]:
+            warnings.warn(
+                f"real processes use the network of this machine, and do not honour the graph's {', '.join(ignored)}; "
+                "use gs.simulate, or cluster.faults.delay and cluster.faults.loss",
+                RuntimeWarning,
+                stacklevel=4,
+            )
+        super()._set_topology(topology, ends)
+
+    def _check_link_ends(self, ends: Sequence[str]) -> None:
+        for name in ends:
+            if self.process_state(name) is ProcessState.PAUSED:
+                raise BadRequest(f"{name} is paused, so its process cannot be told of its links; resume it first")
+
+    async def _tell_link_ends(self, ends: Sequence[str]) -> None:
+        async with self._link_changes:
+            running = [name for name in self._begun_nodes() if name in ends]
+            try:
+                await asyncio.gather(*(self._connected().call_node(name, "protocol", "hold") for name in running))
+            finally:
+                await asyncio.gather(*(self._tell(name, "meet") for name in running))
+
+    def _begun_nodes(self) -> list[str]:
+        """Return the running or paused nodes on which the protocol has started."""
+        begun = (name for name in self.nodes if name in self._known and name not in self._unbegun)
+        return [name for name in begun if self.process_state(name).alive]
+
+    async def _wait_quiet(self, timeout_s: float, *, timers: bool) -> list[str]:
+        return await wait_quiet(self, timeout_s, timers=timers)
+
+    def _graph_state(self) -> tuple[Mapping[str, Any], Mapping[str, Mapping[str, int]]]:
+        self._check_running()
+        if (objects := self.run(self._node_objects())) is None:
+            raise Unavailable("graph: a node has not sent its attributes in time; try again")
+        return objects, successful_statuses(self.run(self._ask_all("sent_to", STATUS_TIMEOUT_S)))
+
     # recording
 
     async def recording(self) -> Recording:
@@ -154,6 +208,8 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         return recording_of(self, read_input_logs(self._place.root), until_s, sources, attributes)
 
     async def _shut_down(self) -> None:
+        if self._rounds is not None:
+            self._rounds.cancel()
         if self._stopped and self._left is None:
             self._left = self._recorded(attributes_in(self._statuses))
         await super()._shut_down()
@@ -167,6 +223,8 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
     async def _came_up(self) -> None:
         await super()._came_up()
         await self._begin(list(self._processes))
+        if self.channels == SYNCHRONOUS:
+            self._rounds = self._connected().env.tasks.start(run_rounds(self), name="rounds")
 
     async def _connect(self) -> Connection:
         connection = await super()._connect()
@@ -193,10 +251,12 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         Raises :class:`PolicyError` if the user's protocol class raises an exception during its start.
         """
         self._known |= dict.fromkeys(names)
+        self._unbegun.update(names)
         for name in names:
             await super()._follow(name)
         position, zero = self.events.position, (self._place.begun_s, self._begun_ms / 1000)
         results = await asyncio.gather(*(self._tell(name, "begin", self.channels, *zero) for name in names))
+        self._unbegun.difference_update(names)
         for name, started in zip(names, results, strict=True):
             if not started:
                 await self.events.wait_for("node_failed", node=name, since=position)
@@ -208,6 +268,8 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         The addresses of the node's peers are passed as the first argument.
         """
         peers = {other: process.address.to_wire() for other, process in self._processes.items() if other != name}
+        if self.topology is not None or self.channels == SYNCHRONOUS:
+            args = (*args, peers_to_wire(peers_for(name, tuple(peers), self.topology, self.channels)))
         connection = self._connection
         assert connection is not None
         answer = await connection.call_node(name, "protocol", function, peers, *args, timeout_s=BEGIN_TIMEOUT_S)
@@ -218,6 +280,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         await asyncio.gather(*(self._tell(name, "meet") for name in names))
 
     async def _restart_node(self, name: str) -> None:
+        self._unbegun.add(name)
         await super()._restart_node(name)
         await self._begin([name])
 
@@ -239,6 +302,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
 
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
         added = await super()._add_node(self._new_name(name, settings, self._known), {})
+        self._update_graph_nodes()
         await self._meet(but=added)
         await self._begin([added])
         return added
@@ -247,6 +311,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         if self._processes[name].life.alive:
             await self._kill_node(name)
         self._forget(name)
+        self._update_graph_nodes()
         await self._meet()
 
     # requests

@@ -14,6 +14,7 @@ import os
 import socket
 from collections import deque
 from collections.abc import Callable, Hashable, Sized
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -25,11 +26,18 @@ from gostore.core.events import Event, Events, current_cause
 from gostore.core.link_fault import NO_FAULT, LinkFault
 from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
+from gostore.launch.rounds import NodeRounds
 from gostore.node_process import StoppableNode, open_real_node, run_forked
 from gostore.programs.program import runnable_of
+from gostore.protocol.activities import activities_of
 from gostore.protocol.attribute_values import pack_attributes
 from gostore.protocol.channels import FifoChannelEndpoint
-from gostore.protocol.driver import SERVICE, Driver
+from gostore.protocol.driver import SERVICE, Driver, Timer
+from gostore.protocol.neighbourhood import (
+    on_graph,
+    peers_from_wire,
+)
+from gostore.protocol.rounds import SYNCHRONOUS, needs_round
 from gostore.protocol.saved_value import begin_incarnation
 from gostore.protocol.state_outline import fields_in, outline_of
 from gostore.protocol.values import embed_packed, unpack
@@ -86,6 +94,11 @@ class ProtocolAdmin(ControlService):
         return pack_attributes(self._node.driver.core.app)
 
     @remote
+    async def sent_to(self, call: Call) -> dict[str, int]:
+        """Return the number of messages that this process has sent to each neighbour in the graph."""
+        return self._node.driver.figures.sent_to if self._node.driver is not None else {}
+
+    @remote
     async def statistics(self, call: Call) -> dict[str, Any]:
         return self._node.driver.figures.statistics() if self._node.driver is not None else {}
 
@@ -98,20 +111,59 @@ class ProtocolService:
         self._node = node
 
     @remote
-    async def begin(self, call: Call, peers: dict, channels: str, begun_s: float, wall_s: float) -> bool:  # type: ignore[type-arg]
+    async def begin(
+        self,
+        call: Call,
+        peers: dict,  # type: ignore[type-arg]
+        channels: str,
+        begun_s: float,
+        wall_s: float,
+        neighbourhood: Any = None,
+    ) -> bool:
         """Start the user's protocol on this node. Returns False if the protocol class raises during its start.
 
         ``peers``: the addresses of all other nodes, by name. ``begun_s`` and ``wall_s``: the monotonic time and the
-        wall-clock time that correspond to the cluster's time 0.
+        wall-clock time that correspond to the cluster's time 0. ``neighbourhood`` is given for graphs and rounds.
         """
         current_cause.set(None)
-        self._node.begin({name: Address.from_wire(wire) for name, wire in peers.items()}, channels, begun_s, wall_s)
+        addresses = {name: Address.from_wire(wire) for name, wire in peers.items()}
+        self._node.begin(addresses, peers_from_wire(neighbourhood or list(peers)), channels, begun_s, wall_s)
         return not self._node.status_code
 
     @remote
-    async def meet(self, call: Call, peers: dict) -> None:  # type: ignore[type-arg]
-        """Replace this node's list of peer addresses, after nodes were added to or removed from the cluster."""
-        self._node.meet({name: Address.from_wire(wire) for name, wire in peers.items()})
+    async def meet(self, call: Call, peers: dict, neighbourhood: Any = None) -> None:  # type: ignore[type-arg]
+        """Replace this node's list of peer addresses, after nodes or links have changed."""
+        current_cause.set(None)
+        addresses = {name: Address.from_wire(wire) for name, wire in peers.items()}
+        self._node.meet(addresses, peers_from_wire(neighbourhood or list(peers)))
+
+    @remote
+    async def hold(self, call: Call) -> None:
+        """Queue arriving messages until the next ``meet``, because the other end may learn of a new link first."""
+        self._node.held_since_s = self._node.env.clock.wall_s()
+
+    @remote
+    async def round(self, call: Call, phase: str, nodes: list) -> bool:  # type: ignore[type-arg]
+        """Run a phase of a synchronous round, and return whether it is complete; see :mod:`gostore.launch.rounds`."""
+        current_cause.set(None)
+        rounds = self._node.rounds
+        return {"close": rounds.close, "flush": rounds.flush, "turn": rounds.turn}[phase](nodes)
+
+    @remote
+    async def activity(self, call: Call, timers: bool) -> dict[str, Any]:
+        """Return what keeps this node from being quiescent, and its counts of messages."""
+        node, driver = self._node, self._node.driver
+        if driver is None:
+            raise Unavailable("the protocol is not running")
+        counts, name = driver.figures.statistics(), node.env.name
+        in_round = [f"{name} has messages of the present round"] if node.rounds.has_messages else []
+        return {
+            "activities": [*in_round, *activities_of(name, driver, timers=timers)],
+            "needs_round": node.rounds.has_messages or needs_round(driver.timers_left()),
+            "receivers": node.ordered.receivers(),
+            "sent": counts["sent"],
+            "received": counts["received"],
+        }
 
     @remote
     def take(self, call: Call, number: int, stamp: int, sent_s: float, label: str) -> None:
@@ -167,6 +219,11 @@ class ProtocolNode(StoppableNode):
         self._last_request = 0
         self._begun_s = 0.0
         self._channels = "lossy"
+        self.rounds = NodeRounds(self)
+        self.held_since_s: float | None = None
+        """The time since which arriving messages wait for the change of a link, or None."""
+        self._works_since_s: dict[str, float] = {}
+        """For each neighbour whose link has returned, the time before which its messages are lost."""
         env.on_fatal = lambda reason: self.request_stop()
 
     async def start(self) -> None:
@@ -202,36 +259,59 @@ class ProtocolNode(StoppableNode):
 
     # the protocol
 
-    def begin(self, peers: dict[str, Address], channels: str, begun_s: float, wall_s: float) -> None:
+    def begin(
+        self, addresses: dict[str, Address], peers: tuple[str, ...], channels: str, begun_s: float, wall_s: float
+    ) -> None:
         if self.driver is not None:
             return
         self._begun_s = begun_s
-        self._peers.addresses, self._channels = peers, channels
+        self._peers.addresses, self._channels = addresses, channels
         clock = self.env.clock
         data_dir = Path(self.config.data_dir)
         notes = FileInputLog(data_dir.parent / FOLDER / data_dir.name, self.life)
         self._noted = RecordingProtocol(self._program, notes, lambda: machine_time_s() - begun_s)
         self.driver = Driver(
-            self.env, self._noted, self, peers=tuple(peers), life=self.life,
+            self.env, self._noted, self, peers=peers, life=self.life,
             clock=Clock(lambda: clock.wall_s() - wall_s),
         )  # fmt: skip
         self._noted.driver = self.driver
         self.driver.start()
+        self._take_queued()
+
+    def _take_queued(self) -> None:
+        self.held_since_s = None
         while self._early:
             self.take(self._early.popleft())
 
-    def meet(self, peers: dict[str, Address]) -> None:
-        for name in [name for name in self._peers.addresses if name not in peers]:
+    def meet(self, addresses: dict[str, Address], peers: tuple[str, ...]) -> None:
+        for name in [name for name in self._peers.addresses if name not in addresses]:
             self.endpoint.forget(name)
-        self._peers.addresses = peers
-        if self.driver is not None:
-            self.driver.meet(tuple(peers))
+        self._peers.addresses = addresses
+        if self.driver is None:
+            return
+        if (before := on_graph(self.driver.core.given_peers)) is not None and self.held_since_s is not None:
+            strangers = (name for name in addresses if name not in before.predecessors)
+            self._works_since_s |= dict.fromkeys(strangers, self.held_since_s)
+        self.driver.meet(peers)
+        self._take_queued()
 
     def take(self, message: Take) -> None:
-        if self.driver is None:
+        if self._channels == SYNCHRONOUS:
+            self.rounds.inbox.append(message)
+        elif self.driver is None or self.held_since_s is not None:
             self._early.append(message)
-            return
+        else:
+            self.handle(message)
+
+    def handle(self, message: Take) -> None:
+        """Pass a message to the protocol, unless its link has failed since it was sent."""
+        assert self.driver is not None
         sender, number, stamp, sent_s, label, data = message
+        graph = on_graph(self.driver.core.given_peers)
+        is_linked = graph is None or sender == self.env.name or sender in graph.predecessors
+        if not is_linked or sent_s < self._works_since_s.get(sender, 0.0):
+            self.env.events.publish("drop", peer=sender, reason="fault", bytes=len(data))
+            return
         self._noted.number = number
         self.driver.on_message(sender, number, stamp, max(0.0, self.env.clock.wall_s() - sent_s), label, data)
 
@@ -242,11 +322,14 @@ class ProtocolNode(StoppableNode):
         future: asyncio.Future[tuple[bool, bytes]] = asyncio.get_running_loop().create_future()
         self._asked[number] = future
         try:
-            self._noted.asked = operation, args
-            self.driver.on_request(number, operation, kind, tuple(unpack(args)))
+            self.rounds.between_rounds(partial(self._request, self.driver, number, operation, kind, args))
             return await future
         finally:
             del self._asked[number]
+
+    def _request(self, driver: Driver, number: int, operation: int, kind: str, args: bytes) -> None:
+        self._noted.asked = operation, args
+        driver.on_request(number, operation, kind, tuple(unpack(args)))
 
     def status(self) -> dict[str, Any]:
         if self.driver is None:
@@ -259,7 +342,9 @@ class ProtocolNode(StoppableNode):
 
     def send(self, to: str, number: int, stamp: int, label: str, data: bytes) -> None:
         sent_s = self.env.clock.wall_s()
-        if to == self.env.name:
+        if self._channels == SYNCHRONOUS:
+            self.rounds.outbox.append((to, (number, stamp, sent_s, label, data)))
+        elif to == self.env.name:
             asyncio.get_running_loop().call_soon(self.take, (to, number, stamp, sent_s, label, data))
         elif self._channels != "lossy":
             self.ordered.send(to, (number, stamp, sent_s, label, data))
@@ -281,11 +366,13 @@ class ProtocolNode(StoppableNode):
     def delivered(self, data: bytes) -> Any:
         return embed_packed(data)  # The event feed cannot carry tuples.
 
-    def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> asyncio.TimerHandle:
+    def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> Timer:
+        if self._channels == SYNCHRONOUS:
+            return self.rounds.call_later(seconds, function, name)
         return asyncio.get_running_loop().call_later(seconds, function, name)
 
     def asked(self) -> int:
-        return self._last_request
+        return self._last_request + self.rounds.turns
 
     def failed(self, error: BaseException) -> None:
         """Handle an exception of the user's protocol class: log it and start shutting the node down.

@@ -16,12 +16,14 @@ if TYPE_CHECKING:
     from gostore.protocol.class_loading import Runnable
     from gostore.protocol.role_programs import RolePrograms
     from gostore.protocol.roles import Role
+    from gostore.protocol.topology import NetworkxGraph
 
+    NodesArgument = int | Sequence[str] | NetworkxGraph
     ProtocolArgument = type | Role | Mapping[str, type | Role] | PolicySource | Runnable
 
-CHANNELS: Final = ("lossy", "fifo", "reliable")
+CHANNELS: Final = ("lossy", "fifo", "reliable", "synchronous")
 """The supported kinds of channel: ``lossy`` sends datagrams. The others deliver each message exactly once while both
-nodes are up: ``fifo`` in order, and ``reliable`` in any order.
+nodes are up: ``fifo`` in order, ``reliable`` in any order, and ``synchronous`` at the end of its round.
 """
 
 
@@ -65,13 +67,38 @@ def prepare_nodes(
     ``names`` replaces the nodes that the counts of the roles give. Raises :class:`ConfigError` and
     :class:`PolicyError`.
     """
+    from gostore.protocol.graph_conversion import keyed_by_name
+
+    prepared = _prepare_classes(protocol, keyed_by_name(others, names), channels, names)
+    for program in {id(one): one for one in (prepared.program, *prepared.overrides.values())}.values():
+        _check_network(program, channels, names)
+    return prepared
+
+
+def _check_network(program: Runnable, channels: str, names: Sequence[str] | None) -> None:
+    """Raise :class:`ConfigError` or :class:`PolicyError` unless ``program`` can run on these channels and nodes."""
+    from gostore.protocol.class_loading import Program
+    from gostore.protocol.topology import Topology
+
+    applies = {"on_round": channels == "synchronous", "on_link": isinstance(names, Topology)}
+    callbacks = [name for name in applies if applies[name]]
+    if isinstance(program, Program):
+        program.check_network(callbacks)
+    elif callbacks and hasattr(program, "command"):
+        raise ConfigError(
+            f"{program.name} is an external program, whose interface has no graphs or rounds; write a protocol class, "
+            "or use a number of nodes and other channels"
+        )
+
+
+def _prepare_classes(protocol: Any, others: Any, channels: str, names: Sequence[str] | None) -> NodePrograms:
     if not isinstance(protocol, Mapping):
         return NodePrograms(prepare(protocol), programs(others, channels), None)
     from gostore.protocol.role_programs import RolePrograms
 
     programs(None if isinstance(others, Mapping) else others, channels)
-    roles = RolePrograms(protocol, others)
-    overrides = {name: roles.others.get(name) or roles.program_of(name) for name in names or roles.names}
+    roles = RolePrograms(protocol, others, names)
+    overrides = {name: roles.others.get(name) or roles.program_of(name) for name in roles.names}
     return NodePrograms(next(iter(overrides.values())), overrides | roles.others, roles)
 
 

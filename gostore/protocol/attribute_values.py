@@ -22,7 +22,9 @@ _CLASS_NAME: Final = "__class_name__"
 def pack_attributes(holder: Any, depth: int = DEPTH_MAX) -> dict[str, Any]:
     """Map each attribute of ``holder`` to its packed value, to such a map, or to None if it cannot be copied."""
     if isinstance(holder, Me):
-        return {name: pack(getattr(holder, name)) for name in ("name", "peers", "life")}
+        return {
+            name: pack(getattr(holder, name)) for name in ("name", "peers", "life", "label", "data", "predecessors")
+        }
     slots = (name for cls in type(holder).__mro__ for name in getattr(cls, "__slots__", ()) if hasattr(holder, name))
     names = [*getattr(holder, "__dict__", ()), *(name for name in slots if not name.startswith("__"))]
     return {name: _packed(getattr(holder, name), depth) for name in names}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import functools
 import re
+from collections.abc import Iterable
 from difflib import get_close_matches
 from typing import Final
 
@@ -12,6 +13,9 @@ from gostore.usercode.syntax_trees import parse
 
 CALLBACKS: Final = {"on_start": 0, "on_message": 2, "on_timer": 1, "on_request": 1, "on_call": 2}
 """Maps the name of each callback to its number of arguments, not counting ``self``."""
+
+NETWORK_CALLBACKS: Final = {"on_round": "self, inbox", "on_link": "self, peer, is_up"}
+"""The callbacks for synchronous channels and for graphs, with their parameters. Elsewhere, they may be helpers."""
 
 _PREFIX: Final = "on_"
 
@@ -28,23 +32,26 @@ def checked_callbacks(source: str) -> list[str]:
     return [name for name in CALLBACKS if makes_calls or name != "on_call"]
 
 
-def misspelled(cls: type, source: str) -> tuple[str, str] | None:
-    """Find a method whose name resembles a callback that the class lacks; return ``(method, callback)`` or None.
+def misspelled(cls: type, source: str, callbacks: Iterable[str]) -> tuple[str, str] | None:
+    """Find a method whose name resembles one of ``callbacks`` that the class lacks: ``(method, callback)`` or None.
 
     Helper methods may have any name, so a method that the class may call itself is not reported. ``source`` is the
     source code of ``cls``.
     """
     tree = _parsed(source)
-    missing = [
-        name.removeprefix(_PREFIX) for name in checked_callbacks(source) if not callable(getattr(cls, name, None))
-    ]
+    missing = [name.removeprefix(_PREFIX) for name in callbacks if not callable(getattr(cls, name, None))]
     for name in _methods(tree, cls):
-        if name in CALLBACKS or not name.startswith(_PREFIX):
+        if name in CALLBACKS or name in NETWORK_CALLBACKS or not name.startswith(_PREFIX):
             continue
         meant = get_close_matches(name.removeprefix(_PREFIX), missing, 1)
         if meant and not _may_be_used(name, tree):
             return name, _PREFIX + meant[0]
     return None
+
+
+def is_never_called(name: str, cls: type, source: str) -> bool:
+    """Return whether a class has the method ``name``, but its own code certainly does not call it."""
+    return name in _methods(_parsed(source), cls) and not _may_be_used(name, _parsed(source))
 
 
 @functools.lru_cache(maxsize=64)

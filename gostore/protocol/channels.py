@@ -50,6 +50,16 @@ class FifoChannelEndpoint:
             self._sending[to] = None
             self._env.tasks.start(self._pump(to, waiting), name=f"channel to {to}")
 
+    def receivers(self) -> list[str]:
+        """Return the peers that have yet to acknowledge a message."""
+        return [to for to, waiting in self._waiting.items() if waiting]
+
+    def discard(self, to: str) -> None:
+        """Give up the unacknowledged messages for a peer."""
+        waiting = self._waiting.get(to, deque())
+        self._first[to] = self._first.get(to, 0) + len(waiting)
+        waiting.clear()
+
     async def _pump(self, to: str, waiting: deque[tuple[Any, ...]]) -> None:
         try:
             while waiting:
@@ -73,7 +83,7 @@ class FifoChannelEndpoint:
                 gone = first + len(batch) - self._first.get(to, 0)
                 for _ in range(gone):
                     waiting.popleft()
-                self._first[to] = first + len(batch)
+                self._first[to] = self._first.get(to, 0) + max(gone, 0)
         finally:
             del self._sending[to]
 

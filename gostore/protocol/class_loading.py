@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import inspect
 import sys
+import warnings
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
@@ -17,7 +18,7 @@ from typing import Any, Final, Protocol, Self, TypedDict, Unpack, cast
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import PolicySource
-from gostore.protocol.callback_names import CALLBACKS, checked_callbacks, misspelled
+from gostore.protocol.callback_names import CALLBACKS, NETWORK_CALLBACKS, checked_callbacks, is_never_called, misspelled
 from gostore.protocol.class_discovery import value_classes_in
 from gostore.protocol.node import Core
 from gostore.protocol.suspending_core import InputHistory, SuspendingCore, may_suspend
@@ -87,6 +88,7 @@ class Program:
         self._copied: dict[str, type] = {}
         """The classes of the user's program that the source defines, by name."""
         self._in_roles: dict[bytes, Program] = {}
+        self._checked_class: type | None = None
 
     @classmethod
     def of(cls, protocol: type, role: Mapping[str, Any] | None = None, also: Iterable[type] = ()) -> Self:
@@ -193,12 +195,9 @@ class Program:
             raise PolicyError(describe_failure(error, self.source)) from None
         if not isinstance(cls, type):
             raise PolicyError(f"{self.name} is not a class")
-        if wrong := misspelled(cls, self.source.source):
-            raise PolicyError(
-                f"{self.name}.{wrong[0]} would never be called: did you mean {wrong[1]}? "
-                f"The callbacks are {', '.join(CALLBACKS)}"
-            )
-        callbacks = [name for name in CALLBACKS if callable(getattr(cls, name, None))]
+        self._checked_class = cls
+        self._check_spelling(cls, checked_callbacks(self.source.source))
+        callbacks = [name for name in (*CALLBACKS, *NETWORK_CALLBACKS) if callable(getattr(cls, name, None))]
         if not callbacks:
             raise PolicyError(f"{self.name} has no callback; define at least one of {', '.join(CALLBACKS)}")
         role = self._code.latest.get(ROLE, {"parameters": {}})
@@ -211,6 +210,26 @@ class Program:
                 _check_callback(self.name, name, getattr(cls, name))
         if inspect.iscoroutinefunction(cls.__init__):  # type: ignore[misc]
             raise PolicyError(f"{self.name}.__init__ cannot be `async def`: move the awaits into `async def on_start`")
+
+    def check_network(self, callbacks: list[str]) -> None:
+        """Validate those of the :data:`NETWORK_CALLBACKS` that a cluster will call. Raises :class:`PolicyError`."""
+        if (cls := self._checked_class) is None:
+            return
+        self._check_spelling(cls, callbacks)
+        for name in callbacks:
+            if callable(function := getattr(cls, name, None)):
+                _check_callback(self.name, name, function)
+        has_unused_round = "on_round" not in callbacks and hasattr(cls, "on_round")
+        if has_unused_round and is_never_called("on_round", cls, self.source.source):
+            text = f'{self.name}.on_round is never called with these channels; pass channels="synchronous"'
+            warnings.warn(text, RuntimeWarning, stacklevel=2)
+
+    def _check_spelling(self, cls: type, callbacks: list[str]) -> None:
+        if callbacks and (wrong := misspelled(cls, self.source.source, callbacks)):
+            raise PolicyError(
+                f"{self.name}.{wrong[0]} would never be called: did you mean {wrong[1]}? "
+                f"The callbacks are {', '.join(dict.fromkeys([*CALLBACKS, *callbacks]))}"
+            )
 
 
 def prepared(program: Program) -> Program:
@@ -269,7 +288,8 @@ def _check_callback(owner: str, name: str, function: Any) -> None:
             "use me.timer to continue later, or `async def` and `await`"
         )
     arguments = {"on_start": "", "on_timer": "name", "on_request": "request"}.get(name, "sender, message")
-    _check_arguments(owner, name, function, CALLBACKS[name] + 1, f"self, {arguments}".rstrip(", "))
+    parameters = NETWORK_CALLBACKS.get(name, f"self, {arguments}".rstrip(", "))
+    _check_arguments(owner, name, function, parameters.count(",") + 1, parameters)
 
 
 def _check_arguments(owner: str, name: str, function: Any, count: int, arguments: str) -> None:

@@ -17,6 +17,9 @@ from gostore.env import Env
 from gostore.protocol.call_messages import is_call_message
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import attributes_of, content_of, text_of
+from gostore.protocol.neighbourhood import (
+    on_graph,
+)
 from gostore.protocol.node import (
     Action,
     CancelTimer,
@@ -82,7 +85,7 @@ class Wire(Protocol):
         ...
 
     def asked(self) -> int:
-        """Return the number of requests that clients have made so far."""
+        """Return the number of client requests and synchronous rounds so far."""
         ...
 
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> Timer:
@@ -100,7 +103,7 @@ class NodeCounters:
     The counters can outlive one incarnation: a simulation accumulates them across restarts.
     """
 
-    __slots__ = ("callbacks", "delivered", "messages", "recent", "requests", "saved_bytes", "saves")
+    __slots__ = ("callbacks", "delivered", "messages", "recent", "requests", "saved_bytes", "saves", "sent_to")
 
     def __init__(self) -> None:
         self.messages: defaultdict[str, list[float]] = defaultdict(lambda: [0, 0, 0, 0.0])
@@ -108,6 +111,8 @@ class NodeCounters:
         self.requests: dict[str, int] = {}
         self.callbacks = self.saves = self.saved_bytes = self.delivered = 0
         self.recent: list[str] = []
+        self.sent_to: dict[str, int] = {}
+        """The number of messages to each neighbour. They are counted only on a graph."""
 
     def statistics(self) -> dict[str, Any]:
         messages = {
@@ -178,7 +183,8 @@ class Driver:
         self._program = program
         self._wire = wire
         self._peers = peers
-        self._names = names
+        self._is_on_graph = on_graph(peers) is not None
+        self._names = None if self._is_on_graph else names
         self._clock = clock
         self._loop = asyncio.get_running_loop()
         self._postmark = postmark or MessageStamper(env)
@@ -265,7 +271,9 @@ class Driver:
         self._requests.update(requests)
 
     def meet(self, peers: tuple[str, ...]) -> None:
-        self.core.meet(peers)
+        actions = self.core.meet(peers)
+        if self._is_on_graph:
+            self._do(actions)
 
     def fire(self, name: Hashable) -> None:
         """Make the timer ``name`` expire immediately."""
@@ -343,6 +351,8 @@ class Driver:
         row = self.figures.messages[label]
         row[0] += 1
         row[2] += len(data)
+        if self._is_on_graph:
+            self.figures.sent_to[to] = self.figures.sent_to.get(to, 0) + 1
         stamp = self._postmark.sent(to, number, label, data)
         if wire.faults and (fault := wire.fault(to)).alter:
             data = self._altered(fault, to, number, data)

@@ -22,13 +22,19 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping
-from typing import Any, Final, NamedTuple
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
+from typing import Any, Final, NamedTuple, cast
 
 from gostore.core.env_interfaces import Rng
 from gostore.protocol.call_messages import PREFIXES
 from gostore.protocol.message_labels import LABEL_CHARACTERS, label_of
+from gostore.protocol.neighbourhood import (
+    Neighbourhood,
+    destinations,
+    on_graph,
+)
 from gostore.protocol.roles import nodes_of
+from gostore.protocol.rounds import NEEDED_S, OPTIONAL_S, ROUND_TIMER
 from gostore.protocol.tasks import AWAITABLE_TYPES, EXPECTED_SECONDS, Tasks, is_duration
 from gostore.protocol.value_classes import NO_CLASSES, ClassTable
 from gostore.protocol.value_walk import ATOMS
@@ -140,8 +146,38 @@ class Me:
 
     @property
     def peers(self) -> tuple[str, ...]:
-        """The names of all other nodes."""
+        """The names of all other nodes or, on a graph, of the neighbours to which this node has a working link."""
         return self._core.peers
+
+    @property
+    def predecessors(self) -> tuple[str, ...]:
+        """The names of the nodes that can send to this one. Only on a directed graph do they differ from the peers."""
+        graph = on_graph(self._core.given_peers)
+        return self._core.peers if graph is None else graph.predecessors
+
+    @property
+    def label(self) -> Any:
+        """This node's label in the graph, such as ``7`` or ``(0, 1)``. Without a graph, it is the name."""
+        graph = on_graph(self._core.given_peers)
+        return self._core.name if graph is None or graph.label is None else unpack(graph.label)
+
+    @property
+    def data(self) -> dict[str, Any]:
+        """A copy of this node's attributes in the graph. Without a graph, there are none."""
+        graph = on_graph(self._core.given_peers)
+        return {} if graph is None else unpack(graph.data, self._core.classes)
+
+    def edge(self, peer: str) -> dict[str, Any]:
+        """Return a copy of the attributes of the edge to ``peer`` or, if there is none, of the edge from it.
+
+        Raises ``ValueError`` if there is no working link between the two.
+        """
+        graph = on_graph(self._core.given_peers)
+        if graph is not None and peer in graph.edges:
+            return dict(unpack(graph.edges[peer], self._core.classes))
+        if peer not in self.peers and peer not in self.predecessors:
+            raise ValueError(f"me.edge({peer!r}): {self._core.why_unreachable(peer)}")
+        return {}
 
     def nodes(self, role: str | None = None) -> tuple[str, ...]:
         """Return the names of the nodes of a role, such as ``("server1", "server2")``, or of all nodes.
@@ -149,7 +185,9 @@ class Me:
         This node is included, and every node gets the same order. Raises ``ValueError`` for an unknown role.
         """
         core = self._core
-        return nodes_of(role, core.roles, core.name, core.peers)
+        if (graph := on_graph(core.given_peers)) is None:
+            return nodes_of(role, core.roles, core.name, core.peers)
+        return graph.nodes if role is None else nodes_of(role, core.roles, graph.nodes[0], graph.nodes[1:])
 
     @property
     def life(self) -> int:
@@ -208,6 +246,13 @@ class Me:
     def sleep(self, seconds: float) -> Awaitable[None]:
         """Suspend the calling callback for ``seconds``, while the node's other callbacks run. Await this."""
         return self._core.scheduler().sleep(seconds)
+
+    def round(self) -> Awaitable[list[tuple[str, Any]]]:
+        """Wait for the end of the synchronous round, and return its messages as (sender, message). Await this.
+
+        They are in the order of the nodes. Raises ``ValueError`` unless the cluster has ``channels="synchronous"``.
+        """
+        return self._core.scheduler().round()
 
     def timer(self, name: Hashable, seconds: float) -> None:
         """Call ``on_timer(name)`` once after ``seconds``. Setting a pending timer again restarts it."""
@@ -306,6 +351,9 @@ class Core:
     on_saved_read: Callable[[], None] | None = None
     """Is called when the protocol reads its saved value, which tells the model checker what a callback depends on."""
 
+    inbox: tuple[tuple[str, bytes], ...] = ()
+    """The senders and the messages of the synchronous round that is ending."""
+
     roles: tuple[str, ...] = ()
     """The names of the cluster's roles."""
 
@@ -325,7 +373,7 @@ class Core:
         saved: bytes | None,
     ) -> None:
         self.name = name
-        self.peers = peers
+        self.set_peers(peers)
         self.life = life
         self.rng = rng
         self.clock = clock
@@ -356,11 +404,15 @@ class Core:
         """Instantiate the user's protocol class, call its ``on_start``, and return the resulting actions."""
         actions = self._run("__init__", self._make)
         function = getattr(self.app, "on_start", None)
+        if self._on_round() is not None:
+            actions.append(SetTimer(ROUND_TIMER, NEEDED_S))
         return actions if function is None else actions + self._run("on_start", function)
 
     def message(self, sender: str, data: bytes) -> list[Action]:
         if data[0] >> 1 == _CALL_HEADERS and data.startswith(PREFIXES):
             return self._run("on_call", self.scheduler().receive, sender, data)
+        if self.is_synchronous and (self._on_round() is not None or (self.tasks and self.tasks.round_waits())):
+            self.inbox += ((sender, data),)
         function = getattr(self.app, "on_message", None)
         if function is None:
             return []
@@ -371,6 +423,8 @@ class Core:
         return self._run("on_message", function, sender, message)
 
     def timer(self, name: Hashable) -> list[Action]:
+        if self.is_synchronous and name == ROUND_TIMER:
+            return self._run("on_round", self._end_round)
         if self.tasks is not None and name in self.tasks.timers:
             return self._run("on_timer", self.tasks.expire, name)
         function = getattr(self.app, "on_timer", None)
@@ -440,10 +494,20 @@ class Core:
         self.is_writing = writing
         self._waiting.extend(waiting)
 
-    def meet(self, peers: tuple[str, ...]) -> None:
-        """Replace the list of peers after nodes were added or removed."""
-        self.known.update(self.peers)
-        self.peers = peers
+    def meet(self, peers: tuple[str, ...]) -> list[Action]:
+        """Replace the peers after nodes or links have changed. On a graph, call ``on_link`` for each changed link."""
+        before, now = on_graph(self.given_peers), on_graph(peers)
+        self.known.update(destinations(self.given_peers))
+        self.set_peers(peers)
+        if before is None or now is None or (function := getattr(self.app, "on_link", None)) is None:
+            return []
+        return [action for link in now.changes_since(before) for action in self._run("on_link", function, *link)]
+
+    def set_peers(self, peers: Sequence[str]) -> None:
+        """Store the peers as an engine has given them, and as the protocol sees them."""
+        self.given_peers = cast(tuple[str, ...], peers)
+        self.peers = peers.peers if type(peers) is Neighbourhood else self.given_peers
+        self.is_synchronous = type(peers) is Neighbourhood and peers.is_synchronous
 
     def refuse(self, why: str) -> None:
         """Mark the node as sending without end, so that its next action raises :class:`Flood` and terminates it."""
@@ -483,10 +547,19 @@ class Core:
 
     def look_up(self, to: str) -> None:
         """Check that ``to`` is a peer, and cache it as a valid destination. Raises ``ValueError`` if it is not."""
-        if to not in self.peers:
-            known = short(", ".join(self.peers), 1_000) or "none"
-            raise ValueError(f"send to {to!r}: there is no such node; me.peers are {known}")
+        if not self.can_send(to):
+            raise ValueError(f"send to {to!r}: {self.why_unreachable(to)}")
         self.known.add(to)
+
+    def can_send(self, to: str) -> bool:
+        """Return whether ``to`` is a valid destination. A message over a failed link is valid, but lost."""
+        return to in self.known or to in self.peers or to in destinations(self.given_peers)
+
+    def why_unreachable(self, node: object, unknown: str = "there is no such node") -> str:
+        """Return the text of the error for a node that is not a peer."""
+        graph = on_graph(self.given_peers)
+        reason = f"{self.name} has no link to {node}" if graph is not None and node in graph.nodes else unknown
+        return f"{reason}; me.peers are {short(', '.join(self.peers), 1_000) or 'none'}"
 
     def own_arguments(self, args: tuple[Any, ...]) -> tuple[Any, ...]:
         """Return a copy of a request's arguments in which typed values have this node's classes."""
@@ -510,6 +583,31 @@ class Core:
             self.app.me = self.me
         else:
             self.app = cls(self.me, **self.parameters)
+
+    def _on_round(self) -> Callable[..., object] | None:
+        # With other channels, a method of this name may be a helper of a class that is older than the callback.
+        return getattr(self.app, "on_round", None) if self.is_synchronous else None
+
+    def _end_round(self) -> None:
+        """Pass a copy of the inbox to ``on_round``, and to each callback that awaits ``me.round()``."""
+        packed, self.inbox = self.inbox, ()
+
+        def inbox() -> list[tuple[str, Any]]:
+            return [(sender, unpack(data, self.classes)) for sender, data in packed]
+
+        if self.tasks is not None:
+            self.tasks.end_round(inbox)
+        if (function := self._on_round()) is not None:
+            self.do(SetTimer(ROUND_TIMER, OPTIONAL_S))
+            if isinstance(result := function(inbox()), AWAITABLE_TYPES):
+                self.scheduler().spawn("on_round", result, None)
+            else:
+                self.ask_for_round(result)
+
+    def ask_for_round(self, is_needed: object = True) -> None:
+        """If ``is_needed``, let another round take place even if no node sends a message."""
+        if is_needed:
+            self.do(SetTimer(ROUND_TIMER, NEEDED_S))
 
     def _run(self, name: str, call: Callable[..., object], *args: Any) -> list[Action]:
         """Run a callback and return its actions. Any exception but ``KeyboardInterrupt`` becomes a :class:`Failed`."""

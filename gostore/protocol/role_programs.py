@@ -7,7 +7,7 @@ every place that the source reaches: real processes, recordings, and the hash in
 from __future__ import annotations
 
 import inspect
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from gostore.core.errors import ConfigError, PolicyError
@@ -50,10 +50,12 @@ class RolePrograms:
     Raises :class:`ConfigError` and :class:`PolicyError`.
     """
 
-    def __init__(self, protocol: Mapping[str, Any], others: Mapping[str, Any] | None = None) -> None:
+    def __init__(
+        self, protocol: Mapping[str, Any], others: Mapping[str, Any] | None = None, names: Sequence[str] | None = None
+    ) -> None:
         self._roles = roles_in(protocol)
         self.roles = tuple(self._roles)
-        self.names = node_names(self._roles)
+        self.names = tuple(names or node_names(self._roles))
         for name, given in self._roles.items():
             if given.protocol is None:
                 raise ConfigError(f"the role {name!r} has no class; only a lab's specification can leave it out")

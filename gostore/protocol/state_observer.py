@@ -28,7 +28,7 @@ from gostore.protocol.values import short, unpack
 
 T = TypeVar("T")
 
-CALLBACKS: Final = ("start", "message", "timer", "request", "written")
+CALLBACKS: Final = ("start", "message", "timer", "request", "written", "meet")
 """The methods of a core that run the user's code or release its actions."""
 
 SAVED: Final = "me.saved"

@@ -82,7 +82,7 @@ class InputHistory:
         if getstate is None:
             self.drop()
         elif self.is_complete:
-            self.peers, self.saved, self.inputs, self.reads = core.peers, core.saved, [("start",)], []
+            self.peers, self.saved, self.inputs, self.reads = core.given_peers, core.saved, [("start",)], []
             self._rng_state = marshal.dumps(getstate())  # a fifth of the memory of the tuple
 
     @property
@@ -143,9 +143,9 @@ class SuspendingCore(Core):
         self.history.add(0, "written")
         return super().written()
 
-    def meet(self, peers: tuple[str, ...]) -> None:
+    def meet(self, peers: tuple[str, ...]) -> list[Action]:
         self.history.add(0, "meet", peers)
-        super().meet(peers)
+        return super().meet(peers)
 
     def resume(self, restored: Callable[[Any], Any], writing: bool, waiting: Iterable[Action]) -> None:
         self.history.drop()

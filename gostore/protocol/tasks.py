@@ -21,7 +21,7 @@ import math
 import sys
 import weakref
 from collections import deque
-from collections.abc import AsyncGenerator, Awaitable, Coroutine, Generator, Hashable, Iterable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Hashable, Iterable
 from functools import partial
 from numbers import Real
 from types import CodeType, CoroutineType
@@ -85,7 +85,7 @@ class Wait:
         self.nodes = nodes
         self.count = count
         self.message = message
-        self.label = "" if method == "sleep" else label_of(message)
+        self.label = "" if method in ("sleep", "round") else label_of(message)
         self.is_awaited = False
         self.task: Task | None = None
         self.timer = ""
@@ -167,11 +167,15 @@ class Tasks:
             raise ValueError(f"me.sleep({seconds!r}): {EXPECTED_SECONDS}")
         return Wait(self._core, "sleep", float(seconds), (), 0, None)
 
+    def round(self) -> Wait:
+        if not self._core.is_synchronous:
+            raise ValueError('me.round(): these channels have no rounds; pass channels="synchronous"')
+        return Wait(self._core, "round", None, (), 0, None)
+
     def _check_node(self, method: str, node: Any) -> None:
         core = self._core
-        if not isinstance(node, str) or (node not in core.known and node not in core.peers):
-            peers = short(", ".join(core.peers), 1_000) or "none"
-            raise ValueError(f"{method}: there is no node {short(repr(node))}; me.peers are {peers}")
+        if not isinstance(node, str) or not core.can_send(node):
+            raise ValueError(f"{method}: {core.why_unreachable(node, f'there is no node {short(repr(node))}')}")
 
     def begin(self, wait: Wait) -> None:
         """Send the calls and set the timer of a wait. This runs inside the ``await``, which raises its errors."""
@@ -195,6 +199,10 @@ class Tasks:
             purpose = "me.sleep" if wait.method == "sleep" else f"timeout of {wait!r}"
             wait.timer = self._timer_numbers.take(purpose)
             core.me.timer(wait.timer, wait.seconds)
+            self.timers[wait.timer] = wait
+        elif wait.method == "round":  # all these waits share the node's round timer
+            wait.timer = self._timer_numbers.take("end of the round")
+            core.ask_for_round()
             self.timers[wait.timer] = wait
 
     async def _answer_own(self, message: Any) -> Any:
@@ -235,6 +243,16 @@ class Tasks:
         missing = short(", ".join(wait.numbers), 200)
         got = f"{len(wait.replies)} of {wait.count} replies; none" if wait.method == "quorum" else "no reply"
         self._end(wait, None, TimeoutError(f"{wait!r}: {got} from {missing} within {wait.seconds:g} s"))
+
+    def round_waits(self) -> list[Wait]:
+        """Return the waits for the end of the round."""
+        return [wait for wait in self.waits() if wait.method == "round"]
+
+    def end_round(self, inbox: Callable[[], Any]) -> None:
+        """Let each task that awaits ``me.round()`` continue with a result of ``inbox``."""
+        for wait in self.round_waits():
+            del self.timers[wait.timer]
+            self._end(wait, inbox(), None)
 
     def spawn(self, callback: str, awaitable: Any, asker: Asker) -> None:
         """Continue a callback that has returned ``awaitable`` as a task, which :meth:`run` starts."""
@@ -286,6 +304,7 @@ class Tasks:
         """Pass the result of a callback to whoever has asked for it."""
         core = self._core
         if asker is None:
+            core.ask_for_round(callback == "on_round" and value)
             return
         if not isinstance(asker, Caller | Wait):
             core.answer(asker, value)

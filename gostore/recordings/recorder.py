@@ -6,7 +6,7 @@
 ``TIMER``   time, name
 ``REQUEST`` time, number, operation in the client's history, kind, arguments
 ``SAVED``   time: the latest save is on disk
-``MET``     time, peers: nodes were added or removed
+``MET``     time, peers: nodes or links have changed
 ``REFUSED`` time, reason: the node is flooding its cluster
 ``COPY``    a checkpoint: the fields of ``BEGUN``, then the state of the node; see :meth:`RecordingProtocol._copy`
 ``ENDED``   time, reason: recording has stopped
@@ -30,11 +30,14 @@ from gostore.core.env_interfaces import Rng
 from gostore.core.policy_slots import PolicySource
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
+from gostore.protocol.neighbourhood import (
+    peers_to_wire,
+)
 from gostore.protocol.node import Action, Core, Note, Send, SetTimer, Write
 from gostore.protocol.value_classes import NO_CLASSES, PLAIN_ONLY, ClassTable, NodeClasses
 from gostore.protocol.values import pack, unpack
 from gostore.recordings.checkpoints import ModuleVariables, UncopyableState, checkpoint_app
-from gostore.recordings.input_log import FileInputLog
+from gostore.recordings.input_log import SUSPENDED, FileInputLog
 from gostore.recordings.rng_state import packed_state
 from gostore.usercode.runtime.virtual_time import Clock
 
@@ -113,7 +116,7 @@ class RecordingProtocol:
             "python": sys.version.split()[0],
             "virtual": clocks.steady_s is not None, "begun_s": clocks.begun_s, TYPED: True,
         }  # fmt: skip
-        notes.add((BEGUN, self._now(), life, list(peers), saved, packed_state(rng), self._facts))
+        notes.add((BEGUN, self._now(), life, peers_to_wire(peers), saved, packed_state(rng), self._facts))
         reads: list[Any] = []
         core = begin(clock=_read_through(clocks, reads, notes))
         if not all(hasattr(core, event) for event in EVENTS):
@@ -133,6 +136,8 @@ class RecordingProtocol:
         driver = self.driver
         if driver is None or not core.saves_repeat:
             return "the state of an external program cannot be copied"
+        if core.inbox:  # a round is ending, so the next event may allow a checkpoint
+            return SUSPENDED
         try:
             app = checkpoint_app(core, around)
         except UncopyableState as error:
@@ -145,8 +150,8 @@ class RecordingProtocol:
             requests.pop(following[2], None)
         waiting = [[type(action).__name__, *action] for action in core.held_back()]
         return (
-            COPY, self._now(), core.life, list(core.peers), core.saved, packed_state(core.rng), self._facts, app,
-            core.is_writing, waiting, timers, driver.sent, requests,
+            COPY, self._now(), core.life, peers_to_wire(core.given_peers), core.saved, packed_state(core.rng),
+            self._facts, app, core.is_writing, waiting, timers, driver.sent, requests,
         )  # fmt: skip
 
     def _follow(self, core: Core, reads: list[Any]) -> None:
@@ -184,9 +189,9 @@ class RecordingProtocol:
             event((SAVED, now()))
             return did(written())
 
-        def on_meet(peers: tuple[str, ...]) -> None:
-            event((MET, now(), list(peers)))
-            meet(peers)
+        def on_meet(peers: tuple[str, ...]) -> list[Action]:
+            event((MET, now(), peers_to_wire(peers)))
+            return did(meet(peers))
 
         def on_refuse(why: str) -> None:
             event((REFUSED, now(), why))

@@ -4,6 +4,9 @@ File format, version 1: checksummed records (:mod:`gostore.core.record_file`). T
 it are serialized like protocol messages (:mod:`gostore.protocol.values`). It is followed by one compressed
 ``["notes", node, life, number, data]`` record for each log file, in order, and by ``["end", records, digest]``. Nothing
 in a file is ever executed as code.
+
+Version 2 is written for a run on a graph or in rounds. Its header may have a ``graph``, and its logs hold each node's
+peers as a :class:`~gostore.protocol.neighbourhood.Neighbourhood`.
 """
 
 from __future__ import annotations
@@ -19,13 +22,18 @@ from typing import Any, BinaryIO, Final, NamedTuple, Self, cast
 from gostore.core.errors import BadRequest, ConfigError, Corrupt
 from gostore.core.record_file import RecordFileReader, RecordFileWriter
 from gostore.protocol.message_labels import describe_request, text_of
+from gostore.protocol.neighbourhood import (
+    peers_from_wire,
+)
+from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
+from gostore.protocol.topology import Topology
 from gostore.protocol.values import unpack_foreign as unpack
 from gostore.recordings.input_log import InputLogFile, entries_in
 from gostore.recordings.recorder import COPY, DID, timer_of
 from gostore.system.files.output_files import FileKind, open_output
 
 MAGIC: Final = b"GSRECORD"
-FORMAT_VERSION: Final = 1
+FORMAT_VERSION: Final = 2
 SUFFIX: Final = ".gsrec"
 
 NOTES_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -54,6 +62,8 @@ class RecordedStep(NamedTuple):
                 return f"{node} starts" if what[0] == 1 else f"{node} restarts"
             case 1:
                 return f'{node} receives "{text_of(unpack(what[2]))}" from {what[0]}'
+            case 2 if what[0] == ROUND_TIMER:
+                return f"{node} ends the round"
             case 2:
                 return f"{node}: the timer {timer_of(what[0])!r} expires"
             case 3:
@@ -61,7 +71,7 @@ class RecordedStep(NamedTuple):
             case 4:
                 return f"{node}: save completed"
             case 5:
-                return f"{node}: its peers are now {', '.join(what[0])}"
+                return f"{node}: its peers are now {', '.join(peers_from_wire(what[0]))}"
             case 6:
                 return f"{node} has exceeded the limit on messages"
             case 8:
@@ -158,6 +168,8 @@ class Recording:
         try:
             with open_output(path, FileKind("a recording", MAGIC)) as file:
                 facts = {name: value for name, value in vars(self).items() if name != "notes"}
+                if isinstance(self.nodes, Topology):
+                    facts["graph"] = self.nodes.to_wire()
                 RecordingWriter(cast(BinaryIO, file), facts).write(self.notes)
         except OSError as error:
             raise ConfigError(f"{path}: cannot be written: {error.strerror}") from None
@@ -180,8 +192,9 @@ class Recording:
     @classmethod
     def _of(cls, facts: Mapping[str, Any], notes: tuple[InputLogFile, ...], name: str) -> Self:
         try:
+            nodes = Topology.from_wire(facts["graph"]) if "graph" in facts else tuple(map(str, facts["nodes"]))
             return cls(
-                str(facts["protocol"]), str(facts["channels"]), tuple(map(str, facts["nodes"])),
+                str(facts["protocol"]), str(facts["channels"]), nodes,
                 {str(node): (str(title), str(text)) for node, (title, text) in facts["sources"].items()},
                 float(facts["until_s"]), tuple(RecordedRequest(*one) for one in facts["asked"]),
                 tuple(ExternalEvent(*one) for one in facts["happened"]), dict(facts["ended"]), dict(facts["missing"]),
@@ -204,7 +217,12 @@ class Recording:
 class RecordingWriter(RecordFileWriter):
     """Writes the logged inputs of a run's nodes to a recording file, as compressed, checksummed records."""
 
-    magic, version = MAGIC, FORMAT_VERSION
+    magic = MAGIC
+
+    def __init__(self, file: BinaryIO, facts: dict[str, Any]) -> None:
+        # Earlier releases can open every recording that does not need version 2.
+        self.version = FORMAT_VERSION if "graph" in facts or facts.get("channels") == SYNCHRONOUS else 1
+        super().__init__(file, facts)
 
     def write(self, notes: Iterable[InputLogFile]) -> None:
         for file in notes:
@@ -216,6 +234,7 @@ class RecordingReader(RecordFileReader):
     """Reads and verifies the recording file of a run: its metadata, then the logged inputs of each node."""
 
     magic, version, kind = MAGIC, FORMAT_VERSION, "recording"
+    older_versions = (1,)
     other_version = "open it with the release that made it, or with a later one"
     damaged = "Copy it again, or save the recording once more"
 

@@ -6,6 +6,10 @@ import math
 from collections.abc import Sequence
 
 from gostore.client.nodes import ProcessState
+from gostore.protocol.neighbourhood import (
+    on_graph,
+    peers_from_wire,
+)
 from gostore.recordings.recorder import BEGUN, COPY, MET
 from gostore.recordings.recording import RecordedStep, Recording
 
@@ -20,7 +24,7 @@ class RecordedMembership:
     def __init__(self, steps: Sequence[RecordedStep]) -> None:
         self.first_step = {step.node: number for number, step in reversed([*enumerate(steps, 1)])}
         self._final_step = {step.node: number for number, step in enumerate(steps, 1)}
-        self.founders = self.first_step.keys() & {steps[0].node, *steps[0].what[1]} if steps else set()
+        self.founders = self.first_step.keys() & {steps[0].node, *_members(steps[0].what[1])} if steps else set()
         self.joiners = self.first_step.keys() - self.founders
         self.changes = {*self.first_step.values(), *(n for n, step in enumerate(steps, 1) if step.kind == MET)}
         self.starting = set(self.founders)
@@ -33,12 +37,18 @@ class RecordedMembership:
         self.starting.discard(step.node)
         if step.kind not in (BEGUN, COPY, MET):
             return []
-        peers = step.what[0 if step.kind == MET else 1]
+        peers = _members(step.what[0 if step.kind == MET else 1])
         self.starting.update(peer for peer in peers if self.first_step.get(peer, 0) > number)
         # A node that still has steps to take was not removed; the node of this step has just not heard of it yet.
         removed = sorted(name for name in self._members.difference(peers) if self._final_step[name] < number)
         self._members.difference_update(removed)
         return removed
+
+
+def _members(recorded_peers: object) -> Sequence[str]:
+    """Return the other members of the cluster that a node knows of. On a graph, these are more than its peers."""
+    peers = peers_from_wire(recorded_peers)
+    return peers if (graph := on_graph(peers)) is None else graph.nodes
 
 
 class RecordedLosses:

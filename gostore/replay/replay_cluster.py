@@ -30,7 +30,11 @@ from gostore.protocol import open_programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, Timer
 from gostore.protocol.message_labels import label_of, text_of
+from gostore.protocol.neighbourhood import (
+    peers_from_wire,
+)
 from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write
+from gostore.protocol.rounds import HeldTimer
 from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.values import unpack
 from gostore.recordings import recorder
@@ -57,6 +61,7 @@ from gostore.sim.loop import Processor
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_process import NodeNames, NodeWire, ProtocolNodeRecord
 from gostore.sim.world import SimNode
+from gostore.testbed.graph_cluster import LINK_CHANGES, changed_topology
 from gostore.testbed.protocol_cluster import PRINTED_MAX
 from gostore.testbed.state_history import StateHistory
 from gostore.usercode.runtime.virtual_time import Clock
@@ -140,19 +145,6 @@ class _ReplayProgram:
         return core
 
 
-class _HeldTimer:
-    """A timer handle that never fires by itself; the replay fires the timer at its recorded step."""
-
-    def __init__(self, when_s: float) -> None:
-        self._when_s = when_s
-
-    def when(self) -> float:
-        return self._when_s
-
-    def cancel(self) -> None:
-        """Do nothing, because nothing was scheduled."""
-
-
 class _ReplayDriver(Driver):
     """Executes a node's actions during a replay; a save completes only at its recorded step."""
 
@@ -174,7 +166,7 @@ class _ReplayWire(NodeWire):
         life, peers, *_ = self._cluster.begun[self._place.name].what
         self._node.incarnation = life
         return _ReplayDriver(
-            self._node.env, self._place.program, self, peers=tuple(peers), life=life, clock=clock,
+            self._node.env, self._place.program, self, peers=peers_from_wire(peers), life=life, clock=clock,
             figures=self._place.figures,
         )  # fmt: skip
 
@@ -183,7 +175,7 @@ class _ReplayWire(NodeWire):
         self._cluster.sent.setdefault((self._place.name, number), []).append(sent)
 
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> Timer:
-        return _HeldTimer(self._scheduler.now + seconds)
+        return HeldTimer(self._scheduler.now + seconds)
 
     def reply(self, request: int, ok: bool, data: bytes) -> None:
         self._cluster.answered(request, ok, data)
@@ -246,7 +238,7 @@ class RecordedCluster(SimProtocolCluster):
         _, programs, ends = open_programs(programs[names[0]], programs)
         replaying = {name: _ReplayProgram(program, cast(Any, reference), names) for name, program in programs.items()}
         super().__init__(
-            len(names), replaying[names[0]],
+            names, replaying[names[0]],
             SimOptions(name="recording", processor=Processor(0.0, 0.0), virtual_s_max=VIRTUAL_S_MAX, hashed=False),
             others=replaying, channels="lossy",
         )  # fmt: skip
@@ -342,6 +334,8 @@ class RecordedCluster(SimProtocolCluster):
         A kill is recorded when it is requested, but the node may run a few more steps before it dies. The kill is
         therefore replayed after those steps.
         """
+        if event.kind == "round" and not event.data["has_ended"]:
+            return event.time_s - MOMENT_S / 2  # a simulation takes the first turn at the same time
         if event.kind != "fault" or event.data["fault"] not in _ENDING:
             return event.time_s
         node, last_s = event.data["arguments"].get("node"), event.time_s
@@ -364,6 +358,7 @@ class RecordedCluster(SimProtocolCluster):
         """Add a node at its first step, and remove the nodes that are missing among the peers that a step lists."""
         if step.node in self._outside:
             self._add_place(step.node, self._outside.pop(step.node))
+            self._update_graph_nodes()
         for name in self.membership.follow(step, self.taken):
             self._leave(name)
 
@@ -371,6 +366,7 @@ class RecordedCluster(SimProtocolCluster):
         self._terminate(name, ProcessState.KILLED)
         self._outside[name] = self._places.pop(name).program
         self.nodes.remove(name)
+        self._update_graph_nodes()
 
     # inputs of the nodes
 
@@ -426,7 +422,7 @@ class RecordedCluster(SimProtocolCluster):
         name, what = step.node, step.what
         match step.kind:
             case recorder.MET:
-                self._post(name, driver.meet, tuple(what[0]))
+                self._post(name, driver.meet, peers_from_wire(what[0]))
             case recorder.REFUSED:
                 self._post(name, self.refusing[name], what[0])
             case recorder.ENDED:
@@ -478,7 +474,7 @@ class RecordedCluster(SimProtocolCluster):
         """Wrap the event methods of a node's runtime, to compare each callback's actions with the recording."""
         self.refusing[name] = core.refuse
         wrappers: dict[str, Any] = {"refuse": lambda why: None}
-        for event in ("start", "message", "timer", "request", "written"):
+        for event in ("start", "message", "timer", "request", "written", "meet"):
             wrappers[event] = partial(self._call, name, core, getattr(core, event))
         vars(core).update(wrappers)
 
@@ -526,7 +522,7 @@ class RecordedCluster(SimProtocolCluster):
         return _ReplayEnded()
 
     def _is_broken(self) -> bool:
-        if self._invariant is not None:
+        if self._invariant is not None and not self.is_within_round:
             try:
                 self.wrong = self._invariant.violation(self)
             except Exception as error:
@@ -612,6 +608,11 @@ class RecordedCluster(SimProtocolCluster):
 
     def _replay_event(self, event: ExternalEvent) -> None:
         data = dict(event.data)
+        if event.kind == "round":
+            self._note_round(has_ended=data["has_ended"])
+            return
+        if event.kind == "fault" and data["fault"] in LINK_CHANGES and self.topology is not None:
+            self._set_topology(changed_topology(self.topology, data["fault"], **data["arguments"]))
         if event.kind == "fault":
             self._publish_fault(data["fault"], data["arguments"])
             start_step = self.begun.get(data["arguments"].get("node"))

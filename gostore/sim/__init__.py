@@ -17,7 +17,7 @@ from gostore.lazy import lazy
 
 if TYPE_CHECKING:
     from gostore.check.specification import Specification
-    from gostore.protocol import ProtocolArgument
+    from gostore.protocol import NodesArgument, ProtocolArgument
     from gostore.protocol.roles import Role
     from gostore.sim.cluster import SimCluster
     from gostore.sim.loop import Processor
@@ -47,7 +47,7 @@ def simulate(
 ) -> SimCluster: ...  # fmt: skip
 @overload
 def simulate(
-    what: ProtocolArgument | Specification, /, nodes: int | Sequence[str] | None = ..., *,
+    what: ProtocolArgument | Specification, /, nodes: NodesArgument | None = ..., *,
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
     seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
@@ -55,7 +55,7 @@ def simulate(
 ) -> SimProtocolCluster: ...  # fmt: skip
 @overload
 def simulate(
-    what: int | Sequence[str] | None = ..., /, *, nodes: int | Sequence[str] | None = ...,
+    what: NodesArgument | None = ..., /, *, nodes: NodesArgument | None = ...,
     protocol: ProtocolArgument | Specification,
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
     seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
@@ -71,9 +71,9 @@ def simulate(
     callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ...,
 ) -> SimProtocolCluster: ...  # fmt: skip
 def simulate(
-    what: int | Sequence[str] | ProtocolArgument | Specification | None = None,
+    what: NodesArgument | ProtocolArgument | Specification | None = None,
     /,
-    nodes: int | Sequence[str] | Mapping[str, type | Role] | None = None,
+    nodes: NodesArgument | Mapping[str, type | Role] | None = None,
     *,
     seed: int | str = 0,
     protocol: ProtocolArgument | Specification | None = None,
@@ -154,8 +154,8 @@ def simulate(
     from gostore.sim.protocol_cluster import SimProtocolCluster
 
     refuse_store_options(placement=placement, policies=policies, services=services, **settings)
-    program, overrides, roles = prepare_nodes(protocol, others, channels)
-    count = count if roles is None else len(roles.names)
+    program, overrides, roles = prepare_nodes(protocol, others, channels, given if isinstance(given, tuple) else None)
+    count = count if roles is None else given or len(roles.names)
     return SimProtocolCluster(count, program, options, others=overrides, channels=channels, roles=roles)
 
 

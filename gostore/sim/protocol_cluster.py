@@ -8,9 +8,10 @@ latency but never lost, because the clients of a real cluster retransmit them un
 from __future__ import annotations
 
 import asyncio
+import math
 import warnings
 import weakref
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import Context
 from dataclasses import dataclass
@@ -29,6 +30,8 @@ from gostore.protocol.driver import Driver
 from gostore.protocol.message_labels import attributes_of
 from gostore.protocol.node import Reply, Send
 from gostore.protocol.role_programs import RolePrograms
+from gostore.protocol.rounds import SYNCHRONOUS
+from gostore.protocol.topology import Topology, peers_for, topology_in
 from gostore.protocol.value_classes import table_of
 from gostore.protocol.values import pack, unpack
 from gostore.recordings.memory_input_log import MemoryInputLog
@@ -51,6 +54,8 @@ from gostore.sim.protocol_process import (
     SimProtocolMessage,
     deliver,
 )
+from gostore.sim.quiescence import wait_quiet
+from gostore.sim.rounds import SynchronousChannels
 from gostore.sim.service_time import ServiceTimes, ServingWire
 from gostore.sim.world import SimNode, World
 from gostore.tab_completion import hidden_members
@@ -64,6 +69,8 @@ from gostore.usercode.runtime.resource_limits import ResourceLimits
 NODES_MAX: Final = 10_000
 OUTSIDE_CLIENT: Final = "the caller"
 """The name of the machine that runs the user's calls if a node is called ``client``."""
+LINK_NOTICE_S: Final = 1e-4
+"""The time that the change of a link takes, in which its ends run ``on_link`` unless they are busy or paused."""
 NOTED_MAX: Final = 100_000
 """A simulation stops logging inputs for a recording after this many callbacks. Each takes about 200 bytes."""
 NOTED_NODES_MAX: Final = 100
@@ -126,6 +133,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self, given: int | tuple[str, ...], program: Runnable, options: SimOptions, *, others: Mapping[str, Runnable],
         channels: str, roles: RolePrograms | None = None,
     ) -> None:  # fmt: skip
+        topology = topology_in(given)
         nodes = len(given) if isinstance(given, tuple) else given
         if type(nodes) is not int or not 1 <= nodes <= NODES_MAX:
             raise ConfigError(f"nodes must be between 1 and {NODES_MAX}, got {nodes!r}")
@@ -168,9 +176,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self.invariants: list[Invariant] = []
         """The functions that were passed to :meth:`always`."""
         self.faults = ProtocolFaults(cast(Any, self))
-        is_reliable = channels != "lossy"
-        self._reliable = ReliableChannels(world.net, deliver, ordered=channels == "fifo") if is_reliable else None
-        self.mail = MessageRouting(self._reliable)
+        self._connect_nodes(topology)
         for name in names:
             self._add_place(name, others.get(name, program))
         # A program's services run on separate machines. They do not count as nodes, so no faults are injected into
@@ -181,6 +187,17 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._names = NodeNames(self._places)
         if unknown := [node for node in others if node not in self.nodes]:
             raise ConfigError(f"others: node {unknown[0]!r} does not exist; existing nodes: {', '.join(self.nodes)}")
+
+    def _connect_nodes(self, topology: Topology | None) -> None:
+        """Create the channels between the nodes."""
+        rounds = SynchronousChannels(self) if self.channels == SYNCHRONOUS else None
+        if rounds is not None and self._service_times is not None:
+            raise ConfigError("service_time: synchronous rounds have no queues; leave it out, or use other channels")
+        self._reliable: ReliableChannels | SynchronousChannels | None = rounds
+        if self.channels in ("reliable", "fifo"):
+            self._reliable = ReliableChannels(self.sim.net, deliver, ordered=self.channels == "fifo")
+        self.mail = MessageRouting(self._reliable, rounds)
+        self._set_topology(topology)
 
     def _of(self, name: str) -> ProtocolNodeRecord:
         return self._places[name]
@@ -240,9 +257,45 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     # nodes
 
     def _meet(self) -> None:
+        if self.topology is not None:
+            self._update_graph_nodes()
+            self._post_neighbourhoods(self._places)
+            return
         for record in self._places.values():
             if record.driver is not None:
-                record.driver.meet(self._names.besides(record.name))
+                record.driver.meet(self._peers_of(record.name))
+
+    def _peers_of(self, name: str) -> tuple[str, ...]:
+        return peers_for(name, () if self.topology else self._names.besides(name), self.topology, self.channels)
+
+    def _post_neighbourhoods(self, names: Iterable[str]) -> None:
+        for name in names:
+            if (driver := self._places[name].driver) is not None:
+                self._post(name, driver.meet, self._peers_of(name))
+
+    def _set_topology(self, topology: Topology | None, ends: Sequence[str] = ()) -> None:
+        before, works_since_s = self.topology, self.mail.works_since_s
+        super()._set_topology(topology, ends)
+        if topology is None:
+            return
+        for link in topology.directions(*ends) if ends else topology.failed:
+            if link in topology.failed:
+                works_since_s[link] = math.inf
+            elif works_since_s.get(link) == math.inf:
+                works_since_s[link] = self.sim.now
+        for name in before if before and not ends else ():
+            if before and name not in topology:  # the links of a removed node fail
+                works_since_s |= {(name, peer): math.inf for peer in before.successors[name]}
+
+    async def _tell_link_ends(self, ends: Sequence[str]) -> None:
+        self._post_neighbourhoods(ends)
+        await asyncio.sleep(LINK_NOTICE_S)
+
+    async def _wait_quiet(self, timeout_s: float, *, timers: bool) -> list[str]:
+        return await wait_quiet(self, timeout_s, timers=timers)
+
+    def _graph_state(self) -> tuple[Mapping[str, Any], Mapping[str, Mapping[str, int]]]:
+        return self.running_instances(), {name: record.figures.sent_to for name, record in self._places.items()}
 
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
         name = self._new_name(name, settings, (*self._places, *self._removed))
@@ -499,7 +552,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     def messages_in_flight(self) -> list[MessageInFlight]:
         """Return ``(sender, receiver, value)`` for each message that was sent, and is neither delivered nor lost."""
         packed = [(sender, to, data) for sender, to, _, data in self.sent_messages()]
-        return describe_in_flight(packed, self.classes, is_fifo=self.channels == "fifo")
+        return describe_in_flight(packed, self.classes, is_fifo=self.channels in ("fifo", SYNCHRONOUS))
 
     @property
     def asked(self) -> int:
@@ -540,7 +593,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
         functions = functions_in(normalize_functions("always", function))
         self.invariants += functions
-        self.watch_invariants(Invariants(functions, self._places, warn))
+        self.watch_invariants(Invariants(functions, self.nodes, warn))
 
     def watch_invariants(self, invariants: Invariants) -> None:
         """Evaluate ``invariants`` after every callback of a node, as :meth:`always` does."""
@@ -568,6 +621,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def check_invariants(self) -> None:
         """Stop the run if the nodes' current states violate an invariant that was passed to :meth:`always`."""
+        if self.is_within_round:
+            return
         apps = self.running_instances()
         for watcher in self._watchers:
             try:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Hashable, Iterable
 from contextvars import Context
 from dataclasses import dataclass, field
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol, cast
 
 import msgpack
 
@@ -21,10 +21,12 @@ from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, MessageStamper, NodeCounters, Timer, fields_received, fields_sent
 from gostore.protocol.message_labels import LARGE_BYTES, content_of
 from gostore.protocol.peer_names import names_except
+from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.values import unpack
 from gostore.sim.errors import DeterminismError
 from gostore.sim.handles import PlainHandle, PlainTimer
 from gostore.sim.net import DATAGRAM_OVERHEAD_BYTES, Host
+from gostore.sim.rounds import SynchronousChannels
 from gostore.sim.scheduler import EPOCH_S, Scheduler
 from gostore.sim.sockets import SocketAddress
 from gostore.sim.world import SimNode
@@ -95,6 +97,10 @@ class MessageRouting:
     """The message transport that all nodes of a cluster use: ``carrier``, or simulated datagrams if that is None."""
 
     carrier: MessageCarrier | None
+    rounds: SynchronousChannels | None = None
+    """The carrier that also ends the rounds, if the channels are synchronous."""
+    works_since_s: dict[tuple[str, str], float] = field(default_factory=dict)
+    """For each (sender, receiver) whose link has ever failed, the time of its return. Earlier messages are lost."""
 
 
 class _Events(Events, MessageStamper):
@@ -187,8 +193,9 @@ class NodeWire:
 
     def _new_driver(self, names: NodeNames, clock: Clock) -> Driver:
         return Driver(
-            self._node.env, self._noted, self, peers=names.besides(self._place.name), life=self._node.incarnation,
-            clock=clock, figures=self._place.figures, names=names.known, postmark=self._postmark,
+            self._node.env, self._noted, self, peers=self._cluster._peers_of(self._place.name),
+            life=self._node.incarnation, clock=clock,
+            figures=self._place.figures, names=names.known, postmark=self._postmark,
         )  # fmt: skip
 
     def watch(self) -> None:
@@ -230,6 +237,8 @@ class NodeWire:
                 carrier.send(source, host, packet)
 
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> Timer:
+        if self._mail.rounds is not None and name == ROUND_TIMER:
+            return self._mail.rounds.set_timer(self._host, seconds)
         scheduler = self._scheduler
         return self._loop.start(PlainTimer(scheduler.now + seconds, (function, name), self._context, scheduler))
 
@@ -244,7 +253,7 @@ class NodeWire:
         return unpack(data, self._cluster.classes)
 
     def asked(self) -> int:
-        asked: int = self._cluster._last_request
+        asked: int = self._cluster._last_request + self._cluster.rounds
         return asked
 
     def failed(self, error: BaseException) -> None:
@@ -275,10 +284,19 @@ class NodeWire:
         """Return the kind of each client request that has arrived, but that the node has not handled yet."""
         return [kind for _, _, kind, _, _ in self._loop.waiting_for(self.take_request)]
 
+    def take_now(self, source: Host, data: bytes) -> None:
+        """Handle a message within the running callback of the node's loop."""
+        self._take(cast(SimProtocolMessage, data).parts, (source.address, PORT), 0)
+
     def _take(self, parts: Parts, source: SocketAddress, size: int) -> None:
         self.queued_bytes -= size
         number, stamp, sent_s, label, value = parts
         sender = self._net.by_address[source[0]].name
+        if self._mail.works_since_s and sent_s < self._mail.works_since_s.get((sender, self._host.name), 0.0):
+            packet = SimProtocolMessage(_pack(parts))
+            packet.parts = parts
+            self._net.dropped("cut", self._net.hosts[sender].index, self._host.index, packet)
+            return
         self._noted.number = number
         self._driver.on_message(sender, number, stamp, self._scheduler.now - sent_s, label, value)
 

@@ -38,11 +38,13 @@ from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.lazy_views import load_view
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.role_programs import RolePrograms
+from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.value_classes import ClassTable
 from gostore.recordings.recording import Recording
 from gostore.tab_completion import hidden_members
-from gostore.testbed.base import STATUS_TIMEOUT_S, WAIT_STATUS_TIMEOUT_S_MAX, Cluster, check_number
+from gostore.testbed.base import STATUS_TIMEOUT_S, WAIT_STATUS_TIMEOUT_S_MAX, check_number
 from gostore.testbed.eventual_condition import ConditionWait
+from gostore.testbed.graph_cluster import GraphCluster
 from gostore.usercode.runtime.error_reports import line_below
 
 ASK_TIMEOUT_S: Final = 10.0
@@ -122,9 +124,9 @@ class Failure:
         return f"{self.node} failed in {self.callback} at {self.time_s:.3f} s{run}: {self.error}{where}"
 
 
-@hidden_members("classes", "late_nodes", "original_programs", "printed", "state_history")
+@hidden_members("classes", "is_within_round", "late_nodes", "original_programs", "printed", "state_history")
 @renamed_members(situations="coverage", apps="instances")
-class ProtocolCluster(Cluster):
+class ProtocolCluster(GraphCluster):
     """A cluster that runs the user's protocol. ``gs.simulate`` and ``gs.launch`` create it for a class.
 
     ``history``: all requests with their replies, ready for ``gs.check``.
@@ -133,7 +135,7 @@ class ProtocolCluster(Cluster):
     protocol: str
     """The name of the class that the nodes run."""
     channels: str
-    """The kind of channels between the nodes: "lossy", "reliable" or "fifo"."""
+    """The kind of channels between the nodes: "lossy", "reliable", "fifo" or "synchronous"."""
     classes: ClassTable
     """The user's own classes of typed values, in which replies and deliveries arrive."""
     _roles: RolePrograms | None
@@ -176,7 +178,7 @@ class ProtocolCluster(Cluster):
     # requests
 
     async def ask(
-        self, node: str, kind: str, *args: Any, timeout_s: float = ASK_TIMEOUT_S, client: str | None = None
+        self, node: Hashable, kind: str, *args: Any, timeout_s: float = ASK_TIMEOUT_S, client: str | None = None
     ) -> Any:
         """Send a request to a node's ``on_request`` and return its reply. Both are recorded in :attr:`history`.
 
@@ -189,6 +191,7 @@ class ProtocolCluster(Cluster):
         """
         if node not in self.nodes:
             raise BadRequest(f"node {node!r} does not exist; existing nodes: {', '.join(self.nodes)}")
+        node = self.nodes[node].name
         if not isinstance(kind, str):
             raise BadRequest(f"ask({node!r}, {kind!r}): the kind of a request is a string, such as 'enter'")
         check_number("timeout_s", timeout_s)
@@ -258,8 +261,9 @@ class ProtocolCluster(Cluster):
         kept = self._delivered.copy()
         return Deliveries(kept, self._delivered_total - len(kept), self)
 
-    def delivered(self, node: str) -> list[Any]:
+    def delivered(self, node: Hashable) -> list[Any]:
         """Return the values that the user's protocol on ``node`` has delivered to the application, in order."""
+        node = node if self.topology is None else self.topology.name_of(node)
         return [delivery.value for delivery in self.deliveries if delivery.node == node]
 
     def submissions(self, kinds: Mapping[str, str | None] | None = None) -> tuple[list[Submission], list[Restart]]:
@@ -285,8 +289,12 @@ class ProtocolCluster(Cluster):
         return submissions, list(self._restarts)
 
     async def totals(self) -> dict[str, Any]:
-        """Return the nodes' statistics, such as message counts, summed over all nodes; see :meth:`statistics`."""
-        return sum_statistics((await self.statistics()).values())
+        """Return the nodes' statistics, such as message counts, summed over all nodes; see :meth:`statistics`.
+
+        With synchronous channels, ``rounds`` is the number of rounds that have ended.
+        """
+        rounds = {"rounds": self.rounds} if self.channels == SYNCHRONOUS else {}
+        return sum_statistics((await self.statistics()).values()) | rounds
 
     totals_sync = sync_twin(totals)
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from gostore.check.history import Operation
     from gostore.testbed.protocol_cluster import ProtocolCluster
 
-HAPPENED: Final = ("fault", "altered", "drop")
+HAPPENED: Final = ("fault", "altered", "drop", "round")
 """Kinds of external events, which a recording must store because they cannot be derived from the nodes' inputs."""
 
 NO_NOTES: Final = "it has left no input log: its GoStore version does not write one, or its disk was full"
@@ -39,6 +39,8 @@ def recording_of(
     notes = tuple(notes)
     logged_nodes = {file.node for file in notes}
     names = tuple(dict.fromkeys([*cluster.nodes, *sorted(logged_nodes)]))
+    if (topology := cluster._first_topology) is not None:  # the changes of its links are among the faults
+        names = topology.with_nodes(dict.fromkeys([*topology, *names]))
     ended = {name: cluster.why_ended(name) for name in cluster.nodes if cluster.process_state(name) in _ENDED}
     happened = [
         ExternalEvent(event.time_s, event.node, event.kind, _plain({**event.data, **_cause(event)}))

@@ -20,6 +20,10 @@ from typing import Any, Final, NamedTuple
 
 from gostore.protocol.class_loading import Program, Runnable
 from gostore.protocol.message_labels import LARGE_BYTES
+from gostore.protocol.neighbourhood import (
+    on_graph,
+    peers_from_wire,
+)
 from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write
 from gostore.protocol.state_observer import CallbackObserver, Observation
 from gostore.protocol.values import unpack_foreign
@@ -195,7 +199,8 @@ class _NodeReplay:
         self._reads = RecordedReads(lambda: self._time_s)
         self._reads.left.extend(start.did[1])
         self.core = program.core(
-            start.node, tuple(peers), life=life, rng=random.Random(0) if state is None else restored_state(state),
+            start.node, peers_from_wire(peers), life=life,
+            rng=random.Random(0) if state is None else restored_state(state),
             clock=self._reads.clock(facts), saved=saved, note=lambda text: None,
         )  # fmt: skip
         recorder.send_as_recorded(self.core, facts)
@@ -229,8 +234,9 @@ class _NodeReplay:
             case recorder.SAVED:
                 actions = core.written()
             case recorder.MET:
-                core.meet(tuple(what[0]))
-                return None
+                actions = core.meet(peers := peers_from_wire(what[0]))
+                if on_graph(peers) is None:
+                    return None
             case _:
                 core.refuse(what[0])
                 return None

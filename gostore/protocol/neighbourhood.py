@@ -1,0 +1,78 @@
+"""What one node knows about its network: its neighbours, its own attributes and those of its edges.
+
+Every engine gives a node its ``peers``. A :class:`Neighbourhood` is a sequence of these peers that carries the rest, so
+it reaches real processes, recordings, the model checker and the grader's sandbox by the same way.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, fields
+from typing import Any, Final, cast
+
+NO_ATTRIBUTES: Final = b"\x80"
+"""An empty dictionary, serialized."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Neighbourhood(Sequence[str]):
+    """The peers of a node on a graph, or with synchronous channels. Without a graph, ``label`` is None.
+
+    ``nodes`` has the names of all nodes, and ``unreachable`` the neighbours behind failed links. ``label``, ``data``
+    and the values of ``edges`` are serialized. ``edges`` leaves out the edges without attributes.
+    """
+
+    peers: tuple[str, ...]
+    is_synchronous: bool = False
+    label: bytes | None = None
+    predecessors: tuple[str, ...] = ()
+    unreachable: tuple[str, ...] = ()
+    nodes: tuple[str, ...] = ()
+    data: bytes = NO_ATTRIBUTES
+    edges: Mapping[str, bytes] = field(default_factory=dict)
+
+    def __len__(self) -> int:
+        return len(self.peers)
+
+    def __getitem__(self, index: Any) -> Any:
+        return self.peers[index]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.peers)
+
+    def changes_since(self, before: Neighbourhood) -> list[tuple[str, bool]]:
+        """Return (neighbour, whether the link works) for each link that has failed, appeared or changed."""
+        old, new = before._links(), self._links()
+        changes = {peer: True for peer, way in new if new[peer, way] != old.get((peer, way))}
+        changes |= {peer: False for peer, way in old if (peer, way) not in new}
+        return list(changes.items())
+
+    def _links(self) -> dict[tuple[str, str], bytes]:
+        ways = {"out": self.peers, "in": self.predecessors}
+        return {(peer, way): self.edges.get(peer, NO_ATTRIBUTES) for way in ways for peer in ways[way]}
+
+
+def on_graph(peers: Sequence[str]) -> Neighbourhood | None:
+    """Return ``peers`` if they are the neighbours in a graph, and None if they are all other nodes."""
+    return peers if type(peers) is Neighbourhood and peers.label is not None else None
+
+
+def destinations(peers: Sequence[str]) -> tuple[str, ...]:
+    """Return the other nodes to which a node with these peers may send, including those behind failed links."""
+    return (*peers, *peers.unreachable) if type(peers) is Neighbourhood else tuple(peers)
+
+
+def peers_to_wire(peers: Sequence[str]) -> list[str] | dict[str, Any]:
+    """Convert a node's peers to plain values. Earlier releases know only the list."""
+    if type(peers) is not Neighbourhood:
+        return list(peers)
+    values = {one.name: getattr(peers, one.name) for one in fields(peers)}
+    return values | {name: list(values[name]) for name in ("peers", "predecessors", "unreachable", "nodes")}
+
+
+def peers_from_wire(wire: Any) -> tuple[str, ...]:
+    """Decode the result of :func:`peers_to_wire`. Raises ``TypeError`` if it is malformed."""
+    if not isinstance(wire, dict):
+        return tuple(wire)
+    values: dict[str, Any] = {name: tuple(value) if type(value) is list else value for name, value in wire.items()}
+    return cast(tuple[str, ...], Neighbourhood(**values))

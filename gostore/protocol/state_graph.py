@@ -1,0 +1,131 @@
+"""Builds networkx graphs from a topology and the state of its nodes, for ``cluster.graph()`` and for invariants."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.core.errors import BadRequest
+from gostore.protocol.topology import Topology, topology_in
+
+if TYPE_CHECKING:
+    import networkx as nx
+
+DEPTH_MAX: Final = 8
+"""The levels of nested collections in which node names are replaced by labels."""
+
+_COLLECTIONS: Final = (list, tuple, set, frozenset)
+
+
+class GraphNodes(dict[str, Any]):
+    """The argument of an invariant or a predicate on a graph: the running nodes by name. A label finds a node too."""
+
+    def __init__(self, nodes: Mapping[str, Any], topology: Topology) -> None:
+        super().__init__(nodes)
+        self._topology = topology
+
+    def __missing__(self, node: Any) -> Any:
+        if node not in self:
+            raise KeyError(self._topology.name_of(node))
+        return self.get(node)
+
+    def __contains__(self, node: object) -> bool:
+        return super().__contains__(self._topology.name_of(node))
+
+    def get(self, node: Any, default: Any = None) -> Any:
+        return super().get(self._topology.name_of(node), default)
+
+    def graph(self, edges: str | None = None) -> nx.Graph:
+        """Return the network with the nodes' state, as ``cluster.graph()`` does, but without counts of messages."""
+        if edges is None:
+            return state_graph(self._topology, self)
+        return pointer_graph(self._topology, self, edges)
+
+
+def with_graph(nodes: Mapping[str, Any], names: Collection[str]) -> Mapping[str, Any]:
+    """Return ``nodes`` as :class:`GraphNodes` if ``names`` belong to a graph, and otherwise unchanged."""
+    topology = topology_in(names)
+    return nodes if topology is None else GraphNodes(nodes, topology)
+
+
+def state_graph(topology: Topology, objects: Mapping[str, Any]) -> nx.Graph:
+    """Return the working links of a topology with the user's labels, and the attributes of the running ``objects``."""
+    graph = _nodes_of(topology, objects, is_directed=topology.is_directed)
+    labels = topology.labels
+    graph.add_edges_from((labels[source], labels[target], data) for source, target, data in topology.edges())
+    return graph
+
+
+def pointer_graph(topology: Topology, objects: Mapping[str, Any], attribute: str) -> nx.DiGraph:
+    """Return a directed graph with an edge from each node to the other nodes that its ``attribute`` names.
+
+    Raises :class:`BadRequest` if a node lacks the attribute, or if it holds anything but None and nodes.
+    """
+    graph = _nodes_of(topology, objects, is_directed=True)
+    for name, instance in objects.items():
+        if not hasattr(instance, attribute):
+            if any(hasattr(other, attribute) for other in objects.values()):
+                continue  # this node has another role, or has not set it yet
+            known = ", ".join(_state_of(instance)) or "none"
+            raise BadRequest(f"edges = {attribute!r}: no node has this attribute; those of {name} are {known}")
+        for target in _targets(topology, f"{name}.{attribute}", getattr(instance, attribute)):
+            if target != name:  # a root often names itself as its parent
+                data = topology.successors[name].get(target) or topology.predecessors[name].get(target, {})
+                graph.add_edges_from([(topology.labels[name], topology.labels[target], data)])
+    return graph
+
+
+def plain_graph(graph: nx.Graph) -> nx.Graph:
+    """Return ``graph`` with only numbers and strings as labels and attributes, as networkx's writers require."""
+    import networkx as nx
+
+    for *_, data in (*graph.nodes(data=True), *graph.edges(data=True)):
+        plain = {str(key): _scalar(value) for key, value in data.items() if value is not None}
+        data.clear()
+        data.update(plain)
+    return nx.relabel_nodes(graph, _scalar)
+
+
+def _scalar(value: Any) -> Any:
+    return value if type(value) in (int, float, str, bool) else str(value)
+
+
+def _targets(topology: Topology, where: str, value: Any) -> list[str]:
+    is_single = topology.name_of(value) in topology or not isinstance(value, (*_COLLECTIONS, dict))
+    targets = [topology.name_of(one) for one in ([value] if is_single else value) if one is not None]
+    if not all(target in topology for target in targets):
+        raise BadRequest(f"edges: {where} is {value!r:.100}; expected None, a node, or a collection of nodes")
+    return sorted(targets)
+
+
+def _nodes_of(topology: Topology, objects: Mapping[str, Any], *, is_directed: bool) -> nx.Graph:
+    import networkx as nx
+
+    graph = nx.DiGraph() if is_directed else nx.Graph()
+    for name, label in topology.labels.items():
+        state = {key: _labelled(value, topology) for key, value in _state_of(objects.get(name)).items()}
+        graph.add_nodes_from([(label, {"name": name, "alive": name in objects, **topology.data[name], **state})])
+    return graph
+
+
+def _state_of(instance: Any) -> dict[str, Any]:
+    """Return the attributes of a protocol object, including the defaults in its class. A reply to ``peek`` is one."""
+    if type(instance).__module__ == "builtins":
+        return {} if instance is None else {"reply": instance}
+    names = [name for cls in type(instance).__mro__[:-1] for name in vars(cls) if not name.startswith("_")]
+    names = [name for name in names if not isinstance(getattr(type(instance), name), property)]
+    names += getattr(instance, "__dict__", ())
+    values = {name: getattr(instance, name) for name in names if name != "me" and hasattr(instance, name)}
+    return {name: value for name, value in values.items() if not callable(value) and type(value).__name__ != "Me"}
+
+
+def _labelled(value: Any, topology: Topology, depth: int = DEPTH_MAX) -> Any:
+    """Return a copy of built-in collections in which each node name is replaced by the node's label."""
+    if type(value) is str:
+        return topology.labels.get(value, value)
+    if depth and isinstance(value, dict):
+        return {_labelled(key, topology): _labelled(item, topology, depth - 1) for key, item in value.items()}
+    for kind in _COLLECTIONS if depth else ():
+        if isinstance(value, kind) and not hasattr(value, "_fields"):
+            return kind(_labelled(item, topology, depth - 1) for item in value)
+    return value

@@ -1,0 +1,246 @@
+"""The graph on which a protocol runs, in a form that needs no networkx.
+
+A node has the user's *label*, such as ``(0, 1)``, and a *name*, such as ``"n0_1"``. Names are strings that are valid in
+packets and as folders. :class:`Topology` is a tuple of the names, so it passes through every engine, specification,
+token and recording in the place of a list of nodes.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Final, Protocol, cast
+
+from gostore.protocol.neighbourhood import NO_ATTRIBUTES, Neighbourhood
+from gostore.protocol.rounds import SYNCHRONOUS
+from gostore.protocol.values import pack, unpack_foreign
+
+if TYPE_CHECKING:
+    from typing import TypeGuard
+
+EDGE_ATTRIBUTES: Final = ("latency_s", "loss", "bandwidth")
+NODE_ATTRIBUTES: Final = ("region", "bandwidth")
+"""The attributes that describe the network, and that only the simulator can honour."""
+
+Attributes = Mapping[Any, Any]
+Edge = tuple[str, str, Attributes]
+
+
+class NetworkxGraph(Protocol):
+    """The part of the interface of a networkx graph that GoStore reads."""
+
+    @property
+    def nodes(self) -> Any: ...
+    @property
+    def edges(self) -> Any: ...
+    def is_directed(self) -> bool: ...
+    def is_multigraph(self) -> bool: ...
+
+
+class Topology(tuple[str, ...]):
+    """The names of a graph's nodes, with their labels, attributes and links. A change returns a new topology."""
+
+    is_directed: bool
+    labels: dict[str, Hashable]
+    data: dict[str, Attributes]
+    successors: dict[str, dict[str, Attributes]]
+    """The working links from each node, with their attributes."""
+    predecessors: dict[str, dict[str, Attributes]]
+    failed: dict[tuple[str, str], Attributes]
+    """The links that have failed. An undirected one has an entry for each direction."""
+
+    @classmethod
+    def build(
+        cls,
+        nodes: Iterable[tuple[str, Hashable, Attributes]],
+        edges: Iterable[Edge],
+        failed: Iterable[Edge] = (),
+        *,
+        is_directed: bool,
+    ) -> Topology:
+        """Create a topology from (name, label, attributes) for each node, and the working and the failed links."""
+        nodes = list(nodes)
+        topology = cls(name for name, _, _ in nodes)
+        topology.is_directed = is_directed
+        topology.labels = {name: label for name, label, _ in nodes}
+        topology.data = {name: data for name, _, data in nodes}
+        topology.successors = {name: {} for name in topology}
+        topology.predecessors = {name: {} for name in topology} if is_directed else topology.successors
+        for source, target, attributes in edges:
+            topology.successors[source][target] = topology.predecessors[target][source] = attributes
+        topology.failed = {(source, target): attributes for source, target, attributes in failed}
+        return topology
+
+    @classmethod
+    def of(cls, graph: NetworkxGraph) -> Topology:
+        """Convert a networkx graph. Raises :class:`ConfigError` if it cannot be a network."""
+        from gostore.protocol.graph_conversion import convert_graph
+
+        return convert_graph(graph)
+
+    def __contains__(self, name: object) -> bool:
+        return isinstance(name, str) and name in self.labels
+
+    def __eq__(self, other: object) -> bool:
+        if isinstance(other, Topology) and other is not self:
+            parts = ("is_directed", "labels", "data", "successors", "failed")
+            return tuple(self) == tuple(other) and all(getattr(self, part) == getattr(other, part) for part in parts)
+        return super().__eq__(other)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    __hash__ = tuple.__hash__
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {name: value for name, value in vars(self).items() if not name.startswith("_")}  # without the caches
+
+    def __repr__(self) -> str:
+        kind = "directed graph" if self.is_directed else "graph"
+        return f"<{kind} with {len(self):,} nodes and {len(list(self.edges())):,} edges>"
+
+    @cached_property
+    def _places(self) -> dict[str, int]:
+        return {name: place for place, name in enumerate(self)}
+
+    @cached_property
+    def _names(self) -> tuple[str, ...]:
+        return tuple(self)
+
+    @cached_property
+    def _names_by_label(self) -> dict[Hashable, str]:
+        return {label: name for name, label in self.labels.items()}
+
+    def name_of(self, node: Any) -> Any:
+        """Return the name of the node with this name or label. Any other value is returned unchanged."""
+        try:
+            return node if node in self else self._names_by_label.get(node, node)
+        except TypeError:  # a list is no label
+            return node
+
+    def edges(self) -> Iterator[Edge]:
+        """Yield each working link once."""
+        places = self._places
+        for source, targets in self.successors.items():
+            for target, attributes in targets.items():
+                if self.is_directed or places[source] < places[target]:
+                    yield source, target, attributes
+
+    def directions(self, source: str, target: str) -> list[tuple[str, str]]:
+        """Return the pairs of sender and receiver that a link from ``source`` to ``target`` connects."""
+        return [(source, target)] if self.is_directed else [(source, target), (target, source)]
+
+    def network_attributes(self) -> list[str]:
+        """Return those of :data:`EDGE_ATTRIBUTES` and :data:`NODE_ATTRIBUTES` that this graph has."""
+        of_edges = [key for key in EDGE_ATTRIBUTES if any(key in data for _, _, data in self.edges())]
+        of_nodes = [key for key in NODE_ATTRIBUTES if any(key in data for data in self.data.values())]
+        return list(dict.fromkeys(of_edges + of_nodes))
+
+    def neighbourhood(self, name: str, *, is_synchronous: bool = False) -> Neighbourhood:
+        """Return what the node ``name`` knows of the graph. Its neighbours are in the order of the nodes."""
+        outgoing, incoming = self.successors[name], self.predecessors[name]
+        peers = tuple(sorted(outgoing, key=self._places.__getitem__))
+        return Neighbourhood(
+            peers,
+            is_synchronous,
+            label=pack(self.labels[name]),
+            predecessors=tuple(sorted(incoming, key=self._places.__getitem__)) if self.is_directed else peers,
+            unreachable=tuple(target for source, target in self.failed if source == name),
+            nodes=self._names,
+            data=_packed(self.data[name]),
+            edges={peer: _packed(data) for peer, data in (incoming | outgoing).items() if data},
+        )
+
+    # changes
+
+    def with_link(self, source: str, target: str, attributes: Attributes, *, is_up: bool = True) -> Topology:
+        """Return this topology with a working or a failed link, which replaces any link between these nodes."""
+        changed = copy.copy(self)
+        vars(changed).update(vars(self))  # the caches depend on the nodes alone
+        changed.successors, changed.failed = dict(self.successors), dict(self.failed)
+        changed.predecessors = dict(self.predecessors) if self.is_directed else changed.successors
+        for table, node, peer in ((changed.successors, source, target), (changed.predecessors, target, source)):
+            table[node] = {**table[node], peer: attributes}
+            if not is_up:
+                del table[node][peer]
+        for direction in self.directions(source, target):
+            changed.failed[direction] = attributes
+            if is_up:
+                del changed.failed[direction]
+        return changed
+
+    def with_nodes(self, names: Iterable[str]) -> Topology:
+        """Return the topology of the nodes ``names``. A new node has no links, and its name is its label."""
+        return self.renamed({name: name for name in names})
+
+    def renamed(self, names: Mapping[str, str]) -> Topology:
+        """Return the topology of the keys of ``names``, with its values as their names."""
+
+        def kept(edges: Iterable[Edge]) -> list[Edge]:
+            return [(names[a], names[b], data) for a, b, data in edges if a in names and b in names]
+
+        nodes = [(new, self.labels.get(old, old), self.data.get(old, {})) for old, new in names.items()]
+        failed = [(*link, data) for link, data in self.failed.items()]
+        return self.build(nodes, kept(self.edges()), kept(failed), is_directed=self.is_directed)
+
+    # serialization
+
+    def to_wire(self) -> dict[str, Any]:
+        """Return the topology as plain values, without the attributes that cannot be serialized."""
+        return {
+            "directed": self.is_directed,
+            "nodes": [[name, pack(self.labels[name]), _packed(self.data[name])] for name in self],
+            "edges": [[source, target, _packed(data)] for source, target, data in self.edges()],
+            "failed": [[*link, _packed(data)] for link, data in self.failed.items()],
+        }
+
+    @classmethod
+    def from_wire(cls, wire: Mapping[str, Any]) -> Topology:
+        """Decode the result of :meth:`to_wire`. Raises ``TypeError`` or ``ValueError`` if it is malformed."""
+
+        def edges(key: str) -> list[Edge]:
+            return [(source, target, dict(unpack_foreign(data))) for source, target, data in wire[key]]
+
+        try:
+            nodes = [(name, unpack_foreign(label), dict(unpack_foreign(data))) for name, label, data in wire["nodes"]]
+            return cls.build(nodes, edges("edges"), edges("failed"), is_directed=bool(wire["directed"]))
+        except KeyError as error:
+            raise ValueError(f"the graph lacks {error}") from None
+
+
+def is_graph(value: object) -> TypeGuard[NetworkxGraph]:
+    """Return whether ``value`` is a networkx graph, without importing that package."""
+    return not isinstance(value, type) and hasattr(value, "is_multigraph") and hasattr(value, "edges")
+
+
+def topology_in(nodes: object) -> Topology | None:
+    """Return the graph behind the names of a specification or ``cluster.nodes``, or None if there is none."""
+    return nodes if isinstance(nodes, Topology) else getattr(nodes, "topology", None)
+
+
+def peers_for(name: str, others: tuple[str, ...], topology: Topology | None, channels: str) -> tuple[str, ...]:
+    """Return the ``peers`` for the core of the node ``name``. ``others`` are all other nodes, if there is no graph."""
+    peers: Sequence[str] = others
+    if topology is not None:
+        peers = topology.neighbourhood(name, is_synchronous=channels == SYNCHRONOUS)
+    elif channels == SYNCHRONOUS:
+        peers = Neighbourhood(others, is_synchronous=True)
+    return cast(tuple[str, ...], peers)
+
+
+def is_sendable(value: object) -> bool:
+    """Return whether a node can get a copy of ``value``."""
+    with contextlib.suppress(TypeError, ValueError):
+        return bool(pack(value))
+    return False
+
+
+def _packed(attributes: Attributes) -> bytes:
+    if not attributes:
+        return NO_ATTRIBUTES
+    try:
+        return pack(attributes)
+    except (TypeError, ValueError):  # the conversion of the graph has warned of these values
+        return pack({key: value for key, value in attributes.items() if is_sendable([key, value])})

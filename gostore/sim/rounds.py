@@ -1,0 +1,126 @@
+"""Synchronous rounds in the simulator; :mod:`gostore.protocol.rounds` states the rules.
+
+A round lasts until its slowest message has arrived, and waits for nodes that are paused or saving. Loss and partitions
+drop messages, and nothing is duplicated.
+"""
+
+from __future__ import annotations
+
+import weakref
+from collections import defaultdict
+from typing import TYPE_CHECKING, Final
+
+from gostore.client.nodes import ProcessState
+from gostore.protocol.rounds import NEEDED_S, ROUND_S, ROUND_TIMER, HeldTimer
+from gostore.sim.net import Host
+
+if TYPE_CHECKING:
+    from gostore.sim.protocol_cluster import SimProtocolCluster
+
+_NOT_READY: Final = (ProcessState.PAUSED, ProcessState.STARTING)
+
+
+class SynchronousChannels:
+    """Holds each message until its round ends, and then gives every node its turn."""
+
+    own = True
+
+    def __init__(self, cluster: SimProtocolCluster) -> None:
+        self._cluster: SimProtocolCluster = weakref.proxy(cluster)
+        self._net = cluster.sim.net
+        self._outboxes: dict[Host, list[tuple[Host, bytes]]] = defaultdict(list)
+        self._timers: dict[Host, float] = {}
+        """The duration of the round timer of each node that has set it."""
+        self._turns: dict[Host, list[tuple[Host, bytes]]] = {}
+        """The nodes that have yet to take their turn, with the sender and the data of each of their messages."""
+        self._last_arrival_s = 0.0
+        self._is_scheduled = False
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a round is ending, or another one is needed."""
+        return bool(self._turns or self._outboxes) or NEEDED_S in self._timers.values()
+
+    def send(self, source: Host, target: Host, data: bytes) -> None:
+        net = self._net
+        link = net.links.get(source.name, target.name)
+        if link.cut or (link.loss and source.rng.random() < link.loss):
+            net.dropped("loss", source.index, target.index, data)
+        else:
+            self._outboxes[source].append((target, data))
+            arrival_s = net.scheduler.now + net.draw_s(link, source, target, data)
+            self._last_arrival_s = max(self._last_arrival_s, arrival_s)
+        self._schedule()
+
+    def set_timer(self, host: Host, seconds: float) -> HeldTimer:
+        """Let the node on ``host`` take part in the next round, and return the handle of its round timer."""
+        self._timers[host] = seconds
+        if seconds == NEEDED_S:
+            self._schedule()
+        return HeldTimer(self._net.scheduler.now + seconds)
+
+    def waiting(self) -> list[tuple[Host, Host, bytes]]:
+        """Return (source, target, data) for each message in flight."""
+        arriving = [(source, target, data) for target, inbox in self._turns.items() for source, data in inbox]
+        return arriving + [(source, *sent) for source, outbox in self._outboxes.items() for sent in outbox]
+
+    def sender_died(self, source: Host) -> None:
+        """Lose a random suffix of the messages that the node on ``source`` has sent to each receiver in this round."""
+        self._timers.pop(source, None)
+        missed: set[Host] = set()
+        for target, data in self._outboxes.pop(source, ()):
+            if target in missed or source.rng.random() < 0.5:
+                missed.add(target)
+                self._net.dropped("loss", source.index, target.index, data)
+            else:
+                self._outboxes[source].append((target, data))
+        if source in self._turns:  # the cluster has yet to record the node's end, which invariants must see
+            self._net.scheduler.after(0.0, self._end_turn, source)
+
+    def _schedule(self) -> None:
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            self._net.scheduler.after(ROUND_S, self._await_arrivals)
+
+    def _await_arrivals(self, _: None) -> None:
+        # Messages that timers send from now on do not prolong the round, or it might never end.
+        scheduler = self._net.scheduler
+        scheduler.at(max(self._last_arrival_s, scheduler.now), self._begin_turns)
+
+    def _begin_turns(self, _: None) -> None:
+        cluster, scheduler = self._cluster, self._net.scheduler
+        records = cluster._places
+        if self._turns or any(one.life in _NOT_READY or (one.driver and one.driver.saves) for one in records.values()):
+            scheduler.after(ROUND_S, self._begin_turns)
+            return
+        self._is_scheduled = False
+        if not self.is_busy:
+            return
+        inboxes: dict[Host, list[tuple[Host, bytes]]] = {host: [] for host in self._timers}
+        for source in sorted(self._outboxes, key=lambda host: host.index):
+            for target, data in self._outboxes.pop(source):
+                scheduler.trace.message(scheduler.now, b"O", source.index, target.index, data)
+                if target.name in records and records[target.name].driver is not None:
+                    inboxes.setdefault(target, []).append((source, data))
+                else:
+                    self._net.dropped("down", source.index, target.index, data)
+        self._turns = inboxes
+        if inboxes:
+            cluster._note_round(has_ended=False)
+        for host in sorted(inboxes, key=lambda host: host.index):
+            cluster._post(host.name, self._take_turn, host)
+
+    def _take_turn(self, host: Host) -> None:
+        record = self._cluster._places[host.name]
+        assert record.wire is not None, "a node that is down runs no callback"
+        for source, data in self._turns[host]:
+            record.wire.take_now(source, data)
+        if self._timers.pop(host, None) is not None and record.driver is not None:
+            record.driver.fire(ROUND_TIMER)
+        self._end_turn(host)
+
+    def _end_turn(self, host: Host) -> None:
+        if self._turns.pop(host, None) is not None and not self._turns:
+            self._cluster._note_round(has_ended=True)
+            if self._cluster.has_invariants:
+                self._cluster.check_invariants()

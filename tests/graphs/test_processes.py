@@ -1,0 +1,61 @@
+"""Graphs and rounds on real processes."""
+
+import networkx as nx
+import pytest
+
+import gostore as gs
+from tests.graphs.algorithms import AwaitingFloodSet, Echo, FloodSet, Routing, in_lock_step
+from tests.graphs.test_simulation import assert_shortest_paths
+
+
+class ImportCheckingEcho(Echo):
+    def on_request(self, request):
+        import sys
+
+        return [name for name in ("gostore.launch.protocol_node", "networkx") if name in sys.modules]
+
+
+@pytest.mark.parametrize(
+    "graph", [nx.grid_2d_graph(2, 3), pytest.param(nx.karate_club_graph(), marks=pytest.mark.slow)]
+)
+def test_echo_sends_two_messages_on_each_edge(graph):
+    with gs.launch(ImportCheckingEcho, graph) as cluster:
+        cluster.wait_settled_sync()
+        assert cluster.totals_sync()["sent"] == 2 * len(graph.edges)
+        assert nx.is_tree(cluster.graph(edges="parent"))
+        assert {count for *_, count in cluster.graph().edges(data="messages")} == {2}
+        assert cluster.ask_sync(min(graph), "modules") == ["gostore.launch.protocol_node"]
+
+
+@pytest.mark.parametrize("channels", ["fifo", "synchronous"])
+def test_routing_tables_follow_link_changes(channels):
+    graph = nx.cycle_graph(["New York", "Zürich", 3, "lock"])
+    graph.edges[3, "lock"]["latency_s"] = 0.5
+    with pytest.warns(RuntimeWarning, match="latency_s"):
+        cluster = gs.launch(Routing, graph, channels=channels)
+    with cluster:
+        for change, apply in (("fail", graph.remove_edge), ("restore", graph.add_edge)):
+            getattr(cluster, f"{change}_link_sync")("New York", "Zürich")
+            apply("New York", "Zürich")
+            cluster.wait_settled_sync()
+            assert_shortest_paths(cluster, graph)
+        cluster.add_node_sync("new")
+        cluster.add_link_sync("new", 3, weight=2)
+        graph.add_edge("new", 3, weight=2)
+        cluster.wait_settled_sync()
+        assert_shortest_paths(cluster, graph)
+    replay = gs.replay(cluster.recording_sync(), Routing)
+    assert replay.reproduced
+    assert_shortest_paths(replay.cluster, graph)
+
+
+@pytest.mark.parametrize("cls", [FloodSet, AwaitingFloodSet])
+def test_rounds_continue_after_a_crash(cls):
+    spec = gs.Specification(gs.role(cls, rounds=20), 3, channels="synchronous", always=in_lock_step)
+    with gs.launch(spec) as cluster:
+        cluster.wait_rounds_sync(2)
+        cluster.faults.kill_sync("n1")
+        cluster.wait_settled_sync()
+        assert cluster.delivered("n2") == cluster.delivered("n3") == ["n1"]
+        assert cluster.totals_sync()["rounds"] == 20
+    assert gs.replay(cluster.recording_sync(), spec).outcome == "holds"
