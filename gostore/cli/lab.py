@@ -109,7 +109,8 @@ def lab_run(name: str, folder: str | None) -> None:
     type=click.IntRange(0, 256),
     help="Number of processes; 0: one per CPU core, or per idle core for a single submission.",
 )
-@click.option("--csv", "table", type=FILE, help="Write a table of all points.")
+@click.option("--csv", "table", type=FILE, help="Write a table with the points of each student's best file.")
+@click.option("--per-file", is_flag=True, help="Count every file, also in the table.")
 @click.option("--gradescope", type=FILE, help="Write Gradescope's results.json.")
 @click.option("--junit", type=FILE, help="Write JUnit XML, which every CI reads.")
 @click.option(
@@ -129,7 +130,7 @@ def lab_run(name: str, folder: str | None) -> None:
 def lab_grade(
     name: str, files: tuple[Path, ...], reference: bool, program: str | None, schedules: bool, jobs: int,
     table: Path | None, gradescope: Path | None, junit: Path | None, moodle: Path | None, gradebook: Path | None,
-    secret: Path | None, student: str | None, folder: str | None, seed: int, seeds: int | None,
+    secret: Path | None, student: str | None, folder: str | None, seed: int, seeds: int | None, per_file: bool,
 ) -> None:  # fmt: skip
     """Grade FILES: notebooks, Python files, or folders of them.
 
@@ -142,7 +143,7 @@ def lab_grade(
     from gostore.lab.lms.moodle import read_moodle
     from gostore.lab.lms.nbgrader_gradebook import open_gradebook
     from gostore.lab.lms.submission_folders import left_out, submissions_in
-    from gostore.lab.lms.submitter_identity import read_secret, seed_of, student_of
+    from gostore.lab.lms.submitter_identity import read_secret, seed_of, student_of, submitter_key
 
     entry = find_lab(folder, name)
     if schedules:
@@ -162,7 +163,8 @@ def lab_grade(
     if secret is not None:
         secret_value = read_secret(secret)
         student_seeds = [seed_of(secret_value, students[str(file)], entry.name) for file in submissions]
-    progress = _Progress(students, table)
+    submitters = {str(file): str(file) if per_file else submitter_key(file, files) for file in submissions}
+    progress = _Progress(students, submitters, table)
     try:
         rows = reports.grade_files(
             entry,
@@ -186,11 +188,19 @@ def lab_grade(
     _write_reports(rows, gradescope, junit)
     _fill(progress.settled(), sheet, book)
     points, points_max = sum(row.grade.points for row in rows), sum(row.grade.points_max for row in rows)
-    status = INTERRUPTED if len(rows) < len(submissions) else int(points < points_max)
+    groups = reports.rows_by_student(rows, submitters)
+    _warn_not_counted(groups)
+    counted = {best.file for best, *_ in groups}
+    has_lost_points = any(best.grade.points < best.grade.points_max for best, *_ in groups)
+    status = INTERRUPTED if len(rows) < len(submissions) else int(has_lost_points)
     if len(submissions) == 1:
         print_json(reports.as_figures(rows[0]))
     else:
-        details = [{"file": row.file, "error": row.error, **reports.as_figures(row)} for row in rows]
+        details = [
+            {"file": row.file, "error": row.error, "student": students[row.file], "counts": row.file in counted}
+            | reports.as_figures(row)
+            for row in rows
+        ]
         print_json({"points": points, "points_max": points_max, "checks": [], "submissions": details})
     if status:
         sys.exit(status)
@@ -247,12 +257,20 @@ def _warn_not_graded(files: Sequence[Path]) -> None:
         say(f"not graded: {names}; expected a notebook, a Python file, or a zip archive with one of these")
 
 
+def _warn_not_counted(groups: Sequence[Sequence[Any]]) -> None:
+    """Name the solutions that a better one has replaced, since a folder may hold the work of several students."""
+    for best, *others in groups:
+        if names := ", ".join(row.file for row in others if not row.error):
+            say(f"{best.file} counts instead of {names}; if these are from different students, use --per-file")
+
+
 class _Progress:
     """Prints the grading progress, and saves the CSV table of grades after each submission, in case of an interrupt."""
 
-    def __init__(self, students: Mapping[str, str], table: Path | None) -> None:
+    def __init__(self, students: Mapping[str, str], submitters: Mapping[str, str], table: Path | None) -> None:
         self.rows: list[Any] = []
         self._students = students
+        self._submitters = submitters
         self._position = {file: number for number, file in enumerate(students)}
         self._table = table
         self._began_s = time.monotonic()
@@ -272,11 +290,15 @@ class _Progress:
         return [row for row in self.rows if self._students[row.file] not in waiting]
 
     def done(self, row: Any) -> None:
-        from gostore.lab.reports import write_csv
+        from gostore.lab.reports import rows_by_student, write_csv
 
         bisect.insort(self.rows, row, key=lambda row: self._position[row.file])
         if self._table is not None:
-            write_csv(self.rows, self._students, self._table)
+            graded = {row.file for row in self.rows}
+            waiting = {submitter for file, submitter in self._submitters.items() if file not in graded}
+            final = [row for row in self.rows if self._submitters[row.file] not in waiting]
+            if groups := rows_by_student(final, self._submitters):
+                write_csv([best for best, *_ in groups], self._students, self._table)
         count, done = len(self._position), len(self.rows)
         if count == 1:
             return

@@ -19,7 +19,7 @@ from gostore.core.errors import BadRequest, GoStoreError
 from gostore.lab.grading.grader import grade
 from gostore.lab.known_bugs import SOLUTIONS, WITH_CALLS
 from gostore.lab.labs import Lab, load_lab
-from gostore.lab.submissions import read_submission
+from gostore.lab.submissions import extract_class_source, read_submission
 from gostore.system.process.command_line import quote_argument
 
 PUBLIC: Final = ("README.md", "diagram.svg", "lab.toml", "checks.py")
@@ -144,9 +144,12 @@ def check_starter_notebook(lab: Lab) -> list[str]:
     file = lab.folder / f"{lab.name}.ipynb"
     if not file.is_file():
         return []
-    result = grade(lab, read_submission(file), seeds=1)
-    if "defines no class" in result.reason:
-        return [f"{file.name}: {result.reason}"]
+    cells = read_submission(file)
+    try:
+        source = extract_class_source(cells, lab.class_name)
+    except BadRequest as error:
+        return [f"{file.name}: {error.message}"]
+    result = grade(lab, source, seeds=1)
     passed = [check.name for check in result.checks if check.points]
     return [
         f"{file.name}: its class passes {name} unchanged: mark this check with starter_passes=True" for name in passed

@@ -180,6 +180,14 @@ def as_figures(row: Row) -> dict[str, Any]:
             "remarks": list(row.grade.remarks)}  # fmt: skip
 
 
+def rows_by_student(rows: Iterable[Row], submitters: Mapping[str, str]) -> list[list[Row]]:
+    """Group rows by the submitter of their file. The first row of each group is the best one, which counts."""
+    groups: dict[str, list[Row]] = {}
+    for row in rows:
+        groups.setdefault(submitters[row.file], []).append(row)
+    return [sorted(group, key=lambda row: (-row.grade.points, bool(row.error))) for group in groups.values()]
+
+
 def write_csv(rows: Sequence[Row], students: Mapping[str, str], file: Path) -> None:
     """Write a CSV file with a row per submission and a column per check.
 

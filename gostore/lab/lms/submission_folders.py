@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import Final
 
 from gostore.compat.lab_names import current_lab_name
 from gostore.core.errors import BadRequest, NotFound
@@ -16,6 +17,9 @@ from gostore.lab.lms.submitter_identity import (
     student_of,
 )
 from gostore.lab.submissions import is_code, is_hidden, is_packed, is_typed
+
+_VENV_FOLDERS: Final = ("bin", "etc", "include", "lib", "lib64", "share", "Include", "Lib", "Scripts")
+"""The folders in which a virtual environment keeps installed code, which is not a student's work."""
 
 
 def submissions_in(paths: Sequence[Path], lab: str = "") -> list[Path]:
@@ -56,6 +60,9 @@ def left_out(paths: Sequence[Path], found: Sequence[Path]) -> list[Path]:
 
 def _visible(folder: Path) -> list[Path]:
     files = [file for file in sorted(folder.rglob("*")) if file.is_file()]
+    environments = [file.parent for file in files if file.name == "pyvenv.cfg"]
+    installed = {environment / name for environment in environments for name in _VENV_FOLDERS}
+    files = [file for file in files if installed.isdisjoint(file.parents)]
     return [file for file in files if not any(map(is_hidden, file.relative_to(folder).parts))]
 
 

@@ -109,15 +109,32 @@ def student_of(file: Path, given: Sequence[Path]) -> str:
     export. Otherwise it is the subfolder below the nearest ``given`` folder, or else the file's name without its
     suffix.
     """
+    return _platform_identity(file) or _own_path(file, given).name
+
+
+def submitter_key(file: Path, given: Sequence[Path]) -> str:
+    """Return a key that only the files of one student share.
+
+    Unlike :func:`student_of`, it tells ``ann/clock.py`` from ``bo/clock.py`` if these files were given one by one.
+    """
+    return _platform_identity(file) or str(_own_path(file, given).absolute())
+
+
+def _platform_identity(file: Path) -> str:
     if (known := moodle_folder(file)) and known.number:
         return known.number
     if location := nbgrader_place(file):
         return location.student
     if (exported := exported_folder(file)) and (people := _submitters(exported)):
         return people
+    return ""
+
+
+def _own_path(file: Path, given: Sequence[Path]) -> Path:
+    """Return the student's folder below the nearest ``given`` folder, or else the file without its suffix."""
     inside = [file.relative_to(folder).parts for folder in given if folder in file.parents]
     nearest = min(inside, key=len, default=())
-    return nearest[0] if len(nearest) > 1 else file.stem
+    return file.parents[len(nearest) - 2] if len(nearest) > 1 else file.parent / file.stem
 
 
 def read_secret(file: Path) -> bytes:

@@ -56,17 +56,17 @@ class NotebookGrade(Grade):
     def rows(self) -> list[list[str]]:
         """Return the lines of text for each check.
 
-        A repeated message appears once, since one error can fail many checks.
+        A row does not repeat the failure and hint of the row above it, since one error can fail many checks.
         """
         rows: list[list[str]] = []
-        seen: set[str] = set()
+        above = None
         for check in self.checks:
-            what = check.message.partition(FAILED)[2] or check.message  # ignore which node failed
+            what = check.message.partition(FAILED)[2] or check.message, check.hint  # ignore which node failed
             metric = f" (metric: {check.value:g})" if check.value is not None else ""
-            again = check.message not in ("", GIVEN) and what in seen
+            again = check.message not in ("", GIVEN) and what == above
             figure = [f"metric: {check.value:g}"] if check.value is not None and not check.message else []
             rows.append([f"passed{metric}"] if check else [SAME] if again else [*check.told, *figure])
-            seen.add(what)
+            above = what
         return rows
 
     @property

@@ -21,6 +21,7 @@ from gostore.lab.lms.nbgrader_kernel import stop_autograde_on_grader_error
 from gostore.lab.results import CheckResult
 from gostore.lab.sandbox.client import ALONE
 from gostore.lab.submissions import extract_class_source, file_named
+from gostore.lab.ui.saved_notebook import compare_with_saved, running_notebook
 from gostore.system.progress_line import StatusLine, is_notebook
 from gostore.usercode.module_bundle import read
 from gostore.usercode.runtime.error_reports import quiet
@@ -133,7 +134,8 @@ class OpenLab:
     def grade(self, cls: Solution, seed: int = 1, seeds: int | None = None) -> NotebookGrade:
         """Run all checks, as ``gostore lab grade`` would. In a notebook, the result is a table of the failures.
 
-        ``cls`` is the class, or the name of a notebook or Python file that defines it. Raises
+        ``cls`` is the class, or the name of a notebook or Python file that defines it. In Jupyter and VS Code, a
+        remark warns if the saved notebook may get another grade than the class in memory. Raises
         :class:`~gostore.lab.errors.GraderError` if the grader itself fails.
         """
         from gostore.lab.ui.grade_table import NotebookGrade
@@ -150,6 +152,10 @@ class OpenLab:
             remarks.append(f"{modules} will be missing when your class is graded: {ALONE}")
         if source.name != wanted:
             remarks.append(f"this class is named {source.name}; the one that you hand in must be named {wanted}")
+        elif isinstance(cls, type) and cls.__module__ == "__main__" and (file := running_notebook()):
+            remarks += compare_with_saved(
+                file, source, result, partial(grade, self.lab, seed=seed, seeds=seeds, jobs=0)
+            )
         return NotebookGrade(
             lab=result.lab,
             checks=tuple(self._drawable(check, cls) for check in result.checks),

@@ -15,6 +15,7 @@ from typing import Final
 
 from gostore.core.errors import BadRequest
 from gostore.core.policy_slots import PolicySource
+from gostore.usercode.capture.experiments import ExperimentFilter
 from gostore.usercode.capture.source_match import NAMED, first_line
 from gostore.usercode.free_names import bound_in, definition_time_names, global_names, names_read
 from gostore.usercode.free_names import statements as nested
@@ -55,6 +56,7 @@ def source_in_text(cells: Iterable[Cell], class_name: str) -> PolicySource:
     statements: list[_Statement] = []
     broken: list[str] = []
     unread: dict[str, str] = {}
+    experiments = ExperimentFilter()
     for cell in cells:
         if f"class {class_name}" in cell.text and (magic := magic_of(cell.text)):
             broken.insert(0, f"cell {cell.number} begins with {magic}, so its class is not read: remove that line")
@@ -66,7 +68,12 @@ def source_in_text(cells: Iterable[Cell], class_name: str) -> PolicySource:
             broken.insert(0 if f"class {class_name}" in cell.text else len(broken), f"{where}: {error.msg}")
             unread |= dict.fromkeys(defined_at_margin(cell.text), f"{where}: {error.msg}")
             continue
-        statements += [_Statement(node, cell, lines) for node in _run(tree.body, is_notebook=cell.number > 0)]
+        for node in _run(tree.body, is_notebook=cell.number > 0):
+            remaining = experiments.without_experiments(node)
+            if remaining is None:
+                statements.append(_Statement(node, cell, lines))
+            else:
+                statements += [_Statement(part, cell, lines, is_rewritten=True) for part in remaining]
     if not any(class_name in statement.binds for statement in statements):
         reason = f"; {broken[0]}" if broken else ""
         raise BadRequest(f"the submission defines no class {class_name}{reason}")
@@ -106,14 +113,14 @@ class _Statement:
     global names that it, or anything it defines, reads.
     """
 
-    def __init__(self, node: ast.stmt, cell: Cell, lines: list[str]) -> None:
+    def __init__(self, node: ast.stmt, cell: Cell, lines: list[str], *, is_rewritten: bool = False) -> None:
         self.node = node
         self.cell = cell
         self.first = first_line(node)
         self.lines = lines[self.first - 1 : node.end_lineno]
         before = self.lines[0].encode()[: node.col_offset]
         after = self.lines[-1].encode()[node.end_col_offset or 0 :].strip(b" \t;")
-        if before or (after and not after.startswith(b"#")):  # `a = 1; b = 2`
+        if is_rewritten or before or (after and not after.startswith(b"#")):  # `a = 1; b = 2`
             self.lines = _own_lines(node, lines)
         is_patch = False
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and _patched_classes(node):

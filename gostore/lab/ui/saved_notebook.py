@@ -1,0 +1,63 @@
+"""Compares the class in a notebook's kernel with the one in the saved file, which is what an instructor grades."""
+
+from __future__ import annotations
+
+import ast
+import os
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+from gostore.core.errors import GoStoreError
+from gostore.core.policy_slots import PolicySource
+from gostore.lab.results import Grade
+from gostore.lab.submissions import extract_class_source
+from gostore.usercode.syntax_trees import parse, structure_of
+
+
+def running_notebook() -> Path | None:
+    """Return the file of this kernel's notebook, or None if neither Jupyter nor VS Code has named it."""
+    variables = vars(sys.modules["__main__"])
+    name = variables.get("__vsc_ipynb_file__") or variables.get("__session__")
+    if not isinstance(name, str) or not name.endswith(".ipynb"):
+        return None
+    # Some servers give the path from their own root. A kernel starts in its notebook's folder.
+    return Path(name if os.path.isabs(name) else os.path.basename(name))
+
+
+def compare_with_saved(
+    file: Path, source: PolicySource, result: Grade, grade: Callable[[PolicySource], Grade]
+) -> list[str]:
+    """Return a warning if ``file`` may not get the ``result`` of the class ``source``, or else an empty list.
+
+    The file is graded only if it has the same class, but other code around it.
+    """
+    try:
+        saved = extract_class_source(file, source.name)
+    except GoStoreError as error:
+        return [f"warning: the saved {file.name} cannot be graded: {error.message}. Save the notebook and grade again"]
+    in_file, in_kernel = parse(saved.source), parse(source.source)
+    if _definition(in_file, source.name) != _definition(in_kernel, source.name):
+        return [
+            f"warning: the last class {source.name} in the saved {file.name} differs from this one. Your instructor "
+            "grades the file, so save the notebook before you hand it in"
+        ]
+    if _statements(in_file) == _statements(in_kernel):
+        return []
+    other = grade(saved)
+    if other.points == result.points:
+        return []
+    pairs = zip(other.checks, result.checks, strict=True)
+    cause = next((f" ({theirs.message})" for theirs, ours in pairs if theirs.points < ours.points), "")
+    return [
+        f"warning: your instructor will see {other.points} of {other.points_max} points for the saved {file.name}"
+        f"{cause}. Restart the kernel, run all cells in order, and save the notebook"
+    ]
+
+
+def _definition(tree: ast.Module, name: str) -> list[tuple[object, ...]]:
+    return [structure_of(node) for node in tree.body if isinstance(node, ast.ClassDef) and node.name == name][-1:]
+
+
+def _statements(tree: ast.Module) -> list[tuple[object, ...]]:
+    return [structure_of(node) for node in tree.body]
