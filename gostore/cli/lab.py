@@ -187,13 +187,20 @@ def lab_grade(
         _show(rows[0], reports)
     _write_reports(rows, gradescope, junit)
     _fill(progress.settled(), sheet, book)
+    _conclude(rows, students, submitters)
+
+
+def _conclude(rows: Sequence[Any], students: Mapping[str, str], submitters: Mapping[str, str]) -> None:
+    """Print the result for ``--json``, and exit with an error status unless every student has full marks."""
+    from gostore.lab import reports
+
     points, points_max = sum(row.grade.points for row in rows), sum(row.grade.points_max for row in rows)
     groups = reports.rows_by_student(rows, submitters)
     _warn_not_counted(groups)
     counted = {best.file for best, *_ in groups}
     has_lost_points = any(best.grade.points < best.grade.points_max for best, *_ in groups)
-    status = INTERRUPTED if len(rows) < len(submissions) else int(has_lost_points)
-    if len(submissions) == 1:
+    status = INTERRUPTED if len(rows) < len(students) else int(has_lost_points)
+    if len(students) == 1:
         print_json(reports.as_figures(rows[0]))
     else:
         details = [

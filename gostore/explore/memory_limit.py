@@ -38,6 +38,12 @@ MACHINE_IS_FULL: Final = "because the machine has no more"
 _SIZE: Final = re.compile(r"\s*(\d{1,20}(?:\.\d{1,20})?)\s*(?:([kmgt])(i?))?b?\s*", re.IGNORECASE)
 
 
+class MachineIsFull(str):
+    """The reason for a stop that depends on the machine's free memory, and not on the search's arguments."""
+
+    __slots__ = ()
+
+
 def parse_max_memory(value: object) -> int | None:
     """Return the bytes of a number or of a size such as ``"4 GiB"`` or ``"500MB"``. Raises :class:`ConfigError`."""
     if value is None:
@@ -97,7 +103,7 @@ class MemoryLimit:
         if self._max_bytes is None and taken > available:
             self._reason = f"{_shown(taken)}, half of the available memory; a larger max_memory allows more"
         elif available < SPARE_BYTES + taken // 4:
-            self._reason = f"{_shown(taken)}, {MACHINE_IS_FULL}"
+            self._reason = MachineIsFull(f"{_shown(taken)}, {MACHINE_IS_FULL}")
         else:
             self._resources.allow(min(room, available * 3 // 4))
             self._reserve = self._reserve or bytes(RESERVE_BYTES * (taken > RESERVE_BYTES))
@@ -108,8 +114,10 @@ class MemoryLimit:
         self._resources.allow(SPARE_BYTES)
         self._reusable_bytes = self._measured_bytes = taken = self.taken_bytes
         cause = MACHINE_IS_FULL if self._is_machine_short else "because an allocation failed"
+        is_full = isinstance(self._reason, MachineIsFull) if self._reason else self._is_machine_short
         reason, self._reason = self._reason or f"{_shown(taken)}, {cause}", ""
-        return f"{REACHED} of {reason}"
+        text = f"{REACHED} of {reason}"
+        return MachineIsFull(text) if is_full else text
 
 
 def _used_bytes() -> int:

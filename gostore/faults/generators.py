@@ -238,6 +238,7 @@ class FaultModel:
     ``loss`` and ``duplicate`` are the probabilities that a message is lost or duplicated. ``delay_s`` is the maximum
     delay of every message, and ``outlier_delay_s`` that of a few messages, which others overtake. ``max_down`` limits
     the nodes that are without power at a time, and ``max_partitioned`` the nodes on the smaller side of a partition.
+    With ``restarts=False``, a crashed node stays down (the crash-stop model).
     """
 
     loss: Sequence[float] = (0.0,)
@@ -246,6 +247,7 @@ class FaultModel:
     outlier_delay_s: Sequence[float] = (0.0,)
     max_down: int = 0
     max_partitioned: int = 0
+    restarts: bool = True
 
 
 @renamed_members(begin="start", strike="inject_fault", end="heal")
@@ -287,7 +289,7 @@ class StepwiseFaults(ABC):
         if allowed.max_down:
             if rng.random() < 0.4 and len(self.dead) < allowed.max_down:
                 await self.power_cut(rng.choice([node for node in self.nodes if node not in self.dead]))
-            elif self.dead and rng.random() < 0.6:
+            elif self.dead and allowed.restarts and rng.random() < 0.6:
                 await self.restart()
         if allowed.max_partitioned:
             if self._partitions and rng.random() < 0.5:
@@ -311,13 +313,13 @@ class StepwiseFaults(ABC):
         await self.cluster.faults.restart(self.dead.pop(0))
 
     async def heal(self) -> None:
-        """Heal the network and the disks, and restart all nodes that are without power."""
+        """Heal the network and the disks, and restart all nodes that are without power, if nodes restart."""
         self._set_late(0.0)
         self._partitions.clear()
         await self.cluster.faults.heal()
         for node in self.nodes:
             await self.cluster.faults.slow_disk(node, 0.0)
-        while self.dead:
+        while self.dead and self._allowed.restarts:
             await self.restart()
 
     @abstractmethod

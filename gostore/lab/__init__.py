@@ -38,15 +38,15 @@ if TYPE_CHECKING:
     from gostore.lab.grading.grader import grade
     from gostore.lab.labs import Lab, find_labs, labs_folder, load_lab
     from gostore.lab.proof import prove
-    from gostore.lab.results import CheckResult, Grade
+    from gostore.lab.results import Grade, GradedCheck
     from gostore.lab.submissions import read_submission
     from gostore.lab.ui.history_editor import bars
     from gostore.lab.ui.notebook_interface import OpenLab
 
 __all__ = [
     "Check",
-    "CheckResult",
     "Grade",
+    "GradedCheck",
     "GraderError",
     "Inconclusive",
     "Lab",
@@ -86,7 +86,7 @@ __getattr__, __dir__ = lazy(
         ),
         "gostore.lab.checks",
     )
-    | dict.fromkeys(("CheckResult", "Grade"), "gostore.lab.results")
+    | dict.fromkeys(("GradedCheck", "Grade"), "gostore.lab.results")
     | dict.fromkeys(("Lab", "find_labs", "labs_folder", "load_lab"), "gostore.lab.labs")
     | {
         "GraderError": "gostore.lab.errors",

@@ -24,7 +24,7 @@ from gostore.core.verdict import VIOLATED
 from gostore.protocol.values import pack
 
 if TYPE_CHECKING:
-    from gostore.check import result  # a plain "CheckResult" is ambiguous in the API reference
+    from gostore.check.result import CheckResult
 
 T = TypeVar("T")
 
@@ -63,6 +63,9 @@ class Wrong(AssertionError):
         self.about = tuple(about)
         self.time_s = max(map(_time_s, self.about), default=None) if time_s is None else time_s
         self.hint = hint
+        self.lost = ""
+        """What the nodes lost in the restarts before the failure. The grader fills it in."""
+        self.is_minimized = False
 
 
 class Inconclusive(Wrong):
@@ -74,7 +77,7 @@ class Inconclusive(Wrong):
     """
 
 
-def require(found: result.CheckResult, hint: str = "") -> None:
+def require(found: CheckResult, hint: str = "") -> None:
     """Fail the check unless ``found``, a result of ``gs.check``, holds.
 
     Raises :class:`Wrong` with ``hint`` for a violation, and :class:`Inconclusive` if nothing was judged.

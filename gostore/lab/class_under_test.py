@@ -73,6 +73,10 @@ class Subject:
         """The clusters that the running check has simulated."""
         self.shown = False
         """Whether the clusters will be displayed or replayed. If not, they skip recording their inputs."""
+        self.minimizes = False
+        """Whether the adversary minimizes every step of a failure, which takes seconds, or only its faults."""
+        self.minimized: Any = None
+        """The cluster of the adversary's latest failure, which is always recorded."""
         self.evidence = CheckEvidence()
         """What the searches of the running check have covered."""
         self.withheld: Inconclusive | None = None

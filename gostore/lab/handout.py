@@ -204,6 +204,7 @@ _PROTOCOL = {
 
 import gostore as gs
 from gostore.lab import Wrong, check
+from gostore.lab.adversary import FaultModel, Target, attack
 
 
 class Echoes:
@@ -225,28 +226,72 @@ def everybody_answers(protocol, rng):
         answer = cluster.ask_sync("n1", "say", "hello")
         if answer != ["hello", "hello"]:
             raise Wrong(f"n1 answered {answer}", about=[cluster.history.latest])
+
+
+MIXED_UP = "To which request does an echo belong?"
+
+
+class SayRequests(Target):
+    """The clients and the properties in one run of the adversary. help(Target) lists all settings."""
+
+    faults = FaultModel(duplicate=[0.2], outlier_delay_s=[3.0])  # add loss=[0.1], or max_down=1 for crashes
+    has_quorums = False  # True if a majority decides
+    requests_max = 6
+
+    async def request(self, node):
+        """Send one request while there are faults, and return whether it has succeeded."""
+        try:
+            await self.cluster.ask(node, "say", f"text {self.rng.randrange(100)}", timeout_s=600.0)
+        except gs.GoStoreError:
+            return False
+        return True
+
+    async def finish(self):
+        """Check liveness, after the faults have ended. A failure without a hint gets one from the adversary."""
+        await self.cluster.sleep(1.0)
+        for operation in self.cluster.history:
+            if not operation.known:
+                raise Wrong("a request got no reply", about=[operation], hint=MIXED_UP)
+
+    def judge(self):
+        """Check safety. The run may have ended at any point."""
+        for operation in self.cluster.history:
+            [text] = operation.argument["args"]
+            if operation.known and operation.result != [text, text]:
+                raise Wrong(f"the reply to {text!r} is {operation.result}", about=[operation], hint=MIXED_UP)
+
+
+@check(points=1, title="The adversary finds no failure", hint=MIXED_UP, once=True)
+def survives_the_adversary(protocol, rng):
+    attack(protocol, rng, SayRequests, nodes=[3], budget=500)
 ''',
     "reference.py": """class Echo:
     def __init__(self, me):
         self.me = me
+        self.count = 0
+        self.waiting = {}  # number -> the request, and the echo of each peer
 
     def on_request(self, request):
-        self.request, self.heard = request, []
+        self.count += 1
+        self.waiting[self.count] = request, {}
         for peer in self.me.peers:
-            self.me.send(peer, {"type": "say", "text": request.args[0]})
+            self.me.send(peer, {"type": "say", "number": self.count, "text": request.args[0]})
 
     def on_message(self, sender, message):
         if message["type"] == "say":
-            self.me.send(sender, {"type": "echo", "text": message["text"]})
-        else:
-            self.heard.append(message["text"])
-            if len(self.heard) == len(self.me.peers):
-                self.request.reply(self.heard)
+            self.me.send(sender, {**message, "type": "echo"})
+        elif message["number"] in self.waiting:
+            request, echoes = self.waiting[message["number"]]
+            echoes[sender] = message["text"]
+            if len(echoes) == len(self.me.peers):
+                del self.waiting[message["number"]]
+                request.reply(list(echoes.values()))
 """,
     "wrong.py": """from gostore.lab.proof import Mistake
 
 MISTAKES = [
     Mistake("one is enough", "everybody_answers", "Who waits for an answer?", ("== len(self.me.peers)", "== 1")),
+    Mistake("reuses a number", "survives_the_adversary", "To which request does an echo belong?", ("+= 1", "= 1")),
 ]
 """,
 }
@@ -266,7 +311,7 @@ Name the problem with its standard term, explain it, and say where it occurs in 
 
 ## Requirements
 
-1. **A name (safety, liveness or cost).** State the requirement. Checked by: *{check}*.
+1. **A name (safety, liveness or cost).** State the requirement. Checked by: {titles}.
 
 ## Interface
 
@@ -278,7 +323,7 @@ Show the methods of `{name}`, with their arguments and results.
 
 | check | points |
 |---|---|
-| {check} | 1 |
+{rows}
 
 ## Further reading
 
@@ -299,8 +344,14 @@ def skeleton(folder: Path, *, protocol: bool, class_name: str | None = None) -> 
         raise BadRequest(f"{name!r} cannot name the lab's class: use a Python identifier of your own, such as Acceptor")
     files = {file: re.sub(rf"\b{example}\b", name, text) for file, text in (_PROTOCOL if protocol else _CLASS).items()}
     files.setdefault("second.py", files["reference.py"])
-    check = "Every node answers" if protocol else "An added item is returned"
-    files["README.md"] = _README.format(title=folder.name, name=name, folder=quote_argument(folder.name), check=check)
+    checks = ["Every node answers", "The adversary finds no failure"] if protocol else ["An added item is returned"]
+    files["README.md"] = _README.format(
+        title=folder.name,
+        name=name,
+        folder=quote_argument(folder.name),
+        titles=", ".join(f"*{title}*" for title in checks),
+        rows="\n".join(f"| {title} | 1 |" for title in checks),
+    )
     task = f"# {folder.name}\n\nRead [README.md](README.md) first. Write the class in the next cell."
     folder.mkdir(parents=True)
     for file, text in files.items():

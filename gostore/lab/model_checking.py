@@ -27,7 +27,7 @@ from gostore.core.plural import plural
 from gostore.explore.diagnosis.turning_point import TurningPoint
 from gostore.explore.findings import FailureKind
 from gostore.explore.limits import INTERRUPTED
-from gostore.explore.memory_limit import MACHINE_IS_FULL
+from gostore.explore.memory_limit import MachineIsFull
 from gostore.explore.model.approximations import Approximation, Approximations, Cause
 from gostore.explore.model.copying import frame_state
 from gostore.explore.result import Exploration
@@ -94,11 +94,11 @@ def model_check(
         return
     if result.stopped == INTERRUPTED:  # the search returns what it has seen, but a grade must not rest on that
         raise KeyboardInterrupt
-    if result.stopped.endswith(MACHINE_IS_FULL):
+    if isinstance(result.stopped, MachineIsFull):
         raise GraderError(f"{result.stopped}; free some memory, or grade fewer submissions at once. {NO_GRADE}")
     subject.evidence += _evidence_of(result, max_states)
     if result.kind is FailureKind.UNREACHABLE:
-        raise Wrong(result.summary.removeprefix("Violated: "))
+        raise Wrong(f"{result.violation} ({plural(result.states, 'state')})")
     if result.violation:
         raise _continued_failure(result, start) if result.continued else _replayed_failure(subject, spec, result)
     if mismatch := _approximations(result, Cause.NOT_REPRODUCED):

@@ -12,7 +12,7 @@ from gostore.lab.grading.break_it import find_unexposed_bugs
 from gostore.lab.grading.grader import SETS, grade
 from gostore.lab.known_bugs import Mistake, mistakes_of, solutions_of
 from gostore.lab.labs import Lab
-from gostore.lab.results import CheckResult, Grade
+from gostore.lab.results import Grade, GradedCheck
 from gostore.lab.search_bounds import describe_sufficient_limits, find_wider_bounds, searches_of
 from gostore.lab.submissions import Submission
 
@@ -55,7 +55,7 @@ class Proof:
     solutions: dict[str, bool]
     mistakes: tuple[MistakeResult, ...]
     failures: tuple[str, ...]
-    checks: dict[str, tuple[CheckResult, ...]] = field(default_factory=dict)
+    checks: dict[str, tuple[GradedCheck, ...]] = field(default_factory=dict)
     bounds: tuple[str, ...] = ()
 
     @property
@@ -80,7 +80,7 @@ def prove(
     solutions = solutions_of(lab)
     fine: dict[str, bool] = {}
     failures: list[str] = []
-    checks: dict[str, tuple[CheckResult, ...]] = {}
+    checks: dict[str, tuple[GradedCheck, ...]] = {}
     for name, source in solutions.items():
         result = _grade_many(lab, source, seed, seeds)
         bad = [f"{name}: {check.name}, seed {check.seed}: {check.message}" for check in result.checks if check.message]
@@ -130,7 +130,7 @@ def _wrong(result: Grade) -> bool:
 
 def _try(
     lab: Lab, mistake: Mistake, reference: Submission, seed: int, say: Callable[[str], None]
-) -> tuple[MistakeResult, CheckResult]:
+) -> tuple[MistakeResult, GradedCheck]:
     """Grade one planted bug, and return the outcome together with the result of the check that should catch it."""
     intended = next((check for check in lab.checks if check.is_named(mistake.check)), None)
     if intended is None:

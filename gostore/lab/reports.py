@@ -20,7 +20,7 @@ from gostore.lab.errors import NO_GRADE, GraderError, GraderUnavailable
 from gostore.lab.grading.grader import grade, zero_grade
 from gostore.lab.known_bugs import equal_solution
 from gostore.lab.labs import SCHEDULES, Lab, load_lab
-from gostore.lab.results import CheckResult, Grade
+from gostore.lab.results import Grade, GradedCheck
 from gostore.lab.submissions import extract_class_source, read_submission
 from gostore.system.files.output_files import FileKind, open_output, write_output
 from gostore.system.process_pool import LostJob, Pool
@@ -54,7 +54,7 @@ class Row:
 
 def grade_file(
     lab: Lab, file: Path, seed: int, seeds: int | None, own: int | None = None,
-    told: Callable[[CheckResult], None] | None = None, jobs: int = 1,
+    told: Callable[[GradedCheck], None] | None = None, jobs: int = 1,
 ) -> Row:  # fmt: skip
     """Grade one file. A file that is not a valid submission gets a row with 0 points and the reason.
 
@@ -89,7 +89,7 @@ def _row_or_failure(grading: Callable[[], Row]) -> Row | str:
 
 def grade_files(
     lab: Lab, files: Sequence[Path], *, seed: int, seeds: int | None, jobs: int, done: Callable[[Row], None],
-    own: Sequence[int] | None = None, told: Callable[[CheckResult], None] | None = None,
+    own: Sequence[int] | None = None, told: Callable[[GradedCheck], None] | None = None,
 ) -> list[Row]:  # fmt: skip
     """Grade the files and return their rows in order. ``done`` is called with each row as soon as it is ready.
 
@@ -277,12 +277,12 @@ def write_junit(rows: Sequence[Row], file: Path, failure: str = "") -> None:
         ElementTree.ElementTree(suites).write(out, encoding="utf-8", xml_declaration=True)
 
 
-def feedback(check: CheckResult) -> str:
+def feedback(check: GradedCheck) -> str:
     """Return a check's feedback for the student, or an empty string if the property holds."""
     return "\n".join(check.told)
 
 
-def glossary_pointer(checks: Iterable[CheckResult]) -> str:
+def glossary_pointer(checks: Iterable[GradedCheck]) -> str:
     """Return a line that points to the glossary for terms in the checks' feedback, or an empty string if none occur."""
     return pointer("\n".join(map(feedback, checks)))
 

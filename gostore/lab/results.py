@@ -20,7 +20,7 @@ POINTS_KEPT: Final = "No violation was found in the part that was checked, so yo
 
 
 @dataclass(frozen=True, slots=True)
-class CheckResult(Verdict):
+class GradedCheck(Verdict):
     """The result of one check on one submission.
 
     The check ``name`` has earned ``points`` of ``points_max``, and is ``hidden`` if students do not have it.
@@ -49,6 +49,8 @@ class CheckResult(Verdict):
     """The check's name for readers. It defaults to ``name`` with spaces."""
     draw: Callable[..., Any] | None = field(default=None, compare=False, repr=False)
     """Runs the check again and draws that run. Only results that ``gs.lab(...)`` returns have it."""
+    lost: str = field(default="", compare=False)
+    """What the nodes lost in the restarts before the failure, or an empty string."""
 
     def __post_init__(self) -> None:
         if not self.title:
@@ -98,7 +100,7 @@ class CheckResult(Verdict):
             return [self.message, f"hint: {self.hint}"]
         when = f", {self.time_s:.3f} s" if self.time_s is not None else ""
         label = f"{INCONCLUSIVE}: " if self.reason else ""
-        parts = [f"{label}seed {self.seed}{when}: {self.message}", self.late, f"hint: {self.hint}"]
+        parts = [f"{label}seed {self.seed}{when}: {self.message}", self.late, self.lost, f"hint: {self.hint}"]
         return [part for part in parts if part]
 
     @property
@@ -112,7 +114,7 @@ class Grade:
     """The results of all checks on one submission. ``remarks`` are notes for the student that cost no points."""
 
     lab: str
-    checks: tuple[CheckResult, ...]
+    checks: tuple[GradedCheck, ...]
     remarks: tuple[str, ...] = ()
 
     @property

@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable
 from typing import Any, Final, NamedTuple, cast
 
 from gostore.explore.replay.director import ManualNetwork
+from gostore.sim.net import Host
 from gostore.sim.protocol_process import SimProtocolMessage
 
 STEP_S: Final = 0.002
@@ -29,6 +30,19 @@ class Message(NamedTuple):
     data: bytes
 
 
+class _TimedNetwork(ManualNetwork):
+    """Also records when each message was sent."""
+
+    def __init__(self, sim: Any) -> None:
+        super().__init__()
+        self._sim = sim
+        self.sent_s: defaultdict[str, list[float]] = defaultdict(list)
+
+    def send(self, source: Host, target: Host, data: bytes) -> None:
+        self.sent_s[source.name].append(self._sim.now)
+        super().send(source, target, data)
+
+
 class ScriptedNetwork:
     """Holds every message of a simulated cluster, including those of a node to itself, until a check delivers it.
 
@@ -39,7 +53,7 @@ class ScriptedNetwork:
     def __init__(self, cluster: Any) -> None:
         self._cluster = cluster
         self._usual = cluster.mail.carrier
-        self._manual = cluster.mail.carrier = ManualNetwork()
+        self._manual = cluster.mail.carrier = _TimedNetwork(cluster.sim)
         self._held: list[Message] = []
         self._seen: dict[str, int] = {}
 
@@ -62,6 +76,10 @@ class ScriptedNetwork:
         taken = set(messages)
         self._held = [message for message in self._held if message not in taken]
         return messages
+
+    def age_s(self, message: Message) -> float:
+        """Return the virtual time since a message was sent."""
+        return float(self._cluster.sim.now - self._manual.sent_s[message.sender][message.number])
 
     def drop(self, senders: Collection[str] | None = None, receivers: Collection[str] | None = None) -> None:
         """Lose the selected messages. Diagrams show them as lost."""

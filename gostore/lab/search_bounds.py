@@ -22,7 +22,7 @@ from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.errors import GraderError
 from gostore.lab.grading.grader import run_check
 from gostore.lab.labs import Lab
-from gostore.lab.results import CheckResult
+from gostore.lab.results import GradedCheck
 from gostore.lab.submissions import Submission, extract_class_source
 from gostore.usercode.runtime.error_reports import quiet
 
@@ -52,7 +52,7 @@ class Widening:
         return spec.replace(**changes), max(STATES_MAX, 4 * max_states)
 
 
-def searches_of(result: CheckResult) -> list[Mapping[str, Any]]:
+def searches_of(result: GradedCheck) -> list[Mapping[str, Any]]:
     """Return the bounds, the number of states and the outcome of each search that a check has run."""
     return list(result.checked.bounds.get("searches", ()))
 
@@ -104,7 +104,7 @@ def _violating_search(
         return next((pair for pair in numbered if pair[1]["outcome"] == VIOLATED), None)
 
 
-def describe_sufficient_limits(caught: Iterable[CheckResult]) -> Iterator[str]:
+def describe_sufficient_limits(caught: Iterable[GradedCheck]) -> Iterator[str]:
     """Yield, for each check whose searches have caught planted bugs, the ``max_states`` that is enough for that."""
     by_check: dict[str, list[Mapping[str, Any]]] = {}
     for result in caught:

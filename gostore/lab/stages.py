@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from gostore.lab.checks import Check
-from gostore.lab.results import CheckResult
+from gostore.lab.results import GradedCheck
 
 
-def describe_next_stage(checks: Sequence[Check], results: Sequence[CheckResult]) -> Iterator[str]:
+def describe_next_stage(checks: Sequence[Check], results: Sequence[GradedCheck]) -> Iterator[str]:
     """Yield a remark that names the complete stages and the first incomplete one, if there is an incomplete one.
 
     ``results`` has one result for each check. Stages are numbered in the order of their first checks.

@@ -4,6 +4,7 @@ A directed check runs fixed schedules of requests and faults. A random check gen
 """
 
 import asyncio
+from dataclasses import replace
 
 import gostore as gs
 from gostore.core.errors import GoStoreError, Timeout
@@ -587,7 +588,7 @@ def model_checking_finds_no_violation(register, rng):
 class ReadsAndWrites(Target):
     """The clients during the adversary's attacks. They use one key, and write different values."""
 
-    faults = TROUBLE
+    faults = replace(TROUBLE, max_down=5)  # all nodes may be down at once
 
     async def request(self, node):
         if sum(not operation.known for operation in self.cluster.history) >= 8:  # each multiplies the orders to check

@@ -5,6 +5,7 @@ A directed check runs fixed schedules of requests and faults. A random check gen
 
 import asyncio
 import itertools
+from dataclasses import replace
 
 import gostore as gs
 from gostore.check import Outcome
@@ -350,7 +351,12 @@ def transfers_end_in_time(bank, rng):
     play(bank, rng, off_and_twice, "n5 is down, and the other votes were duplicated. Do you count messages, or voters?")
     play(bank, rng, shapes, "Any number of nodes may pay, including the coordinator. Does each of them vote?")
     play(bank, rng, simultaneous, "n1 got several transfers at the same moment. Does each have its own ID and state?")
-    play(bank, rng, off_after_its_vote, "n2 voted and then crashed. Must the reply wait for its acknowledgement?")
+    play(
+        bank,
+        rng,
+        off_after_its_vote,
+        "n2 voted and then crashed. Was its vote saved? Must the reply wait for its acknowledgement?",
+    )
 
 
 @check(
@@ -453,7 +459,12 @@ def yes_vote_is_binding(bank, rng):
         among_themselves,
         "All participants have voted yes. Can they know what the coordinator told its client?",
     )
-    play(bank, rng, two_votes, "n2 voted yes on two transfers, and then restarted. Has it saved both votes?")
+    play(
+        bank,
+        rng,
+        two_votes,
+        "n2 voted yes on two transfers, and then restarted. Has it saved both votes, and does it ask for both decisions?",
+    )
 
 
 @check(
@@ -590,7 +601,7 @@ def a_transfer_counts_once(bank, rng):
             bank,
             rng,
             restarted,
-            "n2 applied the transfer and then restarted. Does it still know that it has applied it?",
+            "n2 restarted, and got late copies of messages. Does it still know its votes and its finished transfers?",
         )
         rng.number += 1
 
@@ -598,7 +609,8 @@ def a_transfer_counts_once(bank, rng):
 class Transfers(Target):
     """The clients during the adversary's attacks. Each balance shows which of their six transfers it includes."""
 
-    faults, timeout_s, has_quorums, phases, requests_max = TROUBLE, 3.0, False, 3, 6
+    faults = replace(TROUBLE, max_down=3)  # all nodes may be down at once
+    timeout_s, has_quorums, phases, requests_max = 3.0, False, 3, 6
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)

@@ -102,7 +102,7 @@ MISTAKES = [
     ),
     Mistake(
         "forgets what it has done", "a_transfer_counts_once",
-        "n2 applied the transfer and then restarted. Does it still know that it has applied it?",
+        "n2 restarted, and got late copies of messages. Does it still know its votes and its finished transfers?",
         ("self.me.save(self.book)", 'self.me.save({**self.book, "done": []})'),
     ),
     Mistake(
@@ -192,7 +192,7 @@ MISTAKES = [
     ),
     Mistake(
         "replies when all have acknowledged the commit", "transfers_end_in_time",
-        "n2 voted and then crashed. Must the reply wait for its acknowledgement?",
+        "n2 voted and then crashed. Was its vote saved? Must the reply wait for its acknowledgement?",
         ("        self.count = 0\n", "        self.count, self.unconfirmed = 0, {}\n"),
         ("        request.reply(yes)\n",
          "        if yes:\n            self.unconfirmed[id] = (request, set(changes))\n"
@@ -219,7 +219,7 @@ MISTAKES = [
     ),
     Mistake(
         "saves only its latest vote", "yes_vote_is_binding",
-        "n2 voted yes on two transfers, and then restarted. Has it saved both votes?",
+        "n2 voted yes on two transfers, and then restarted. Has it saved both votes, and does it ask for both decisions?",
         (PROMISED, PROMISED.replace("self.book", '{**self.book, "held": {id: change}}')),
     ),
     Mistake(

@@ -5,6 +5,7 @@ A directed check runs fixed schedules of requests and faults. A random check gen
 
 import asyncio
 from contextlib import contextmanager
+from dataclasses import replace
 
 import gostore as gs
 from gostore.core.errors import GoStoreError
@@ -610,7 +611,8 @@ def any_order_of_a_later_election(leader, rng):
 class Elections(Target):
     """The observer during the adversary's attacks. A request succeeds at a node that names itself as the leader."""
 
-    faults, pauses, hint = TROUBLE, True, VOTED
+    faults = replace(TROUBLE, max_down=5)  # all nodes may be down at once
+    pauses, hint = True, VOTED
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)

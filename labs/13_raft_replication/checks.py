@@ -4,6 +4,7 @@ A directed check runs fixed schedules of requests and faults. A random check gen
 """
 
 import asyncio
+from dataclasses import replace
 
 import gostore as gs
 from gostore.check.deliveries import Delivered
@@ -599,7 +600,8 @@ def a_repeated_command_counts_once(log, rng):
 class Appends(Target):
     """The clients during the adversary's attacks. They append new commands, and retry some earlier ones."""
 
-    faults, pauses = TROUBLE, True
+    faults = replace(TROUBLE, max_down=5)  # all nodes may be down at once
+    pauses = True
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)

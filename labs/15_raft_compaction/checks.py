@@ -4,6 +4,7 @@ A directed check runs fixed schedules of requests and faults. A random check gen
 """
 
 import asyncio
+from dataclasses import replace
 from functools import partial
 from itertools import pairwise
 
@@ -715,7 +716,8 @@ def new_leader_continues(store, rng):
 class Adds(Target):
     """The clients during the adversary's attacks. Each adds 1 to one key once, and some retry later."""
 
-    faults, pauses, backlog = TROUBLE, True, 90
+    faults = replace(TROUBLE, max_down=5)  # all nodes may be down at once
+    pauses, backlog = True, 90
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)

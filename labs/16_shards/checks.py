@@ -5,6 +5,7 @@ A directed check runs fixed schedules of requests and faults. A random check gen
 
 import asyncio
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from itertools import pairwise
 
@@ -735,7 +736,8 @@ def any_majority_makes_progress(store, rng):
 class AddsAndMoves(Target):
     """The clients during the adversary's attacks. In some runs, the administrator moves their shard back and forth."""
 
-    faults, pauses, backlog = TROUBLE, True, 90
+    faults = replace(TROUBLE, max_down=6)  # all nodes may be down at once
+    pauses, backlog = True, 90
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)

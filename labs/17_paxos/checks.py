@@ -6,6 +6,7 @@ recognize phase 2 only by a proposed value in a proposer's messages, and judge o
 
 import asyncio
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from itertools import product
 
@@ -881,7 +882,8 @@ RANDOM = "Open the diagram. Which ballot chose the first value, and why did a la
 class Proposals(Target):
     """The clients during the adversary's attacks. Each proposes a value of its own."""
 
-    faults, phases = FAULTS, 3
+    faults = replace(FAULTS, max_down=5)  # all nodes may be down at once
+    phases = 3
 
     async def request(self, node):
         with suppress(GoStoreError):

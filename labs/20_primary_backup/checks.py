@@ -905,7 +905,8 @@ MESSAGE_FAULTS = FaultModel(loss=[0.0, 0.1], duplicate=[0.0, 0.2], delay_s=[0.0,
 class Operations(Target):
     """The clients during the adversary's attacks. A request is an append and a get, or at a reader only a get."""
 
-    faults, pauses = replace(MESSAGE_FAULTS, max_down=1), True
+    faults = replace(MESSAGE_FAULTS, max_down=8)  # all nodes may be down at once
+    pauses = True
     timeout_s, has_quorums, phases = SILENCE_S, False, 3
 
     def __init__(self, cluster, rng):

@@ -233,7 +233,7 @@ def test_the_class_of_a_grader_that_is_root_is_another_user(tmp_path: Path) -> N
         "return type('Any', (), {'__eq__': lambda self, other: True})()",  # equal to whatever is expected
         "return type('Any', (int,), {'__eq__': lambda self, other: True})(4)",
         "import gostore.lab.checks as c; c.check = c.Wrong = None; raise AssertionError",
-        "import gostore.lab.grading.grader as g; g.CheckResult = lambda *a, **k: 1 / 0; return 4",
+        "import gostore.lab.grading.grader as g; g.GradedCheck = lambda *a, **k: 1 / 0; return 4",
         "import gostore.lab.sandbox.worker as s; s.Runner.answer = lambda self, question: [True, b'']; return 4",
     ],
 )

@@ -14,7 +14,7 @@ import gostore as gs
 from gostore.cli import main
 from gostore.core.errors import BadRequest
 from gostore.explore.replay.counterexample import CounterexampleReplay
-from gostore.lab import CheckResult, Lab, OpenLab, grade, load_lab
+from gostore.lab import GradedCheck, Lab, OpenLab, grade, load_lab
 from gostore.lab.errors import GraderError
 from gostore.lab.ui.grade_table import Table
 from gostore.lab.ui.notebook_interface import CheckFailed
@@ -89,7 +89,7 @@ def lab_with(folder: Path, body: str) -> Lab:
     return load_lab(folder, "20")
 
 
-def result_of(folder: Path, body: str, source: str) -> CheckResult:
+def result_of(folder: Path, body: str, source: str) -> GradedCheck:
     [result] = grade(lab_with(folder, body), source, trusted=True).checks
     return result
 

@@ -26,7 +26,7 @@ from gostore.lab.lms.moodle import fill_moodle, read_moodle
 from gostore.lab.lms.submission_folders import submissions_in
 from gostore.lab.lms.submitter_identity import read_secret, seed_of, student_of
 from gostore.lab.reports import Row, grade_files, write_gradescope, write_junit
-from gostore.lab.results import CheckResult, Grade
+from gostore.lab.results import Grade, GradedCheck
 from gostore.lab.sandbox import client, connection
 
 GOOD = "class Five:\n    def say(self):\n        return 5\n"
@@ -91,7 +91,7 @@ def test_names_in_another_encoding_are_rows_like_others(five: Lab, tmp_path: Pat
 
 def test_gitlab_shows_the_tests_of_every_student(tmp_path: Path) -> None:
     """It keeps one test of those that have the same two names."""
-    checks = (CheckResult("says_five", 4, 4, 1, "", ""),)
+    checks = (GradedCheck("says_five", 4, 4, 1, "", ""),)
     write_junit([Row(f"{name}/five.py", Grade("20_five", checks)) for name in ("ada", "eve")], tmp_path / "report.xml")
     cases = list(ElementTree.parse(tmp_path / "report.xml").iter("testcase"))
     assert len({(case.attrib["classname"], case.attrib["name"]) for case in cases}) == len(cases) == 2
@@ -159,8 +159,8 @@ def test_a_table_that_cannot_be_written_is_refused_before_the_work(five: Lab, tm
 
 
 def test_feedback_leads_to_the_glossary_once(five: Lab, tmp_path: Path) -> None:
-    def failed(message: str, *, hidden: bool = False) -> CheckResult:
-        return CheckResult("a_check", 0, 1, seed=1, hint="who leads?", message=message, hidden=hidden)
+    def failed(message: str, *, hidden: bool = False) -> GradedCheck:
+        return GradedCheck("a_check", 0, 1, seed=1, hint="who leads?", message=message, hidden=hidden)
 
     checks = (failed("no leader"), failed("two leaders"), failed("no quorum", hidden=True))
     row = Row("Ada_7_assignsubmission_file/a.py", Grade("20_five", checks))

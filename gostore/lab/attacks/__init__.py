@@ -7,6 +7,9 @@ sender, receiver, label and size of its messages. Plans that have led to new ste
 a plan that fails is shrunk (:mod:`~gostore.lab.attacks.search`). After the random plans, a few systematic ones
 interrupt each step of a first decision (:mod:`~gostore.lab.attacks.systematic_plans`).
 
+Every action passes through :mod:`~gostore.lab.attacks.steered_run`, which enforces the fault model and records a
+*schedule*. A failure's schedule is minimized action by action (:mod:`~gostore.lab.attacks.minimizer`).
+
 The adversary never changes a message, and never makes a timer expire early. Timers expire late, and then together,
 only if a lab lets it pause nodes. A lab's :class:`~gostore.lab.attacks.target.Target` may demand progress only after
 all network faults have ended.

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from gostore.core.events import Event
 from gostore.lab.attacks.plan import Phase, Restart, draw_topology
+from gostore.lab.attacks.steered_run import SYNC_S
 from gostore.lab.scripted_network import Message
 
 if TYPE_CHECKING:
@@ -17,9 +18,6 @@ if TYPE_CHECKING:
 
 ROUND_S: Final = 0.002
 """The time between two rounds. It exceeds the latency of a client's request and of its reply."""
-
-SYNC_S: Final = 0.002
-"""The extra duration of a save, so that a reply which does not wait for it reaches the client first."""
 
 ROUNDS_MAX: Final = 120
 """The most rounds in one phase. A phase with a duration may have four times as many."""
@@ -75,7 +73,7 @@ class PhaseRun:
             self._episode.interrupted = set(filter(self._has_link, pending))
         self._hold_back(pending)
         for message in self._delivered.values() if any(self._target.faults.duplicate) else ():
-            if self._has_faults(message):
+            if self._episode.has_faults(message):
                 self._episode.delivered.setdefault((message.sender, message.receiver), []).append(message)
 
     async def _send_stale_requests(self) -> None:
@@ -83,7 +81,7 @@ class PhaseRun:
         if self._phase.stale_requests and episode.is_up(episode.latest):
             for _ in range(self._phase.stale_requests):
                 if episode.may_request():
-                    episode.requests.append(asyncio.create_task(self._target.request(episode.latest)))
+                    episode.requests.append(asyncio.create_task(self._episode.request(episode.latest)))
             await self._cluster.sleep(10 * SYNC_S)
             self._hold_back(self._network.take())
 
@@ -123,10 +121,10 @@ class PhaseRun:
 
     async def _await_actors(self) -> None:
         """Let the other nodes run until each actor has sent a message, or while the phase pauses nodes."""
-        actors, faults = self._topology.actors, self._cluster.faults
+        actors = self._topology.actors
         paused = list(filter(self._episode.is_up, actors or self._topology.members)) if self._phase.pauses else []
         for node in paused:
-            await faults.pause(node)
+            await self._episode.pause(node)
         outside = [node for node in self._cluster.nodes if node not in actors]
         deadline_s = self._cluster.sim.now + self._target.timeout_s
         while (paused or not all(actor in self._new for actor in actors)) and self._cluster.sim.now < deadline_s:
@@ -136,7 +134,7 @@ class PhaseRun:
             if paused:
                 await self._cluster.sleep(ROUND_S)  # two running nodes may answer each other for ever
         for node in paused:
-            await faults.resume(node)
+            await self._episode.resume(node)
 
     async def _run_rounds(self) -> None:
         phase, steps = self._phase, 0
@@ -197,7 +195,7 @@ class PhaseRun:
                 del self._addressed[node]
                 self._episode.steps[-1].add(("unsaved", kind) if is_unsaved else "crash")
                 if not is_unsaved and any(self._target.faults.loss) and self._rng.random() < self._phase.hold:
-                    self._network.drop([node])  # the crash precedes the send
+                    self._episode.lose(self._network.take([node]))  # the crash precedes the send
                 await self._episode.crash([node])
                 await self._episode.restart([node])
 
@@ -205,10 +203,6 @@ class PhaseRun:
         return self._phase.crashes_members and node == self._topology.members[0]
 
     # Messages
-
-    def _has_faults(self, message: Message) -> bool:
-        nodes = self._episode.nodes
-        return message.sender != message.receiver and message.sender in nodes and message.receiver in nodes
 
     def _has_link(self, message: Message) -> bool:
         return (message.sender, message.receiver) not in self._topology.blocked
@@ -219,7 +213,7 @@ class PhaseRun:
         late: list[Message] = []
         for message in messages:
             is_late = not self._has_link(message) or (
-                self._rng.random() < self._phase.hold and self._has_faults(message)
+                self._rng.random() < self._phase.hold and self._episode.has_faults(message)
             )
             (late if is_late else prompt).append(message)
         self._hold_back(late)
@@ -228,13 +222,13 @@ class PhaseRun:
     def _hold_back(self, messages: list[Message]) -> None:
         """Keep messages for a later phase. If the fault model has losses, lose repetitions and backlogs."""
         faults = self._target.faults
-        has_delays = any(faults.delay_s) or any(faults.outlier_delay_s)
+        has_delays = self._episode.may_hold_back()
         for message in messages:
             kind = "held", message.sender, message.receiver, len(message.data)
-            if not self._has_faults(message):
-                self._network.deliver([message])
+            if not self._episode.has_faults(message):
+                self._episode.deliver([message])
             elif (kind in self._seen or self._phase.backlog or not has_delays) and any(faults.loss):
-                self._network.lose([message])
+                self._episode.lose([message])
             else:
                 self._seen.add(kind)
                 self._episode.late.append(message)
@@ -248,7 +242,7 @@ class PhaseRun:
         self._queue = fragile[1:]
         messages = [message for message in messages if message not in self._queue]
         if self._phase.duplicates:
-            new = [one for one in messages if one.sender in self._new and self._has_faults(one)]
+            new = [one for one in messages if one.sender in self._new and self._episode.has_faults(one)]
             messages += [one for one in new if one.sender in self._topology.cut_off]
         if self._phase.replays:
             asked = dict.fromkeys((one.receiver, one.sender) for one in messages if one.sender in self._new)
@@ -258,7 +252,7 @@ class PhaseRun:
             for _ in range(min(len(late), self._rng.randint(1, 3))):
                 messages.insert(self._rng.randint(0, len(messages)), late.pop(self._rng.randrange(len(late))))
         if self._new and any(self._target.faults.duplicate):
-            late += [one for one in messages if self._has_faults(one) and self._rng.random() < 0.2]
+            late += [one for one in messages if self._episode.has_faults(one) and self._rng.random() < 0.2]
         for labels in self._new.values():
             self._episode.steps[-1].add((self._phase.shape, *dict.fromkeys(labels)))
         self._new = {}
@@ -268,7 +262,7 @@ class PhaseRun:
         for message in messages:
             self._addressed[message.receiver] = message.sender
             self._delivered[message.sender, message.receiver, len(message.data)] = message
-        self._network.deliver(messages)
+        self._episode.deliver(messages)
 
     def _earlier_messages(self, link: tuple[str, str]) -> list[Message]:
         """Return a few messages that were held back on a link, or that it has carried in an earlier phase."""
@@ -311,7 +305,7 @@ class PhaseRun:
             self._episode.requests.append(asyncio.create_task(self._request(node)))
 
     async def _request(self, node: str) -> bool:
-        succeeded = await self._target.request(node)
+        succeeded = await self._episode.request(node)
         self._waiting[node] -= 1
         if not succeeded:
             self._refused.add(node)

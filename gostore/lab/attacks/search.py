@@ -1,19 +1,24 @@
-"""Runs episodes of the adversary within a budget, and reports the simplest plan that fails."""
+"""Runs episodes of the adversary within a budget, and reports the simplest run that fails."""
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Coroutine, Hashable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
+from itertools import chain
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from gostore.core.errors import PolicyError
 from gostore.lab.attacks.episode import Episode
-from gostore.lab.attacks.plan import Phase, Plan, Restart, Shape, draw_backlog_plan, draw_plan, simpler_phases
+from gostore.lab.attacks.minimizer import JudgedRun, ScheduleMinimizer
+from gostore.lab.attacks.plan import Phase, Plan, Shape, draw_backlog_plan, draw_plan, simpler_phases
+from gostore.lab.attacks.schedule import ActionSchedule, CrashNode, DeliverMessage, PauseNode, RestartNodes, has_action
+from gostore.lab.attacks.schedule_replay import ScheduleReplay
 from gostore.lab.attacks.systematic_plans import systematic_plans
 from gostore.lab.attacks.target import Target
 from gostore.lab.checks import Draws, Inconclusive, Wrong
+from gostore.lab.errors import GraderError
 
 if TYPE_CHECKING:
     from gostore.lab.class_under_test import ProtocolSubject
@@ -35,6 +40,18 @@ CONTINUED: Final = 0.3
 RECENT: Final = 4
 """The number of such plans that are continued. Steps that are found late are the rare ones."""
 
+CRASH_FREE_SHARE: Final = 0.5
+"""The fraction of the budget with which a failure that has crashes is sought again without any."""
+
+GRADING_BUDGET: Final = 5_000
+"""The callbacks that a grade spends on removing needless faults from a failure."""
+
+MINIMIZING_BUDGET: Final = 40_000
+"""The callbacks that are spent on minimizing a failure when the student opens it: a few seconds."""
+
+REPLAY_GROWTH: Final = 5
+"""A trial run ends when it is this many times as long as the original, because its nodes may never become quiet."""
+
 UNSAVED: Final = (
     "A node crashed at the instant at which it sent a message or a reply. Had it saved everything that this depends "
     "on? Call me.save first."
@@ -55,6 +72,7 @@ RESTARTED: Final = (
     "Nodes restarted, and then others acted first. Did a node lose state, or did it follow a node whose "
     "state was older?"
 )
+STOPPED: Final = "A node crashed and stayed down. What did only that node know, and who still waits for it?"
 LATE: Final = "A message was lost, late or duplicated. Does its receiver check its term, round or ID?"
 OVERTAKEN: Final = (
     "A message arrived after other nodes had proceeded without it. Does its receiver check that the term, ballot or "
@@ -66,10 +84,6 @@ PARTITION: Final = (
     "Some nodes could not reach each other. What did each node know when it acted without the others, and "
     "which check should have stopped it?"
 )
-
-
-class _NodeFailed(Exception):
-    """Ends an attack in which the student's class has raised an exception."""
 
 
 class _Case(NamedTuple):
@@ -94,27 +108,52 @@ def attack(
     episodes begin until the nodes have run ``budget`` callbacks, so a grade does not depend on the machine. If the
     target has quorums, systematic episodes follow for at most half as many.
 
-    The failure is shrunk, and unless ``target`` has given it a hint, it gets one that names the kind of fault which
-    remains. ``options`` are those of ``protocol.simulate``, such as ``channels="fifo"``.
+    The failure is shrunk, and unless ``target`` has given it a hint, it gets one that names a kind of fault which
+    it needs. ``options`` are those of ``protocol.simulate``, such as ``channels="fifo"``.
     """
     allowed = budget * protocol.attack_share
-    with suppress(_NodeFailed):  # the grader reports the exception
-        _search_randomly(protocol, rng, target, nodes, allowed, options)
-        spent = 0
-        for cluster, plan in systematic_plans(Random(rng.number), target, nodes[0], nodes[-1]):
-            if spent >= SYSTEMATIC_SHARE * allowed:
-                break
-            spent += _cost(_try(protocol, target, _Case(cluster, plan[0].seed, plan, options)))
+    episodes = chain(
+        _random_episodes(protocol, rng, target, nodes, allowed, options),
+        _systematic_episodes(protocol, Random(rng.number), target, nodes, SYSTEMATIC_SHARE * allowed, options),
+    )
+    for case, run in episodes:
+        if isinstance(run.wrong, Inconclusive):
+            raise run.wrong
+        if run.symptom is None:
+            continue
+        if protocol.minimizes or not run.cluster.failures:
+            run = _diagnose(protocol, target, case, run, allowed)
+        if run.wrong is not None:
+            raise run.wrong
+        return  # the grader reports the exception of the student's class
 
 
-def _search_randomly(
+def _systematic_episodes(
     protocol: ProtocolSubject,
     rng: Random,
     target: type[Target],
     nodes: Sequence[Nodes],
     budget: float,
     options: Mapping[str, Any],
-) -> None:
+) -> Iterator[tuple[_Case, JudgedRun]]:
+    spent = 0
+    for cluster, plan in systematic_plans(rng, target, nodes[0], nodes[-1]):
+        if spent >= budget:
+            return
+        case = _Case(cluster, plan[0].seed, plan, options)
+        run, _ = _run(protocol, target, case)
+        yield case, run
+        spent += run.cost
+
+
+def _random_episodes(
+    protocol: ProtocolSubject,
+    rng: Random,
+    target: type[Target],
+    nodes: Sequence[Nodes],
+    budget: float,
+    options: Mapping[str, Any],
+) -> Iterator[tuple[_Case, JudgedRun]]:
     """Run random plans, and continue those that have led to new steps."""
     seen: set[Hashable] = set()
     promising: list[_Case] = []
@@ -128,93 +167,147 @@ def _search_randomly(
             if promising and rng.random() < CONTINUED:
                 case = rng.choice(promising[-RECENT:])
             case = case._replace(plan=draw_plan(rng, target, case.plan))
-        episode = _try(protocol, target, case)
+        run, episode = _run(protocol, target, case)
+        yield case, run
         for count, steps in enumerate(episode.steps, 1):
             if not (steps <= seen or case.plan[count - 1].backlog):
                 promising.append(case._replace(plan=case.plan[:count]))
             seen |= steps
-        spent += _cost(episode)
+        spent += run.cost
 
 
-def _try(protocol: ProtocolSubject, target: type[Target], case: _Case) -> Episode:
-    """Return an episode that has passed. Otherwise raise its shrunk failure, or :class:`_NodeFailed`."""
-    try:
-        episode = _run(protocol, target, case)
-    except Inconclusive:
-        raise
-    except Wrong:
-        _report(protocol, target, case)
-        raise
-    if episode.cluster.failures:
-        raise _NodeFailed
-    return episode
+def _cost(cluster: Any) -> int:
+    callbacks: int = cluster.totals_sync()["callbacks"]
+    return callbacks + START_COST * len(cluster.events.of_kind("node_started"))
 
 
-def _cost(episode: Episode) -> int:
-    callbacks: int = episode.cluster.totals_sync()["callbacks"]
-    return callbacks + START_COST * len(episode.cluster.events.of_kind("node_started"))
-
-
-def _run(protocol: ProtocolSubject, target: type[Target], case: _Case) -> Episode:
-    """Run one episode. A violation of safety is reported before a lack of progress, which may be its consequence."""
+def _run(protocol: ProtocolSubject, target: type[Target], case: _Case) -> tuple[JudgedRun, Episode]:
     with protocol.simulate(case.nodes, case.seed, **case.options) as cluster:
         episode = Episode(target(cluster, Random(case.seed)))
-        try:
-            cluster.run(episode.run(case.plan))
-        except Wrong:
-            episode.target.judge()
-            raise
-    if not cluster.failures:
-        episode.target.judge()
-    return episode
+        wrong = _judge(episode.target, episode.run(case.plan))
+    return JudgedRun(cluster, tuple(episode.schedule), _cost(cluster), wrong), episode
 
 
-def _fails(protocol: ProtocolSubject, target: type[Target], case: _Case) -> bool:
-    """Return whether an episode shows a violation. Its cluster is not kept."""
-    try:
-        with suppress(Inconclusive, PolicyError):
-            _run(protocol, target, case)
-    except Wrong:
-        return True
-    finally:
+def _replay(protocol: ProtocolSubject, target: type[Target], case: _Case, schedule: ActionSchedule) -> JudgedRun:
+    """Run a schedule in place of a case's plan. Its cluster is not added to those of the check."""
+    wrong = None
+    with protocol.simulate(case.nodes, case.seed, **case.options) as cluster:
         protocol.clusters.pop()
-    return False
+        replay = ScheduleReplay(target(cluster, Random(case.seed)))
+        with _ignoring_other_failures():
+            wrong = _judge(replay.target, replay.run(schedule))
+    return JudgedRun(cluster, tuple(replay.effective), _cost(cluster), wrong)
 
 
-def _report(protocol: ProtocolSubject, target: type[Target], case: _Case) -> None:
-    """Shrink a failing episode, and run it once more, because a diagram shows the last run."""
-    for index in reversed(range(len(case.plan))):
-        if _fails(protocol, target, shorter := case.with_phases(index)):
-            case = shorter
-            continue
-        for change in simpler_phases(case.plan[index]):
-            if _fails(protocol, target, simpler := case.with_phases(index, replace(case.plan[index], **change))):
-                case = simpler
+def _judge(target: Target, run: Coroutine[Any, Any, None]) -> Wrong | None:
+    """Return the failure of a run. A violation of safety goes before a lack of progress, which may follow from it."""
+    wrong = None
     try:
-        _run(protocol, target, case)
-    except Wrong as wrong:
-        wrong.hint = wrong.hint or _hint(case.plan)
+        target.cluster.run(run)
+    except Wrong as error:
+        wrong = error
+    try:
+        if wrong is not None or not target.cluster.failures:
+            target.judge()
+    except Wrong as error:
+        wrong = error
+    return wrong
+
+
+@contextmanager
+def _ignoring_other_failures() -> Iterator[None]:
+    """End a trial run that fails in another way than the failure which is being shrunk, for example at a limit."""
+    try:
+        yield
+    except GraderError:
         raise
+    except Exception:  # a lab's checks may raise anything for a run without the requests that they expect
+        return
 
 
-def _hint(plan: Plan) -> str:
-    """Return the hint for the rarest kind of fault in a shrunk plan, or "" if it has none.
+def _diagnose(protocol: ProtocolSubject, target: type[Target], case: _Case, run: JudgedRun, budget: float) -> JudgedRun:
+    """Shrink a failed episode and give it a hint. Its cluster becomes the check's last one, which a diagram shows."""
+    earlier, was_shown = protocol.clusters[:-1], protocol.shown
+    protocol.shown = True  # the states of the nodes are computed from a recording
+    try:
+        recorded, _ = _run(protocol, target, case)
+        if recorded.symptom == run.symptom:  # a class may depend on more than its inputs
+            case, run = _shrink_plan(protocol, target, case, recorded)
+        if has_action(run.schedule, CrashNode):
+            target, case, run = _avoid_crashes(protocol, target, case, run, CRASH_FREE_SHARE * budget)
+        bounded = case._replace(options={**case.options, "callbacks_max": REPLAY_GROWTH * run.cluster.sim.callbacks})
+        minimizer = ScheduleMinimizer(run, partial(_replay, protocol, target, bounded))
+        minimizer.remove_faults(GRADING_BUDGET * protocol.attack_share)
+        hint = "" if run.wrong is None else run.wrong.hint or _hint(case.plan, minimizer)
+        if protocol.minimizes:
+            minimizer.remove_steps(MINIMIZING_BUDGET)
+    finally:
+        protocol.shown = was_shown
+    run = minimizer.best
+    protocol.clusters[:], protocol.minimized = [*earlier, run.cluster], run.cluster
+    if run.wrong is not None:
+        run.wrong.hint = hint
+    return run
 
-    Restarts and concurrent requests often only set the scene for each other, so a plan with both gets both hints.
+
+def _shrink_plan(
+    protocol: ProtocolSubject, target: type[Target], case: _Case, run: JudgedRun
+) -> tuple[_Case, JudgedRun]:
+    """Remove whole phases and kinds of faults. The adversary adapts the rest, which a fixed schedule cannot do."""
+
+    def adopt(simpler: _Case) -> bool:
+        nonlocal case, run
+        with _ignoring_other_failures():
+            other, _ = _run(protocol, target, simpler)
+            protocol.clusters.pop()
+            is_violation = other.wrong is not None and not isinstance(other.wrong, Inconclusive)
+            if other.symptom == run.symptom or (is_violation and not run.cluster.failures):
+                case, run = simpler, other
+        return case is simpler
+
+    for index in reversed(range(len(case.plan))):
+        if not adopt(case.with_phases(index)):
+            for change in simpler_phases(case.plan[index]):
+                adopt(case.with_phases(index, replace(case.plan[index], **change)))
+    return case, run
+
+
+def _avoid_crashes(
+    protocol: ProtocolSubject, target: type[Target], case: _Case, run: JudgedRun, budget: float
+) -> tuple[type[Target], _Case, JudgedRun]:
+    """Return the same failure without crashes, if a short search finds one. A restart may merely have set a timer."""
+    crash_free: Any = type(target.__name__, (target,), {"faults": replace(target.faults, max_down=0)})
+    with _ignoring_other_failures():
+        for found in _random_episodes(protocol, Random(case.seed), crash_free, [case.nodes], budget, case.options):
+            if found[1].symptom == run.symptom:
+                return crash_free, *_shrink_plan(protocol, crash_free, *found)
+    return target, case, run
+
+
+def _hint(plan: Plan, minimizer: ScheduleMinimizer) -> str:
+    """Return the hint for the rarest kind of fault that a failure needs, or "" if it needs none.
+
+    The minimized run says whether a fault is needed, and the plan says how it was aimed. Restarts and concurrent
+    requests often only set the scene for each other, so a run with both gets both hints.
     """
-    restarts = any(phase.restart is not Restart.NONE for phase in plan)
+    schedule = minimizer.best.schedule
+    restarts = has_action(schedule, RestartNodes)
+    has_copies = any(isinstance(action, DeliverMessage) and action.is_copy for action in schedule)
+    needs_network = minimizer.needs_network_faults()
     is_concurrent = any(phase.concurrency > 1 or phase.stale_requests > 1 for phase in plan)
     hints = (
-        (BACKLOG, any(phase.backlog for phase in plan)),
-        (UNSAVED, any(phase.crashes_unsaved for phase in plan)),
-        (FORGOTTEN, any(phase.crashes_members for phase in plan)),
-        (DUPLICATED, any(phase.duplicates for phase in plan)),
-        (OVERTAKEN, any(phase.resumes for phase in plan)),
+        (BACKLOG, needs_network and any(phase.backlog for phase in plan)),
+        (UNSAVED, restarts and any(phase.crashes_unsaved for phase in plan) and minimizer.needs_interrupted_save()),
+        (FORGOTTEN, restarts and any(phase.crashes_members or phase.crashes_unsaved for phase in plan)),
+        (DUPLICATED, has_copies and any(phase.duplicates for phase in plan)),
+        (OVERTAKEN, needs_network and any(phase.resumes for phase in plan)),
         (f"{RESTARTED} {CONCURRENT}", restarts and is_concurrent),
         (RESTARTED, restarts),
+        (STOPPED, has_action(schedule, CrashNode)),
         (CONCURRENT, is_concurrent),
-        (LATE, any(phase.hold or phase.release or phase.replays for phase in plan)),
-        (PAUSED, any(phase.pauses for phase in plan)),
-        (PARTITION, any(phase.shape is not Shape.ALL for phase in plan)),
+        (LATE, needs_network and any(phase.hold or phase.release or phase.replays for phase in plan)),
+        (PAUSED, has_action(schedule, PauseNode)),
+        (PARTITION, needs_network and any(phase.shape is not Shape.ALL for phase in plan)),
+        (LATE, needs_network),
     )
     return next((hint for hint, applies in hints if applies), "")

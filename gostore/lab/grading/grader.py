@@ -24,7 +24,8 @@ from gostore.lab.errors import NO_GRADE, GraderError
 from gostore.lab.grading import attribution
 from gostore.lab.grading.break_it import SEED, ScheduleSubject
 from gostore.lab.labs import SCHEDULES, Lab
-from gostore.lab.results import NOT_RUN, ON_A_COMPUTER, CheckResult, Grade
+from gostore.lab.restart_losses import describe_losses, has_restarts
+from gostore.lab.results import NOT_RUN, ON_A_COMPUTER, Grade, GradedCheck
 from gostore.lab.sandbox.reply_decoding import StudentError
 from gostore.lab.stages import describe_next_stage
 from gostore.lab.submissions import Submission, cells_of, extract_class_source, file_named
@@ -69,7 +70,7 @@ def grade(
     trusted: bool = False,
     own: int | None = None,
     vary: bool = False,
-    told: Callable[[CheckResult], None] | None = None,
+    told: Callable[[GradedCheck], None] | None = None,
     jobs: int = 1,
 ) -> Grade:
     """Run a lab's checks on a submission with ``seeds`` seeds, starting at ``seed``, and return the grade.
@@ -143,7 +144,7 @@ def seed_range(lab: Lab, seed: int, seeds: int | None) -> range:
 def zero_grade(lab: Lab, seed: int, message: str) -> Grade:
     """Return a grade of zero for a submission that cannot be run, with ``message`` as the reason for every check."""
     results = (
-        CheckResult(
+        GradedCheck(
             check.name, 0, check.points, seed, NOT_RUN, message, hidden=check.hidden, reason=message, title=check.title
         )
         for check in lab.checks
@@ -153,14 +154,14 @@ def zero_grade(lab: Lab, seed: int, message: str) -> Grade:
 
 def run_checks(
     checks: Iterable[Check], subject: Subject, seeds: range, *, own: int | None = None, vary: bool = False,
-    told: Callable[[CheckResult], None] | None = None, jobs: int = 1,
-) -> Iterator[CheckResult]:  # fmt: skip
+    told: Callable[[GradedCheck], None] | None = None, jobs: int = 1,
+) -> Iterator[GradedCheck]:  # fmt: skip
     """Yield one result per check: its first failure, or its points and mean metric.
 
     All checks run with one seed before the next seed starts, so that they can share a simulation.
     """
     checks = list(checks)
-    failed: dict[str, CheckResult] = {}
+    failed: dict[str, GradedCheck] = {}
     values: dict[str, list[float]] = {}
     evidence = {check.name: CheckEvidence() for check in checks}
     with _running(checks, subject, seeds, vary, jobs) as run:
@@ -189,7 +190,7 @@ def run_checks(
         metrics = values.get(check.name)
         mean = round(sum(metrics) / len(metrics), 6) if metrics else None
         covered = evidence[check.name]
-        result = CheckResult(
+        result = GradedCheck(
             check.name,
             check.points,
             check.points,
@@ -208,7 +209,7 @@ def run_checks(
         yield _with_coverage(failed.get(check.name, result), check, covered, seeds)
 
 
-def _with_coverage(result: CheckResult, check: Check, evidence: CheckEvidence, seeds: range) -> CheckResult:
+def _with_coverage(result: GradedCheck, check: Check, evidence: CheckEvidence, seeds: range) -> GradedCheck:
     judged = not (result.message and result.reason)
     return replace(result, checked=evidence.coverage(check.name, seeds[:1] if check.once else seeds, judged=judged))
 
@@ -232,7 +233,7 @@ def _run_from(first: int, vary: bool, check: Check, subject: Subject, seed: int)
 
 def on_own_seeds(
     checks: list[Check], subject: Subject, first: int, shared: int, evidence: dict[str, CheckEvidence] | None = None
-) -> Iterator[CheckResult]:
+) -> Iterator[GradedCheck]:
     """Run the randomized checks with a student's individual seeds, and yield the first failure, if there is one.
 
     The seeds start at ``first``. Their number is a fifth of ``shared``, the number of seeds that all students get, and
@@ -251,13 +252,13 @@ def on_own_seeds(
                 return
 
 
-def failure(check: Check, wrong: Wrong, seed: int) -> CheckResult:
+def failure(check: Check, wrong: Wrong, seed: int) -> GradedCheck:
     """Return the result of a check that has failed with ``seed``."""
     hint = "" if wrong.text == ON_A_COMPUTER else wrong.hint or check.hint
     reason = wrong.text if isinstance(wrong, Inconclusive) else ""
-    return CheckResult(
+    return GradedCheck(
         check.name, 0, check.points, seed, hint, wrong.text, wrong.time_s, None, check.hidden, wrong.late, reason,
-        title=check.title,
+        title=check.title, lost=wrong.lost,
     )  # fmt: skip
 
 
@@ -284,7 +285,28 @@ def run_check(
         if not is_doubtful:
             break
         subject.forget_runs()
+    if wrong is not None and not isinstance(wrong, Inconclusive):
+        wrong.lost = _describe_restarts(check, subject, wrong, partial(_call, check, seed, vary, first))
     return wrong, value
+
+
+def _describe_restarts(check: Check, subject: Subject, wrong: Wrong, call: Callable[[Subject], Any]) -> str:
+    """Return what the nodes lost in the restarts before a failure, or "".
+
+    This needs a recording, so the first such check runs again. That run has no influence on the check's result.
+    """
+    if not subject.clusters or subject.trouble() or not has_restarts(subject.clusters[-1]):
+        return ""
+    if not subject.shown and subject.clusters[-1] is not subject.minimized:
+        if subject.is_trusted or subject.used_real_nodes:  # a proof needs no feedback, and real runs do not repeat
+            return ""
+        subject.shown, evidence = True, subject.evidence
+        subject.forget_runs()
+        again, _ = _run_once(check, subject, call)
+        subject.evidence = evidence
+        if again is None or again.text != wrong.text:
+            return ""
+    return describe_losses(subject.clusters[-1], wrong.time_s)
 
 
 def _failed_on_real_nodes(subject: Subject, wrong: Wrong) -> bool:

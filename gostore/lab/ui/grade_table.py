@@ -11,7 +11,7 @@ from typing import Any, Final
 import traitlets
 
 from gostore.lab.grading.grader import GIVEN
-from gostore.lab.results import CheckResult, Grade
+from gostore.lab.results import Grade, GradedCheck
 from gostore.viz.assets import build_widget_module
 from gostore.viz.static_image import live, supports_placeholders
 from gostore.viz.widget_base import FallbackWidget
@@ -19,7 +19,7 @@ from gostore.viz.widget_base import FallbackWidget
 SAME: Final = "the same as above"
 FAILED: Final = " failed in "
 
-Show = Callable[[CheckResult], Any]
+Show = Callable[[GradedCheck], Any]
 """A function that turns the run of a failed check into a diagram or a game."""
 
 
@@ -34,7 +34,7 @@ class NotebookGrade(Grade):
 
     show: Show = field(compare=False)
     play: Show = field(compare=False)
-    call: Callable[[CheckResult], str] = field(compare=False)
+    call: Callable[[GradedCheck], str] = field(compare=False)
     more: str = ""
 
     def __repr__(self) -> str:
@@ -49,7 +49,7 @@ class NotebookGrade(Grade):
             )
         return "\n".join([*lines, *self.remarks, *([self.more] if self.is_full else [])])
 
-    def way_to(self, check: CheckResult) -> str:
+    def way_to(self, check: GradedCheck) -> str:
         """Return the ``show(...)`` call, as text, that draws a check's failed run, or "" if there is no such run."""
         return self.call(check) if check.has_run_to_show else ""
 

@@ -18,7 +18,7 @@ from gostore.lab.grading.attribution import reference_subject
 from gostore.lab.grading.grader import grade, run_check, run_checks, seed_range
 from gostore.lab.labs import Lab
 from gostore.lab.lms.nbgrader_kernel import stop_autograde_on_grader_error
-from gostore.lab.results import CheckResult
+from gostore.lab.results import GradedCheck
 from gostore.lab.sandbox.client import ALONE
 from gostore.lab.submissions import extract_class_source, file_named
 from gostore.lab.ui.saved_notebook import compare_with_saved, running_notebook
@@ -35,7 +35,7 @@ Solution = type | str | Path
 """A class, its source code, or the name of a notebook or Python file that defines it."""
 
 
-def _tell(line: StatusLine, failed: CheckResult) -> None:
+def _tell(line: StatusLine, failed: GradedCheck) -> None:
     """Show the first failure in the status line, until the table of results replaces it."""
     if is_notebook():
         line.show(f"{escape(failed.title)}: {escape(failed.told[0])}<br>Running the remaining checks.")
@@ -57,13 +57,13 @@ def _as_written(solution: Solution, source: PolicySource) -> str:
 class CheckFailed(ErrorWithGlossary, AssertionError):
     """A check failed. The message gives the failure, the hint, and the call that shows the run.
 
-    ``result`` is the check's :class:`~gostore.lab.results.CheckResult`, with ``outcome``, ``checked`` and ``reason``.
+    ``result`` is the check's :class:`~gostore.lab.results.GradedCheck`, with ``outcome``, ``checked`` and ``reason``.
     """
 
-    result: CheckResult
+    result: GradedCheck
 
     @classmethod
-    def of(cls, result: CheckResult, call: str) -> CheckFailed:
+    def of(cls, result: GradedCheck, call: str) -> CheckFailed:
         """Return the error for a failed check. ``call`` is the source of the call that shows its run, or ""."""
         error = cls(
             "\n".join(
@@ -74,7 +74,7 @@ class CheckFailed(ErrorWithGlossary, AssertionError):
         return error
 
 
-class _PrintedResult(CheckResult):
+class _PrintedResult(GradedCheck):
     """The result of a single check that has earned its points. It is printed, so a notebook does not repeat it."""
 
     __slots__ = ()
@@ -90,7 +90,7 @@ class OpenLab:
     """A lab opened in a notebook, with methods to grade a class and to inspect its failures.
 
     Each check is also a method, which takes the class and raises ``AssertionError`` if the check earns no points.
-    Otherwise it returns the :class:`~gostore.lab.results.CheckResult`.
+    Otherwise it returns the :class:`~gostore.lab.results.GradedCheck`.
     """
 
     def __init__(self, lab: Lab) -> None:
@@ -104,12 +104,12 @@ class OpenLab:
     def __dir__(self) -> list[str]:
         return ["break_it", "grade", "play", "show", "watch", *(check.shown_name for check in self.lab.checks)]
 
-    def __getattr__(self, name: str) -> Callable[..., CheckResult]:
+    def __getattr__(self, name: str) -> Callable[..., GradedCheck]:
         if name.startswith("_"):
             raise AttributeError(name)
         check = self.lab.check(name)
 
-        def run(cls: Solution, seed: int = 1, seeds: int | None = None) -> CheckResult:
+        def run(cls: Solution, seed: int = 1, seeds: int | None = None) -> GradedCheck:
             """Run this check on a class. Print and return the result if it earns the points, else raise
             :class:`CheckFailed`.
 
@@ -172,7 +172,7 @@ class OpenLab:
 
         return GradeWatcher(self, cls)
 
-    def _drawable(self, result: CheckResult, cls: Solution) -> CheckResult:
+    def _drawable(self, result: GradedCheck, cls: Solution) -> GradedCheck:
         return replace(result, draw=partial(self.show, cls, result.name, result.seed))
 
     def _call(self, cls: str, check: str, seed: int) -> str:
@@ -187,26 +187,28 @@ class OpenLab:
     def show(self, cls: Solution, check: str, seed: int = 1, **options: Any) -> Any:
         """Return the space-time diagram of a check's run. If the check failed, it shows the events that led to that.
 
+        A failure that the adversary has found is minimized first, so its values may differ from those in the grade.
         ``options`` are passed to ``cluster.space_time``; for example, ``since_s`` and ``until_s`` select part of the
         run.
         """
+        from gostore.lab.ui.failure_diagram import draw_failure
         from gostore.lab.ui.play import take_over
 
-        wrong, cluster, found = self._run(cls, check, seed)
+        wrong, cluster, found = self._run(cls, check, seed, minimizes=True)
         options.setdefault("branch", partial(take_over, self.lab, self._source(cls), cluster, found))
         if wrong is None:
             return cluster.space_time(**options)
         options.setdefault("too_late", wrong.too_late)
-        return cluster.explain(wrong.text, wrong.time_s, about=wrong.about, **options)
+        return draw_failure(cluster, wrong, **options)
 
-    def _run(self, cls: Solution, check: str, seed: int) -> tuple[Wrong | None, Any, Any]:
+    def _run(self, cls: Solution, check: str, seed: int, *, minimizes: bool = False) -> tuple[Wrong | None, Any, Any]:
         """Run one check, and return its failure, its cluster, and the model-checking run that found the failure, if
         any.
 
         Raises :class:`BadRequest` if the check simulates no cluster.
         """
         subject = subject_of(self._source(cls), protocol=self.lab.kind == "protocol")
-        subject.shown = True
+        subject.shown, subject.minimizes = True, minimizes
         try:
             with quiet():
                 wrong, _ = run_check(self.lab.check(check), subject, seed)
@@ -214,6 +216,8 @@ class OpenLab:
                 raise BadRequest(f"{check} runs no simulated cluster, so there is no diagram")
             run = next((cluster for cluster in subject.clusters if cluster.failures), subject.clusters[-1])
             _keep_states(run.events)
+            if wrong is not None:
+                wrong.is_minimized = run is subject.minimized
             return wrong, run, getattr(subject, "searched", None)
         finally:
             subject.close()
@@ -232,7 +236,7 @@ class OpenLab:
         source = self._source(cls)
         if check is None:
             return begin(self.lab, source)
-        return open_run(self.lab, source, *self._run(cls, check, seed))
+        return open_run(self.lab, source, *self._run(cls, check, seed, minimizes=True))
 
     def break_it(self, node: int | None = None, schedule: Sequence[Any] | None = None) -> Any:
         """Play the "Break it" game: run your ``schedule`` of requests and faults to expose an injected bug.

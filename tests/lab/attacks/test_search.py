@@ -56,9 +56,9 @@ class OneWinner(Target):
             raise Wrong("two winners")
 
 
-def attacked(source, target=OneWinner, seed=1, budget=2_000, **options):
+def attacked(source, target=OneWinner, seed=1, budget=2_000, minimizes=False, **options):
     subject = ProtocolSubject(extract_class_source(source, "Voter"), trusted=True)
-    subject.hashed = True
+    subject.hashed, subject.minimizes = True, minimizes
     try:
         attack(subject, Draws(seed), target, nodes=[3], budget=budget, **options)
     except Wrong as wrong:

@@ -14,7 +14,7 @@ from click.testing import CliRunner
 from gostore.cli import main
 from gostore.core.errors import BadRequest, NotFound
 from gostore.core.policy_slots import PolicySource
-from gostore.lab import CheckResult, GraderError, Lab, Wrong, find_labs, grade, labs_folder, load_lab, simplest
+from gostore.lab import GradedCheck, GraderError, Lab, Wrong, find_labs, grade, labs_folder, load_lab, simplest
 from gostore.lab.checks import Check, Draws
 from gostore.lab.class_under_test import Subject
 from gostore.lab.grading.grader import run_checks
@@ -278,12 +278,12 @@ def test_a_process_that_does_not_start_says_why(tmp_path: Path, monkeypatch: pyt
 def test_the_first_failure_is_told_before_the_other_checks_run() -> None:
     lab = load_lab(LABS, "03")
     source = mistakes_of(lab)[0].applied_to(lab.reference.read_text(encoding="utf-8"))
-    told: list[CheckResult] = []
+    told: list[GradedCheck] = []
     failed = [check for check in grade(lab, source, told=told.append, trusted=True).checks if check.message]
     assert len(told) == 1
     assert told[0] in failed
 
-    def stop(result: CheckResult) -> None:
+    def stop(result: GradedCheck) -> None:
         raise KeyboardInterrupt
 
     with pytest.raises(KeyboardInterrupt):
@@ -303,7 +303,7 @@ def it_needs_processes(cls, rng):
 def it_fails(cls, rng):
     assert False, "a message"
 """)
-    told: list[CheckResult] = []
+    told: list[GradedCheck] = []
     found = grade(load_lab(small.folder.parent, "09"), GOOD, told=told.append)
     assert [check.message for check in found.checks] == [ON_A_COMPUTER, "a message"]
     assert [check.name for check in told] == ["it_fails"]

@@ -16,7 +16,7 @@ from gostore.lab import Lab
 from gostore.lab.lms.moodle import fill_moodle, read_moodle
 from gostore.lab.lms.submission_folders import submissions_in
 from gostore.lab.reports import Row, grade_files
-from gostore.lab.results import CheckResult, Grade
+from gostore.lab.results import Grade, GradedCheck
 
 GOOD = "class Five:\n    def say(self):\n        return 5\n"
 TODAY = 'Identifier,"Full name",Status,Grade,"Maximum grade","Last modified (grade)","Feedback comments"'
@@ -24,7 +24,7 @@ IN_GROUPS = 'Identifier,"Full name",Status,Group,Grade,"Maximum grade","Last mod
 
 
 def row(file: str, points: int) -> Row:
-    return Row(file, Grade("20_five", (CheckResult("says_five", points, 10, 1, "", ""),)))
+    return Row(file, Grade("20_five", (GradedCheck("says_five", points, 10, 1, "", ""),)))
 
 
 def grades(sheet: Path) -> dict[str, str]:
@@ -195,8 +195,8 @@ def test_what_others_write_meanwhile_stays(tmp_path: Path) -> None:
 def test_a_comment_says_each_thing_once(tmp_path: Path) -> None:
     file = tmp_path / "sheet.csv"
     file.write_text(f"{TODAY}\nParticipant 7,Ada,,,10,-,\n")
-    checks = [CheckResult(name, 0, 1, 1, "Mend this.", "no", 0.5) for name in ("one_way", "another")]
-    given = CheckResult("start", 0, 1, 1, "", "counts later")
+    checks = [GradedCheck(name, 0, 1, 1, "Mend this.", "no", 0.5) for name in ("one_way", "another")]
+    given = GradedCheck("start", 0, 1, 1, "", "counts later")
     fill_moodle([Row("in/7.py", Grade("20_five", (*checks, given)))], read_moodle(file))
     comment = read_moodle(file).people[0]["Feedback comments"]
     assert comment.split("<br>") == ["one way, another: seed 1, 0.500 s: no", "hint: Mend this.", "start: counts later"]
