@@ -52,7 +52,7 @@ class check(_check.CheckResult):  # noqa: N801
 class lab(_lab.OpenLab):  # noqa: N801
     def __init__(self, name: str | int, folder: str | None = ...) -> None: ...
     Check: TypeAlias = _lab.Check
-    CheckResult: TypeAlias = _lab.CheckResult
+    GradedCheck: TypeAlias = _lab.GradedCheck
     Grade: TypeAlias = _lab.Grade
     GraderError: TypeAlias = _lab.GraderError
     Inconclusive: TypeAlias = _lab.Inconclusive

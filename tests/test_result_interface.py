@@ -126,4 +126,12 @@ def test_every_kind_of_result_is_listed_above():
     sources = (file.read_text("utf-8") for file in (ROOT / "gostore").rglob("*.py"))
     names = {name for source in sources for name in re.findall(r"^class (\w+)\(Verdict\b", source, re.M)}
     names -= {"HistoryVerdict", "JournalResult"}  # see tests/check/test_history_verdict.py
-    assert names == {"CheckResult", "DeterminismResult", "Exploration", "ReplayResult", "Result", "SeedsVerdict"}
+    assert names == {
+        "CheckResult",
+        "DeterminismResult",
+        "Exploration",
+        "GradedCheck",
+        "ReplayResult",
+        "Result",
+        "SeedsVerdict",
+    }

@@ -36,15 +36,6 @@ def shorten_name(_app: Any, domain: str, _kind: str, content: Any) -> None:
         )
 
 
-def qualify_check_result(
-    _app: Any, _what: str, name: str, _member: Any, _options: Any, signature: str | None, returned: str | None
-) -> tuple[str | None, str] | None:
-    """Two classes are named ``CheckResult``. A cluster's methods return that of ``gs.check``."""
-    if name.startswith("gostore.testbed.") and returned == "CheckResult":
-        return signature, "~gostore.check.CheckResult"
-    return None
-
-
 def hide_overloads(_app: Any) -> None:
     """Let autodoc show each function's real signature. The overloads only serve type checkers, and omit arguments."""
     for function in (gs.launch.launch, gs.simulate, gs.replay):
@@ -56,6 +47,5 @@ def hide_overloads(_app: Any) -> None:
 def setup(app: Any) -> None:
     app.connect("builder-inited", hide_overloads)
     app.connect("autodoc-skip-member", skip_blocking_method)
-    app.connect("autodoc-process-signature", qualify_check_result)
     app.connect("autodoc-process-docstring", mention_blocking_method)
     app.connect("object-description-transform", shorten_name)

@@ -463,7 +463,7 @@ def yes_vote_is_binding(bank, rng):
         bank,
         rng,
         two_votes,
-        "n2 voted yes on two transfers, and then restarted. Has it saved both votes, and does it ask for both decisions?",
+        "n2 voted yes on two transfers, and then restarted. Has it saved both votes, and does it ask again?",
     )
 
 

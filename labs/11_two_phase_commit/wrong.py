@@ -219,7 +219,7 @@ MISTAKES = [
     ),
     Mistake(
         "saves only its latest vote", "yes_vote_is_binding",
-        "n2 voted yes on two transfers, and then restarted. Has it saved both votes, and does it ask for both decisions?",
+        "n2 voted yes on two transfers, and then restarted. Has it saved both votes, and does it ask again?",
         (PROMISED, PROMISED.replace("self.book", '{**self.book, "held": {id: change}}')),
     ),
     Mistake(

@@ -308,6 +308,5 @@ def _hint(plan: Plan, minimizer: ScheduleMinimizer) -> str:
         (LATE, needs_network and any(phase.hold or phase.release or phase.replays for phase in plan)),
         (PAUSED, has_action(schedule, PauseNode)),
         (PARTITION, needs_network and any(phase.shape is not Shape.ALL for phase in plan)),
-        (LATE, needs_network),
     )
     return next((hint for hint, applies in hints if applies), "")

@@ -61,6 +61,7 @@ def _without_repeated_losses(events: list[Event]) -> list[Event]:
 
 def _with_states(cluster: Any, diagram: SpaceTime) -> SpaceTime:
     history = diagram.whole_run().history
+    history.advance(len(history.inputs))
     words = {
         (change.node, change.time_s, "saved"): f"persists {change.timer}"
         for change in history.changes

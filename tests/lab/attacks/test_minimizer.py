@@ -39,7 +39,8 @@ def test_a_bug_that_needs_no_crash_is_not_blamed_on_one(seed):
 
 def test_the_diagram_shows_the_faulty_step_and_the_correct_class_passes_the_same_schedule():
     run, diagram = measure("11", "a yes vote is not saved")
-    assert run.shows_difference and run.original_passes
+    assert run.shows_difference
+    assert run.original_passes
     assert not any(row.words.endswith(" B") for row in diagram.rows if row.event.kind == "saved")
 
 

@@ -26,7 +26,7 @@ BUGS = {
 
 @pytest.fixture(autouse=True)
 def no_random_plans(monkeypatch):
-    monkeypatch.setattr(search, "_search_randomly", lambda *arguments: None)
+    monkeypatch.setattr(search, "_random_episodes", lambda *arguments: ())
 
 
 def source_of(lab, solution, bug=None):
