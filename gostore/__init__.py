@@ -39,10 +39,10 @@ if TYPE_CHECKING:
     from gostore.sim.determinism_check import check_determinism
     from gostore.sim.host_cluster import simulate_hosts
     from gostore.testbed.connect import connect
+    from gostore.version import __version__ as __version__
     from gostore.viz import ClusterView, GraphView, predict
     from gostore.workloads.run import workload
 
-__version__ = "0.2.0"
 __all__ = [
     "ClusterView",
     "GoStoreError",
@@ -77,6 +77,7 @@ __all__ = [
 
 # The module that defines each name.
 _HOMES = {
+    "__version__": "gostore.version",
     "launch": "gostore.launch",
     "classroom": "gostore.launch.classroom",
     "join": "gostore.launch.classroom_join",

@@ -33,7 +33,8 @@ def lazy(
             try:
                 return old_attribute(package, name)
             except AttributeError as error:
-                raise AttributeError(f"{error}; it has {', '.join(sorted(homes))}") from None
+                public = sorted(known for known in homes if not known.startswith("_"))
+                raise AttributeError(f"{error}; it has {', '.join(public)}") from None
         home = homes[name]
         try:
             module = importlib.import_module(home)

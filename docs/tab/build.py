@@ -15,7 +15,6 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import tomllib
 import zipfile
 from collections.abc import Iterable
 from pathlib import Path
@@ -26,6 +25,7 @@ from course_store import start_store
 
 from docs.website.redirects import moved
 from gostore.lab.handout import PUBLIC
+from gostore.version import __version__
 from gostore.viz.assets import script, style
 from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.svg import svg_of
@@ -61,18 +61,15 @@ SCRIPTS: Final = ("busy.js", "start.js", "store.js", "store_worker.js")
 
 def write_gostore(folder: Path) -> None:
     """This checkout as a package, with the public part of its labs."""
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     shutil.copytree(ROOT / "gostore", folder / "gostore", ignore=shutil.ignore_patterns("__pycache__"))
     for file in sorted((ROOT / "labs").glob("*/*")):
         if file.name in PUBLIC:
             copy = folder / "gostore/_materials" / file.relative_to(ROOT)
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(file, copy)
-    about = folder / f"gostore-{project['version']}.dist-info"
+    about = folder / f"gostore-{__version__}.dist-info"
     about.mkdir()
-    (about / "METADATA").write_text(
-        f"Metadata-Version: 2.1\nName: gostore\nVersion: {project['version']}\n", encoding="utf-8"
-    )
+    (about / "METADATA").write_text(f"Metadata-Version: 2.1\nName: gostore\nVersion: {__version__}\n", encoding="utf-8")
 
 
 def write_packages(tools: Path, wheels: Iterable[Path], target: Path) -> None:

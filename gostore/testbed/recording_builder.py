@@ -55,7 +55,7 @@ def recording_of(
         tuple(sorted(happened, key=lambda one: one.time_s)), ended,
         dict.fromkeys([name for name in names if name not in logged_nodes], NO_NOTES),
         {name: dict(values) for name, values in attributes.items()},
-        {"gostore": vars(sys.modules["gostore"])["__version__"], "python": sys.version.split()[0]}, notes,
+        {"gostore": sys.modules["gostore"].__version__, "python": sys.version.split()[0]}, notes,
         tuple(index for index, operation in enumerate(asked) if operation.argument.get("named")),
     )  # fmt: skip
 
