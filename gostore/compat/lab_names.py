@@ -6,6 +6,8 @@ Grade tables, reports and gradebooks store a check under its released name.
 
 from __future__ import annotations
 
+import os
+from pathlib import Path
 from typing import Final
 
 _RELEASED_AS: Final = {
@@ -147,6 +149,13 @@ def released_lab_name(name: str) -> str:
 def current_lab_name(name: str) -> str:
     """Return the present name of the lab that was released as ``name``. Any other name is returned unchanged."""
     return next((current for current, released in _RELEASED_AS.items() if released == name), name)
+
+
+def current_lab_path(path: Path) -> Path:
+    """Return the present path of a missing file in a lab's released folder. Any other path is returned unchanged."""
+    folder = Path(*map(current_lab_name, path.parent.parts))
+    moved = (folder / path.name, folder / (current_lab_name(path.stem) + path.suffix))
+    return next(filter(os.path.exists, (path, *moved)), path)
 
 
 def check_names(lab: str, name: str) -> tuple[str, str]:

@@ -66,6 +66,8 @@ WRONG: Final = "wrong line: "
 WRONG_MAX: Final = 20
 """Maximum number of invalid lines that are reported for one incarnation of a node. Further ones are only counted."""
 
+_STANDARD_INIT: Final = 'If it needs "life" or "saved" in init after a restart, add "extensions": true to its init_ok.'
+
 _TICK: Final = "tick"
 _INIT: Final = "init"
 
@@ -153,6 +155,8 @@ class ProgramCore(Core):
             last = self._running.last() if self._number else []
             self._release()
             text = "\n    ".join(["its last lines:", *last]) if last else ""
+            if self.life > 1 and not self._accepts_extensions():
+                text = f"{text}\n    {_STANDARD_INIT}".strip()
             actions.append(
                 Failed(callback, error, {"callback": callback, "error": str(error), "line": 0, "text": text})
             )
@@ -168,7 +172,7 @@ class ProgramCore(Core):
             self.save(pack(self._state))
         nodes = sorted((name for name in self.known if name not in SERVICES), key=_natural)
         init = {"type": "init", "msg_id": self._id_for(CLIENT), "node_id": self.name, "node_ids": nodes}
-        if self.life > 1 and (self._supervisor.uses_extensions or self._state.keys() & {"value", "extended"}):
+        if self.life > 1 and self._accepts_extensions():
             init |= {"life": self.life, "saved": self._state.get("value")}
         self._init = init["msg_id"]
         self.do(SetTimer(_INIT, INIT_S_MAX))
@@ -306,6 +310,9 @@ class ProgramCore(Core):
             self.do_later(Reply(number, False, pack(refused["text"] if self._program.values else refused)))
         else:
             self.do_later(Reply(number, True, pack(body.get("value")) if self._program.values else pack_reply(body)))
+
+    def _accepts_extensions(self) -> bool:
+        return self._supervisor.uses_extensions or bool(self._state.keys() & {"value", "extended"})
 
     def _note_extensions(self) -> None:
         """Remember that the program accepts more than Maelstrom's fields in ``init``, which a strict one does not."""

@@ -21,6 +21,7 @@ import enum
 import functools
 import sys
 import types
+import warnings
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
@@ -295,7 +296,10 @@ def _encoder(code: int, name: str, cls: type) -> Encoder:
         return lambda value: (code, [header, *without_attributes(value, tuple)])
     base = _builtin_base(cls)
     if base is not object and not issubclass(base, BaseException):
-        raise _mixed_value(cls, base, "its fields")
+        raise UnsupportedValue(
+            f"a value of type {cls.__name__} cannot be sent, because a {base.__name__} cannot arrive together with its "
+            f"fields: {_remedy(base)}"
+        )
     has_other_slots = not words.keys() >= set(_slots_of(cls))
 
     def encode(value: Any) -> Encoded:
@@ -312,21 +316,21 @@ def _encoder(code: int, name: str, cls: type) -> Encoder:
 
 
 def without_attributes(value: Any, base: type) -> Any:
-    """Return an instance of a subclass of ``base``, or raise :class:`UnsupportedValue` if it has attributes to lose."""
+    """Return an instance of a subclass of ``base``, with a warning if it has attributes, which are not sent."""
     cls = type(value)
     if cls is base or isinstance(value, enum.Enum | StandIn) or is_standard(cls.__module__):
         return value
     # A dictionary may serve as its own __dict__, which makes its items readable as attributes.
     if getattr(value, "__dict__", None) is not value and (attributes := _attributes_of(value)):
-        raise _mixed_value(cls, base, f"its attribute {next(iter(attributes))!r}")
+        warnings.warn(
+            f"a value of type {cls.__name__} arrives without its attribute {next(iter(attributes))!r}: {_remedy(base)}",
+            stacklevel=1,
+        )
     return value
 
 
-def _mixed_value(cls: type, base: type, lost: str) -> UnsupportedValue:
-    return UnsupportedValue(
-        f"a value of type {cls.__name__} cannot be sent, because a {base.__name__} cannot arrive together with {lost}: "
-        f"use a dataclass that holds the {base.__name__} in a field, instead of deriving from {base.__name__}"
-    )
+def _remedy(base: type) -> str:
+    return f"use a dataclass that holds the {base.__name__} in a field, instead of deriving from {base.__name__}"
 
 
 def _attributes_of(value: Any) -> dict[str, Any]:

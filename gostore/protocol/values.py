@@ -2,8 +2,8 @@
 
 *Plain* values are the JSON types, bytes, and tuples, which stay tuples. *Typed* values are dataclasses, named tuples
 and enums; they keep their class, as sets and frozen sets do (:mod:`gostore.protocol.value_classes`). An instance of any
-other subclass arrives as the equal plain value: a ``Counter`` as a dictionary. If it has attributes, which would be
-lost, it raises an error at the line that sends it, as any other value does.
+other subclass arrives as the equal plain value: a ``Counter`` as a dictionary. Its attributes are lost, with a
+warning. Any other value raises an error at the line that sends it.
 
 The format is MessagePack. A tuple, set or typed value is an extension that holds a serialized list. The members of a
 set are sorted by their bytes, so the result does not depend on the hash seed of the process.

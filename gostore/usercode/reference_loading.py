@@ -12,6 +12,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, Literal
 
+from gostore.compat.lab_names import current_lab_path
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.usercode.module_origin import is_own
 
@@ -38,7 +39,7 @@ def load_reference(
     if not (location and colon and name):
         word = "NAME" if kind == "function" else "CLASS"
         raise error(f"{context}: expected FILE.py:{word} or MODULE:{word}")
-    file = Path(location).expanduser()
+    file = current_lab_path(Path(location).expanduser())
     is_module = file.suffix != ".py" and all(part.isidentifier() for part in location.split("."))
     is_module = is_module and (importable or not file.is_file())
     if not is_module and not file.is_file():

@@ -31,3 +31,12 @@ def test_the_fields_of_init_after_a_restart(start, use, more, tmp_path):
         assert set(cluster.ask_sync("n1", "read")["fields"]) == STANDARD
         cluster.faults.restart_sync("n1")
         assert set(cluster.ask_sync("n1", "read")["fields"]) == STANDARD | more
+
+
+def test_a_program_that_dies_without_life_gets_the_upgrade_step(tmp_path):
+    reads_life = 'os.path.exists("ran") and request["life"]; open("ran", "w"); fields ='
+    (tmp_path / "node.py").write_text("import os" + NODE.replace("fields =", reads_life))
+    with gs.simulate(1, protocol=gs.program([sys.executable, tmp_path / "node.py", "none"])) as cluster:
+        cluster.ask_sync("n1", "read")
+        cluster.faults.restart_sync("n1")
+        assert '"extensions": true' in str(cluster.failures[0])

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
-from gostore.compat.lab_names import current_lab_name
+from gostore.compat.lab_names import current_lab_name, current_lab_path
 from gostore.core.errors import BadRequest, NotFound
 from gostore.lab.lms.submitter_identity import (
     SUBMITTED,
@@ -33,7 +33,7 @@ def submissions_in(paths: Sequence[Path], lab: str = "") -> list[Path]:
     ambiguous.
     """
     submissions: list[Path] = []
-    for path in paths:
+    for path in map(current_lab_path, paths):
         if path.is_dir():
             submissions += _assignment(_inside(path / SUBMITTED if is_course(path) else path), lab)
         elif path.exists():
