@@ -6,16 +6,35 @@ from collections.abc import Iterable
 from operator import itemgetter
 from typing import Any, NamedTuple
 
+from gostore.protocol.call_messages import CALL, REPLY, is_call_message
 from gostore.protocol.value_classes import ClassTable
 from gostore.protocol.values import unpack
 
 
 class MessageInFlight(NamedTuple):
-    """A message that was sent, and has been neither delivered nor lost."""
+    """A message that was sent, and has been neither delivered nor lost.
+
+    ``value`` is what the protocol has passed to ``me.send``, ``me.call`` or ``me.quorum``, or returned from
+    ``on_call``. The attribute ``kind`` says which: it is ``"send"``, ``"call"`` or ``"reply"``.
+    """
 
     sender: str
     receiver: str
     value: Any
+
+    @property
+    def kind(self) -> str:
+        return "send"
+
+
+class _Call(MessageInFlight):
+    __slots__ = ()
+    kind = "call"
+
+
+class _Reply(MessageInFlight):
+    __slots__ = ()
+    kind = "reply"
 
 
 def describe_in_flight(
@@ -27,4 +46,13 @@ def describe_in_flight(
     are sorted by content.
     """
     ordered = sorted(packed, key=itemgetter(0, 1) if is_fifo else None)
-    return [MessageInFlight(sender, receiver, unpack(data, classes)) for sender, receiver, data in ordered]
+    return [_without_envelope(sender, receiver, unpack(data, classes)) for sender, receiver, data in ordered]
+
+
+def _without_envelope(sender: str, receiver: str, message: Any) -> MessageInFlight:
+    if not is_call_message(message):
+        return MessageInFlight(sender, receiver, message)
+    marker, *_, value = message
+    if marker == CALL:
+        return _Call(sender, receiver, value)
+    return _Reply(sender, receiver, value if marker == REPLY else None)

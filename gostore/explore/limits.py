@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from gostore.explore.interrupts import Interrupts
-from gostore.explore.memory_limit import REACHED, MemoryLimit
+from gostore.explore.memory_limit import MemoryLimit
 from gostore.explore.model.transitions import CallbackLimitReached
 from gostore.explore.progress import SearchProgress
 from gostore.explore.search.selection import AnySearch
@@ -52,17 +52,14 @@ class SearchLimits:
         self.callbacks_max = max(CALLBACKS_EACH * max_states, CALLBACKS_MIN)
         self.states = 0
         self.stopped = ""
+        self.is_aborted = False
+        """Whether an interrupt or a lack of memory has ended the search, rather than its time or its states."""
         self._time_limit = "its time limit" if limit_s is None else f"limit_s={limit_s:g}"
         self._memory = memory or MemoryLimit()
         self._interrupts = interrupts or Interrupts()
         self._looked_s = time.monotonic()
         self._look_states = 1
         self._progress = SearchProgress()
-
-    @property
-    def is_aborted(self) -> bool:
-        """Whether an interrupt or a lack of memory has ended the search, rather than its time or its states."""
-        return self.stopped == INTERRUPTED or self.stopped.startswith(REACHED)
 
     @contextmanager
     def applied(self) -> Iterator[None]:
@@ -80,8 +77,10 @@ class SearchLimits:
         except KeyboardInterrupt:
             self._interrupts.has_occurred = True
             self.stopped = INTERRUPTED
+            self.is_aborted = True
         except MemoryError:
             self.stopped = self._memory.recover()
+            self.is_aborted = True
         finally:
             self._progress.clear()
 

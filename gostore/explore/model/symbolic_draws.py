@@ -166,7 +166,8 @@ class Symbol:
     def __float__(self) -> float:
         if sys._getframe(1).f_globals.get("__name__") not in _TIMER_MODULES:
             return float(self.plain(Use.COMPUTED))
-        self._draw.timers.add(self._function)
+        if self >= 0:  # This splits off the negative durations, for which setting the timer raises an exception.
+            self._draw.timers.add(self._function)
         return float(self._function(self._draw.value))
 
     def __hash__(self) -> int:

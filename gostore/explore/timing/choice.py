@@ -40,6 +40,8 @@ TIME_NOT_MODELLED: Final = (
     "with 0 for perfect clocks)"
 )
 
+DEFAULT_TICKS: Final = "time advanced in ticks that the search chose; pass clock_resolution_s= and clock_ticks="
+
 TOO_MANY_DURATIONS: Final = (
     f"the class has more than {DURATIONS_MAX} numbers that may be durations, and the smallest were not tried; "
     "pass clock_resolution_s="
@@ -60,6 +62,8 @@ def timing_for(spec: Specification, nodes: NodeTransitions, arguments: Iterable[
         return None
     if not nodes.reads_clock:
         return Zones(spec.clock_drift)
+    if spec.clock_resolution_s is None or spec.clock_ticks is None:
+        nodes.approximations.add(Cause.CLOCK, DEFAULT_TICKS)
     sources = {nodes.source_of(node).source for node in range(len(nodes.names))}
     if fields := calendar_fields(sources):
         nodes.approximations.add(Cause.CLOCK, CALENDAR_NOT_MODELLED.format(fields[0]))

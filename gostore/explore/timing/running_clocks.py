@@ -21,6 +21,9 @@ from gostore.explore.search_config import Setup
 from gostore.explore.timing.ticks import MOMENT_S
 from gostore.explore.walk import TokenStep, Walk, encode_steps
 
+WAITS_S: Final = (0.0, *(10.0**power for power in range(-3, 11)))
+"""The times after a stuck state at which its predicate is evaluated again: the clocks go on without any step."""
+
 NEEDS_STOPPED_CLOCKS: Final = (
     "the search stopped at a counterexample that is possible only if the clocks do not advance"
 )
@@ -66,7 +69,12 @@ def _is_reached(config: Setup, rules: Rules, world: GlobalState, kind: str) -> b
             return any(satisfies(kind, one, nodes, config.names) for one in functions_in(spec.sometimes))
         case "eventually":
             models = [FairModel(rules, one) for one in functions_in(spec.eventually)]
-            return any(not model.is_goal(world.nodes) and not model.pending(model.state_of(world)) for model in models)
+            return any(not model.pending(model.state_of(world)) and _stays_false(model, world) for model in models)
         case "waits":  # a missing delivery after a crash is no deadlock
             return rules.is_stuck(world) or not rules.is_at_rest(world)
     return False
+
+
+def _stays_false(model: FairModel, state: GlobalState) -> bool:
+    later = model.rules.nodes.later
+    return not any(model.is_goal(tuple(later(one, seconds) for one in state.nodes)) for seconds in WAITS_S)

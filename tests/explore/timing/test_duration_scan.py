@@ -82,7 +82,7 @@ class Limiter:
         ("datetime.datetime.now().hour == 3", "violated"),
         ("datetime.date.today().year", "violated"),
         ("time.strftime('%H:%M') == '03:17'", "inconclusive"),
-        ("time.time() < 0", "holds"),
+        ("time.time() < 0", "inconclusive"),
     ],
 )
 def test_a_class_that_reads_the_calendar_never_holds(tmp_path, monkeypatch, reading, outcome):
@@ -109,4 +109,15 @@ def test_clocks_drift_apart_in_a_class_without_numbers(drift, outcome):
     def is_causal(nodes):
         return not nodes["n2"].is_from_the_future
 
-    assert gs.explore(Timestamps, 2, ask={"n1": ["send"]}, always=is_causal, clock_drift=drift).outcome == outcome
+    assert (
+        gs.explore(
+            Timestamps,
+            2,
+            ask={"n1": ["send"]},
+            always=is_causal,
+            clock_drift=drift,
+            clock_resolution_s=5,
+            clock_ticks=3,
+        ).outcome
+        == outcome
+    )

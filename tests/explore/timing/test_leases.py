@@ -46,7 +46,7 @@ def test_a_lease_by_clock_readings_has_the_same_limit(classes):
 
 def test_the_default_resolutions_come_from_the_numbers_in_the_classes():
     result = gs.explore(lease(ClockServer, ClockHolder, channels="fifo"), clock_drift=0)
-    assert result.outcome == "holds"
+    assert result.outcome == "inconclusive"
     assert "5 ticks of 4 s or 5 s, or 2 ticks of 30 days" in result.summary
 
 
