@@ -7,16 +7,19 @@ PYTHON := $(shell for modules in sys,venv,ensurepip sys; do for p in $(BIN)/pyth
   $$p -c "import $$modules; sys.exit(sys.version_info < (3, 11))" >/dev/null 2>&1 && { command -v $$p; exit; }; done; done)
 endif
 RUN = $(or $(PYTHON),$(error GoStore needs Python 3.11 or later: install it, or run make PYTHON=/path/to/python3)) run.py
-# One more than the usual two processors, as many tests wait for real processes.
+# One worker more than the usual two cores, because many tests wait for real processes.
 WORKERS ?= 3
-# For all but the notebooks; the plugin for them takes seconds to load.
+# .ci/run sets LEDGER, RESUME and TURN; see tests/support/selection.py.
+SELECTION := -p tests.support.selection --turn=$(or $(TURN),0)
+RECORDED := $(SELECTION) $(if $(LEDGER),--ledger=$(LEDGER) $(if $(RESUME),--resume))
+# The plugin for notebooks takes seconds to load, so only NBVAL has it.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -p no:nbval
 NBVAL := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder --nbval --nbval-current-env \
-  --nbval-cell-timeout 500 -p tests.support.kernel_sockets
+  --nbval-cell-timeout 500 -p tests.support.kernel_sockets $(RECORDED)
 
 SETUPS := setup-core setup-test setup-dev setup-docs setup-mutation
 .PHONY: help demo lab test test-all test-rest docs pictures lint types platform-types windows windows-smoke macos macos-smoke spawn \
-  pythons slow notebooks tab try-site try-tab bench kills soak mutation clean $(SETUPS)
+  pythons slow notebooks tab try-site try-tab bench kills soak mutation lock ledger-summary clean $(SETUPS)
 
 help:
 	@echo 'make demo      store a real directory tree in five processes, kill one, read everything back'
@@ -55,7 +58,7 @@ test-all: test
 
 # The type check and the linter run beside the tests, which often wait for processes. Their errors are printed at once, and make
 # the target fail at the end. The first command of pytest caches its compiled test modules, which saves each worker the work.
-# `make -n` runs each line of a recipe that names MAKE itself: here that would be all tests.
+# The alias keeps `make -n` from running the tests: it executes every line of a recipe that names the variable MAKE.
 SUBMAKE := $(MAKE) --no-print-directory
 test-rest: setup-dev
 	@$(PYTEST) --collect-only --quiet tests >$(VENV)/collected.log || { cat $(VENV)/collected.log; exit 1; }
@@ -72,7 +75,7 @@ lint: setup-dev
 types: setup-dev
 	$(BIN)/mypy
 
-# Each platform has a cache of its own; they would replace each other's.
+# Each platform needs its own cache, or the runs would invalidate each other's.
 platform-types: setup-dev
 	$(BIN)/mypy --platform win32 --cache-dir .mypy_cache/win32
 	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
@@ -101,8 +104,8 @@ macos-smoke: setup-dev
 
 SAMPLE ?= 1
 spawn: setup-dev
-	GOSTORE_START=spawn SAMPLE=$(SAMPLE) $(PYTEST) -n $(WORKERS) --dist loadfile -m 'processes and not slow and not browser' \
-	  tests/launch $(filter-out tests/launch/% tests/platforms/%,$(shell grep -rl --include='test_*.py' mark.processes tests))
+	GOSTORE_START=spawn $(PYTEST) $(SELECTION) --one-in=$(SAMPLE) -n $(WORKERS) --dist loadfile \
+	  -m 'processes and not slow and not browser' --ignore=tests/platforms tests
 
 docs: setup-docs $(if $(shell command -v npm),tab)
 	$(BIN)/sphinx-build --fail-on-warning --keep-going --quiet -b html docs build/site
@@ -120,21 +123,18 @@ tab: $(VENV)/.lite
 try-site: setup-dev docs
 	$(PYTEST) -n0 tests/browser/on_the_website.py
 
-# In a browser: one student's way, crashes, three labs (all labs with ALL=1). Prints what the first page costs.
+# Tests the browser course: a student's workflow, crashes, and three labs (all with ALL=1). Prints the download size.
 try-tab: setup-dev tab try-site
 	$(PYTEST) -n0 -rP $(if $(ALL),,-m 'not slow') tests/browser/in_a_tab*.py
 
 pythons: setup-core
 	.ci/pythons
 
-# Only the files that have such tests: to read all others takes each worker half a minute.
-SLOW = $(shell grep -rlE --include='test_*.py' "mark.slow|a_third_of" tests)
-
-# EVERY=4 runs every fourth notebook, counted from TURN, and every fourth case of each test.
+# EVERY=4 runs a quarter of the long notebooks and slow tests, and TURN says which quarter.
+EVERY ?= 1
 slow: setup-dev $(if $(shell command -v npm),$(VENV)/.tab $(VENV)/.hub)
-	@test "$$(date +%s)" -gt "$${UNTIL:-$$(date +%s)}" || \
-	  $(NBVAL) $(shell printf '%s\n' $(LATER) | awk '(NR + $(or $(TURN),0)) % $(or $(EVERY),1) == 0')
-	$(PYTEST) -n $(WORKERS) --dist loadfile --no-loadscope-reorder -m slow $(SLOW)
+	$(NBVAL) --one-in=$(EVERY) $(LATER)
+	$(PYTEST) $(RECORDED) --one-in=$(EVERY) -n $(WORKERS) --dist loadfile --no-loadscope-reorder -m slow tests
 
 # `make test-all` runs two of the labs' notebooks, which have the same cells; `make slow` the others, the published experiments,
 # and the notebooks that take longest.
@@ -166,7 +166,7 @@ soak: setup-core
 mutation: setup-mutation
 	nice -n 10 $(BIN)/python tests/mutation/run.py --json $(ARGS)
 
-# Python for browsers, with its libraries; tests run it, too.
+# Pyodide and its libraries, for the browser course and for the tests that run it under Node.js.
 $(VENV)/.tab: docs/tab/package-lock.json docs/tab/wheels.txt | setup-core
 	@command -v npm >/dev/null || { echo 'This needs npm. Debian and Ubuntu: sudo apt install npm; then run make again.'; exit 1; }
 	@echo 'Installing Python for browsers into $(VENV)/tab (about 40 MB)'
@@ -182,12 +182,23 @@ $(VENV)/.hub: Makefile | setup-core
 	@npm install --prefix $(VENV)/hub --no-audit --no-fund --silent configurable-http-proxy@5.3.0
 	@touch $@
 
-# In an environment of its own, as it would change the JupyterLab of this one.
+# JupyterLite gets a separate environment, because it would change the JupyterLab of the main one.
 $(VENV)/.lite: docs/tab/tools.txt $(VENV)/.tab
 	@echo 'Installing JupyterLite into $(VENV)/tab/lite'
 	@$(BIN)/python -m venv --clear $(VENV)/tab/lite
 	@$(VENV)/tab/lite/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --requirement docs/tab/tools.txt
 	@touch $@
+
+# Compares the ledger of .ci/run with all tests and notebook cells.
+ledger-summary: setup-dev
+	$(BIN)/pytest $(SELECTION) --ledger=$(LEDGER) --collect-only --nbval tests $(SHORT) $(LATER) >$(VENV)/collected.log || \
+	  { tail -n 40 $(VENV)/collected.log; exit 1; }
+	cat $(LEDGER).summary
+
+# The versions that CI installs. Run this after a change to the dependencies; ARGS=--upgrade takes the newest versions.
+lock: setup-core
+	$(BIN)/uv pip compile --quiet --universal --all-extras --no-header --no-annotate --python-version 3.11 \
+	  --output-file .ci/requirements.lock pyproject.toml $(ARGS)
 
 clean:
 	rm -rf $(VENV) .venv-pythons .venv-wine build dist .pytest_cache .mypy_cache .ruff_cache .hypothesis .mutation

@@ -158,6 +158,8 @@ def install_packages(target):
         if not any(subprocess.call(step, cwd=ROOT, stdout=log, stderr=log) for step in steps):
             return
     print(f"uv has failed (see {VENV / 'uv.log'}); installing with pip, which takes longer", flush=True)
+    if "UV_CONSTRAINT" in os.environ:  # CI's lock file applies to pip too.
+        pip += ["--constraint", os.environ["UV_CONSTRAINT"]]
     if subprocess.call([*pip, "--prefer-binary", "--editable", target], cwd=ROOT):
         sys.exit(
             "The installation failed; pip's reason is above. If it is a download, check the network. If it is a build, "

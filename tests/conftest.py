@@ -1,4 +1,4 @@
-"""What every test relies on."""
+"""Settings, hooks and fixtures for all tests."""
 
 from __future__ import annotations
 
@@ -6,8 +6,6 @@ import atexit
 import gc
 import os
 import signal
-import time
-import zlib
 from collections import Counter, defaultdict
 from collections.abc import Generator
 
@@ -16,8 +14,8 @@ from hypothesis import HealthCheck, settings
 
 from tests.support import seeds
 
-# A busy machine is slow, and that is no fault of what is tested. Everybody tries the same examples, so that a change is
-# judged by what it changes; `--hypothesis-profile=search` tries others.
+# Hypothesis gets no deadline, because a busy machine is slow. It uses the same examples everywhere, so that a failure
+# is caused by the change under test; `--hypothesis-profile=search` tries others.
 settings.register_profile("search", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.register_profile("any-machine", settings.get_profile("search"), derandomize=True)
 settings.load_profile("any-machine")
@@ -28,30 +26,24 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
-# Reading five thousand tests leaves nothing to collect.
+# Collecting the tests creates many objects but no garbage, so the garbage collector would only waste time.
 gc.disable()
 
-# A worker has told everything when it ends. To take all its objects apart would cost it half a minute.
+# An xdist worker has reported all results before it exits. Skipping the interpreter's cleanup saves half a minute.
 if "PYTEST_XDIST_WORKER" in os.environ:
     atexit.register(os._exit, 0)
 
 
 def pytest_collection_finish() -> None:
-    """Whoever collects garbage in a test need not look at all the others again, which takes half a second each time."""
+    """Exclude the collected tests from garbage collection. Scanning them would add half a second to each one."""
     gc.freeze()
     gc.set_threshold(10_000)  # with the default of 700, collections take 4 % of the tests' time
     gc.enable()
 
 
-def pytest_runtest_setup(item: pytest.Item) -> None:
-    """``UNTIL`` is a time in seconds since 1970. Long tests that would start later are skipped."""
-    if item.get_closest_marker("slow") and time.time() > float(os.environ.get("UNTIL", "inf")):
-        pytest.skip("the time for long tests is over (UNTIL)")
-
-
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, None, None]:
-    """The same for what the tests of one file have left."""
+    """Exclude the objects that outlive a file's tests from later garbage collections."""
     yield
     if nextitem is None or nextitem.path != item.path:
         gc.collect()
@@ -64,39 +56,21 @@ def pytest_report_header() -> str:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """``EVERY=2`` keeps every second case of each long test, and ``SAMPLE=10`` the tests of every tenth file.
-
-    Tests that are marked ``platforms`` need ``PLATFORMS=1``.
-    """
+    """Deselect the tests that are marked ``platforms`` unless ``PLATFORMS=1``, and sort the others."""
     if not os.environ.get("PLATFORMS"):
         config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("platforms")])
         items[:] = [item for item in items if not item.get_closest_marker("platforms")]
-    if "SAMPLE" in os.environ:
-        kept = seeds.sample(int(os.environ["SAMPLE"]), items)
-        config.hook.pytest_deselected(items=list(set(items) - set(kept)))
-        items[:] = kept
-    if "EVERY" in os.environ:
-        kept = seeds.every(int(os.environ["EVERY"]), items)
-        config.hook.pytest_deselected(items=list(set(items) - set(kept)))
-        items[:] = kept
-    (_in_turn if "UNTIL" in os.environ else _longest_first)(items)
+    _longest_first(items)
 
 
 def _longest_first(items: list[pytest.Item]) -> None:
-    """Files that may take longest begin first: one that begins last would let the other workers wait for it."""
+    """Start the longest files first, so that the workers finish at about the same time."""
     longest: defaultdict[object, float] = defaultdict(float)
     for item in items:
         if (limit := item.get_closest_marker("timeout")) is not None and limit.args:
             longest[item.path] = max(longest[item.path], limit.args[0])
     count = Counter(item.path for item in items)
     items.sort(key=lambda item: (-longest[item.path], -count[item.path]))
-
-
-def _in_turn(items: list[pytest.Item]) -> None:
-    """With a time limit, the order of the files changes with each commit, so that none is always skipped."""
-    first = seeds.of_this_commit(1)[0]
-    turn = {path: zlib.crc32(f"{first} {path.name}".encode()) for path in {item.path for item in items}}
-    items.sort(key=lambda item: turn[item.path])
 
 
 @pytest.fixture
@@ -107,4 +81,4 @@ def patient_snapshots(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--rewrite", action="store_true", help="write what golden scenarios print into their files")
+    parser.addoption("--rewrite", action="store_true", help="store the present output of golden scenarios")

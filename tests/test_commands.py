@@ -1,9 +1,12 @@
 """CI runs every documented command, and the lists of tests that these commands read are current."""
 
 import re
+import tomllib
 from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
 
 ROOT = Path(__file__).parent.parent
 
@@ -31,10 +34,29 @@ DOCUMENTED = {
 def test_ci_runs_every_documented_command(source):
     scripts = re.sub(r"#.*", "", read(".ci/run") + read(".ci/commands"))
     documented = commands_in(DOCUMENTED[source])
-    assert len(documented) >= 4
+    assert len(documented) >= (2 if source == "workflow" else 4)
     assert len(documented) == len(set(re.findall(r"(?:make|run\.py) [\w-]+", DOCUMENTED[source]))), "an unknown target"
     assert documented - commands_in(scripts) == set()
     assert ".ci/commands" in scripts
+
+
+def test_the_workflow_calls_every_stage():
+    stages = set(re.findall(r"^stage_(\w+)\(", read(".ci/run"), re.M))
+    assert set(re.search(r"STAGES=\((.*)\)", read(".ci/run"))[1].split()) == stages
+    called = re.findall(r"\w+", re.search(r"stages: \[(.*)\]", read(".github/workflows/tests.yml"))[1])
+    assert {"system", "platforms", *called} == stages
+
+
+def test_the_lock_file_satisfies_every_dependency():
+    """``make lock`` updates it."""
+    lock = read(".ci/requirements.lock")
+    assert "://" not in lock
+    versions = dict(re.findall(r"^([\w.-]+)==(\S+)", lock, re.M))
+    project = tomllib.loads(read("pyproject.toml"))["project"]
+    for group in (project["dependencies"], *project["optional-dependencies"].values()):
+        for requirement in map(Requirement, group):
+            if requirement.name != "gostore":
+                assert versions[canonicalize_name(requirement.name)] in requirement.specifier
 
 
 @pytest.mark.parametrize("name", ["tests/quick_tests.txt", "tests/platforms/portable_tests.txt", ".ci/pythons"])

@@ -36,6 +36,7 @@ def test_a_copied_clone_gets_an_environment_of_its_own(tmp_path):
     """This installs from the package index."""
     first, second = tmp_path.resolve() / "Zoë's course", tmp_path.resolve() / "copy"
     shutil.copytree(ROOT, first, ignore=shutil.ignore_patterns(".*", "build", "tests"))
+    shutil.copytree(ROOT / ".ci", first / ".ci")  # CI installs from its lock file
     assert "Installing" in set_up(first)
     assert imported_from(first) == first
     assert [path.read_bytes().isascii() for path in first.glob(".venv/lib/*/site-packages/*gostore*.pth")] == [True]

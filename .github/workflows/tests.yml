@@ -1,10 +1,13 @@
-# The commands of the README, on all three systems.
+# The stages of .ci/run for each change, all tests once a week, and the README's commands on three systems.
 name: tests
 
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 3 * * 0"
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -18,6 +21,8 @@ jobs:
         python: ["3.11", "3.15"]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 90
+    env:
+      UV_CONSTRAINT: .ci/requirements.lock
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-python@v6
@@ -26,10 +31,19 @@ jobs:
       - run: python run.py demo
       - run: python run.py test
 
-  linux:
+  # The stage `platforms` is left out, because the job above uses the real systems.
+  stages:
+    strategy:
+      fail-fast: false
+      matrix:
+        stages: [quick tests slow, commands website pythons, labs]
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 360
+    env:
+      SCOPE: ${{ contains(fromJSON('["schedule", "workflow_dispatch"]'), github.event_name) && '--all' || '' }}
     steps:
       - uses: actions/checkout@v6
-      - run: make test-all
-      - run: make platform-types
+        with:
+          fetch-depth: 0 # the package's version counts the commits
+      - uses: mamba-org/setup-micromamba@v2
+      - run: .ci/run $SCOPE system ${{ matrix.stages }}

@@ -38,5 +38,5 @@ def test_a_program_that_dies_without_life_gets_the_upgrade_step(tmp_path):
     (tmp_path / "node.py").write_text("import os" + NODE.replace("fields =", reads_life))
     with gs.simulate(1, protocol=gs.program([sys.executable, tmp_path / "node.py", "none"])) as cluster:
         cluster.ask_sync("n1", "read")
-        cluster.faults.restart_sync("n1")
-        assert '"extensions": true' in str(cluster.failures[0])
+        with pytest.raises(gs.GoStoreError, match='"extensions": true'):
+            cluster.faults.restart_sync("n1")

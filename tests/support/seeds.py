@@ -1,11 +1,9 @@
-"""Seeds that each commit has of its own, so that a change also meets runs that none before it has met."""
+"""Seeds that are derived from the commit, so that each change is also tested with new runs."""
 
 from __future__ import annotations
 
 import hashlib
-import math
-from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from typing import Any
 
 import pytest
@@ -13,7 +11,6 @@ import pytest
 from gostore.experiments.code_version import commit
 
 COUNT = 12
-CASES_MAX = 125
 
 
 def of_this_commit(count: int = COUNT) -> list[int]:
@@ -37,31 +34,3 @@ def a_third_of(cases: int | Iterable[Any]) -> list[Any]:
         )
         for place, case in enumerate(range(cases) if isinstance(cases, int) else cases)
     ]
-
-
-def every(part: int, items: Sequence[pytest.Item]) -> list[pytest.Item]:
-    """Keep one in ``part`` cases of each long test, different ones for each commit, and all other tests.
-
-    A test with very many cases keeps about ``CASES_MAX`` of them, so that new labs do not prolong a run.
-    """
-    names = {
-        item: item.nodeid.partition("[")[0]
-        for item in items
-        if hasattr(item, "callspec") and item.get_closest_marker("slow")
-    }
-    first, cases, kept = of_this_commit(1)[0], Counter(names.values()), []
-    number: Counter[str] = Counter()
-    for item in items:
-        if (name := names.get(item)) is not None:
-            number[name] += 1
-            if (number[name] + first) % max(part, math.ceil(cases[name] / CASES_MAX)):
-                continue
-        kept.append(item)
-    return kept
-
-
-def sample(part: int, items: Sequence[pytest.Item]) -> list[pytest.Item]:
-    """Keep the tests of one in ``part`` files, different ones for each commit. A file's tests often share a cluster."""
-    files = sorted({item.path for item in items})
-    kept = set(files[of_this_commit(1)[0] % part :: part])
-    return [item for item in items if item.path in kept]
