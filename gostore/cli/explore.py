@@ -5,12 +5,15 @@ from __future__ import annotations
 import ast
 import sys
 from collections.abc import Mapping
+from importlib.util import find_spec
+from pathlib import Path
 from typing import Any
 
 import click
 
 from gostore.cli.common import checking_command, escape_control_characters, json_or_text, print_json, wants_json
 from gostore.core.errors import BadRequest
+from gostore.system.extras import how_to_install
 
 
 @click.command()
@@ -19,6 +22,13 @@ from gostore.core.errors import BadRequest
     "--nodes", default=3, show_default=True, type=click.IntRange(1, 16),
     help="The number of nodes, which are named n1, n2 and so on. Roles give their own numbers.",
 )  # fmt: skip
+@click.option(
+    "--graph",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="The network, in place of --nodes: .gml, .graphml or an edge list. The node 7 is named n7.",
+)
+@click.option("--directed", is_flag=True, help="Read the edge list as a directed graph.")
 @click.option(
     "--ask", multiple=True, metavar="NODE:REQUEST,...",
     help="The requests that a node's client sends, in order: --ask n1:enter,leave. Write arguments as in add(5). "
@@ -72,9 +82,9 @@ from gostore.core.errors import BadRequest
     "--crashes", default=0, show_default=True, type=click.IntRange(0, 50), help="Maximum node crashes per execution."
 )
 @click.option(
-    "--channels", default="lossy", show_default=True, type=click.Choice(["lossy", "reliable", "fifo"]),
+    "--channels", default="lossy", show_default=True, type=click.Choice(["lossy", "reliable", "fifo", "synchronous"]),
     help="Lossy channels may lose, reorder and duplicate messages. Reliable ones deliver each message once, in any "
-    "order; FIFO ones also keep the order.",
+    "order; FIFO ones also keep the order. Synchronous ones deliver in rounds.",
 )  # fmt: skip
 @click.option(
     "--clock-drift", type=float, metavar="FRACTION",
@@ -124,6 +134,8 @@ from gostore.core.errors import BadRequest
 def explore(
     where: str,
     nodes: int,
+    graph: Path | None,
+    directed: bool,
     ask: tuple[str, ...],
     check: str | None,
     consistency: str | None,
@@ -172,7 +184,8 @@ def explore(
     functions["prune"] = None if prune is None else _function(where, module, "prune", prune)
     requests = _requests(ask, vars(module))
     spec = Specification(
-        protocol, nodes, channels=channels, ask=requests, timers=_timers(timers), crashes=crashes, check=_check(check),
+        protocol, _network(nodes, graph, is_directed=directed), channels=channels,
+        ask=requests, timers=_timers(timers), crashes=crashes, check=_check(check),
         consistency=consistency, clock_drift=clock_drift, clock_resolution_s=clock_resolution_s,
         clock_ticks=clock_ticks, deadlock=not no_deadlock,
         initial=FROM_HISTORY if initial is None else json_or_text(initial), kinds=_kinds(kinds),
@@ -203,6 +216,21 @@ def load_class(where: str) -> tuple[Any, Any]:
     from gostore.usercode.reference_loading import load_reference
 
     return load_reference(where, "class", context=where)
+
+
+def _network(nodes: int, graph: Path | None, *, is_directed: bool) -> Any:
+    """Return the number of nodes, or the graph in the file of ``--graph``. Raises :class:`BadRequest`."""
+    if graph is None:
+        if is_directed:
+            raise BadRequest("--directed needs an edge list: add --graph FILE")
+        return nodes
+    if click.get_current_context().get_parameter_source("nodes") is click.core.ParameterSource.COMMANDLINE:
+        raise BadRequest("--graph already gives the nodes; leave out --nodes")
+    if find_spec("networkx") is None:
+        raise BadRequest(f"--graph needs networkx; {how_to_install('notebook')}")
+    from gostore.cli.graph_files import read_graph
+
+    return read_graph(graph, is_directed=is_directed)
 
 
 def _function(where: str, module: Any, option: str, name: str) -> Any:

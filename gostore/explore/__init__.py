@@ -21,6 +21,7 @@ from gostore.lazy import callable_package
 
 if TYPE_CHECKING:
     from gostore.explore.result import Exploration
+    from gostore.protocol import NodesArgument
 
 __all__ = ["explore"]
 
@@ -34,7 +35,7 @@ LIMIT_S: Final = 45.0
 @accepts_specification
 def explore(
     protocol: Any,
-    nodes: int | Sequence[str] = 3,
+    nodes: NodesArgument = 3,
     *,
     ask: Mapping[str, Sequence[Any]] | None = None,
     check: Any = None,
@@ -68,7 +69,7 @@ def explore(
     ``gs.explore(Turn, 3, ask={"n1": ["enter", "leave"], "n2": ["enter", "leave"]}, check="lock")``
 
     ``protocol`` is a class, or a :class:`~gostore.check.specification.Specification`; further arguments then replace
-    its fields, as in ``gs.explore(spec, crashes=1)``. ``nodes`` is the number of nodes, or a list of their names.
+    its fields, as in ``gs.explore(spec, crashes=1)``. ``nodes`` is a number, a list of names or a networkx graph.
     A mapping of roles replaces both: ``gs.explore({"server": gs.role(Server, 3), "client": Client}, ...)``.
 
     ``ask`` maps a node to the requests that its client sends, one after the other; ``("add", 5)`` is a request with
@@ -90,7 +91,7 @@ def explore(
 
     Messages can be lost, reordered and duplicated. ``timers`` and ``crashes`` bound the number of timer expiries and
     crashes, summed over all nodes; executions with fewer are tried first. ``others`` and ``channels`` have the
-    same meaning as for :func:`gostore.simulate`.
+    same meaning as for :func:`gostore.simulate`. With ``channels="synchronous"``, crashed nodes stay down.
 
     By default time is not measured: the timers of different nodes expire in any order, and a result that depends on
     ``me.now()`` is inconclusive. With ``clock_drift=0.05``, timers expire on time, and each clock's rate is off by at

@@ -27,6 +27,7 @@ from gostore.explore.model.network import Network
 from gostore.explore.token_properties import TokenProperties, describe_missing
 from gostore.explore.walk import TokenStep, encode_steps
 from gostore.protocol.class_loading import Runnable
+from gostore.protocol.topology import Topology
 from gostore.protocol.values import embed_packed, pack, unpack_embedded
 
 if TYPE_CHECKING:
@@ -80,8 +81,8 @@ class Token:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The names of the nodes."""
-        return tuple(self.classes)
+        """The names of the nodes, as a topology if the search had a graph."""
+        return tuple(self.classes) if self.properties.graph is None else Topology.from_wire(self.properties.graph)
 
     def predicates_in(self, spec: Specification) -> tuple[Predicate, ...]:
         """Return the predicate of ``spec`` that this token violates or reaches, or all of its kind for another name."""
@@ -142,6 +143,8 @@ class Token:
                 (str(step), int(node), at, int(cut), *map(int, draws)) for step, node, at, cut, *draws in steps
             )
             properties = TokenProperties.from_wire(dict(*more))
+            if properties.graph is not None and Topology.from_wire(properties.graph) != tuple(classes):
+                raise ValueError("its graph has other nodes")
             if not all(0 <= ask.node < len(classes) for client in requests for ask in client):
                 raise ValueError("a request is addressed to a node that does not exist")
             return cls(

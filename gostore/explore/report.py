@@ -23,6 +23,8 @@ from gostore.explore.model.global_state import Budget
 from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.result import Exploration
 from gostore.explore.search_config import Setup
+from gostore.protocol.rounds import SYNCHRONOUS
+from gostore.protocol.topology import topology_in
 
 RANDOM_ADVICE: Final = 'To look for deeper bugs, try mode="random"; to finish, lower the bounds or steer the search.'
 
@@ -50,7 +52,7 @@ def build_result(
     report = _Report(spec, budget, parts, record)
     return Exploration(
         outcome=derive_outcome(violation.text if violation else "", record),
-        summary=report.summary(),
+        summary=report.summary() + _describe_ignored_attributes(spec),
         violation=violation.text if violation else "",
         reason=record.text(),
         checked=report.checked(),
@@ -125,6 +127,8 @@ class _Report:
 
     def _scope(self) -> str:
         bounds = describe_bounds(self._spec, self._budget, uses_timers=any(one.uses_timers for one in self._parts))
+        if self._spec.channels == SYNCHRONOUS:
+            return f"{bounds}; synchronous rounds{', and crashed nodes stay down' * bool(self._budget.crashes)}"
         return bounds if self._network is None else f"{bounds}; {_NETWORKS[self._network]}"
 
     def checked(self) -> CheckCoverage:
@@ -145,6 +149,8 @@ class _Report:
 def describe_bounds(spec: Specification, budget: Budget, *, uses_timers: bool) -> str:
     """Return the bounds of a search in words, such as "3 nodes, 4 requests, 1 crash"."""
     bounds = [plural(len(spec.names), "node")]
+    if (topology := topology_in(spec.names)) is not None:
+        bounds.append(plural(len(list(topology.edges())), "edge"))
     if requests := _requests_in(spec):
         bounds.append(plural(requests, "request"))
     if uses_timers and budget.timers:
@@ -172,11 +178,20 @@ def bounds_of(spec: Specification, budget: Budget) -> dict[str, Any]:
         "timers": spec.timers_by_node or budget.timers,
         "crashes": budget.crashes,
     }
+    if (topology := topology_in(spec.names)) is not None:
+        bounds["edges"] = len(list(topology.edges()))
     if spec.sides:
         bounds["partition"] = [list(side) for side in spec.sides]
     if spec.prune is not None:
         bounds["prune"] = name_of(spec.prune)
     return bounds | spec.assumptions
+
+
+def _describe_ignored_attributes(spec: Specification) -> str:
+    topology = topology_in(spec.names)
+    if topology is None or not (ignored := topology.network_attributes()):
+        return ""
+    return f" (The search does not honour the graph's {', '.join(ignored)}: channels= alone describes the network.)"
 
 
 def _requests_in(spec: Specification) -> int:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -57,6 +57,7 @@ from gostore.explore.search_config import Setup, setup_for
 from gostore.explore.symmetry.renaming import Symmetry
 from gostore.explore.timing.choice import NO_PAUSES
 from gostore.explore.vacuity import SearchCoverage
+from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.system.gc_tuning import fewer_collections
 
 SHORTER_MAX: Final = 4
@@ -70,7 +71,7 @@ MODES: Final = ("exhaustive", "random")
 
 @renamed_keywords(worlds_max="max_states")
 def search(
-    protocol: Any, nodes: int | Sequence[str] = 3, *, start: Any, limit_s: float, max_states: int,
+    protocol: Any, nodes: Any = 3, *, start: Any, limit_s: float, max_states: int,
     max_memory: float | str | None = None, mode: str = "exhaustive", seed: int | str | None = None,
     restarts: bool = True, interrupts: Interrupts | None = None, **fields: Any,
 ) -> Exploration:  # fmt: skip
@@ -82,6 +83,7 @@ def search(
     """
     spec = protocol if isinstance(protocol, Specification) else Specification(protocol, nodes, **fields)
     limit_s, max_states, seed = map(from_numpy_scalar, (limit_s, max_states, seed))
+    restarts = restarts or spec.channels == SYNCHRONOUS  # the rules of rounds have no restart to leave out
     _validate_limits(limit_s, max_states)
     _validate_mode(spec, mode, seed, restarts=restarts)
     memory = MemoryLimit(parse_max_memory(from_numpy_scalar(max_memory)), len(spec.names))
@@ -183,7 +185,7 @@ class _SearchSession:
         found = None
         with self.limits.applied():
             rules = self.config.rules(Network.of(self.config.channels), self._safety_budget)
-            may_merge = rules.timing is None and not self.config.spec.symmetric_groups
+            may_merge = rules.timing is None and not rules.rounds and not self.config.spec.symmetric_groups
             self._merging = MergingSchedule(rules.nodes, self.limits.max_states, is_allowed=may_merge)
             self.searches = self._begin(rules)
             with self._bounded_callbacks(), closing(self._merging):
@@ -380,7 +382,8 @@ class _SearchSession:
 
     def _lost_broadcast(self, rules: Rules) -> Counterexample | None:
         """With crashes, look for a value that a node lacks because others have stopped."""
-        if not (self.budget.crashes and rules.clients.judge.judges_crash_stop):
+        # With rounds, the search itself has left the crashed nodes down.
+        if rules.rounds or not (self.budget.crashes and rules.clients.judge.judges_crash_stop):
             return None
         calm = self._without_faults(rules)
         search = ExactlyOnceSearch(calm) if can_pack(calm) else unpacked_search(calm)

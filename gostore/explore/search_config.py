@@ -31,6 +31,8 @@ from gostore.explore.timing.choice import timing_for
 from gostore.programs.program import Program
 from gostore.protocol import prepare_nodes
 from gostore.protocol.class_loading import Runnable
+from gostore.protocol.rounds import SYNCHRONOUS
+from gostore.protocol.topology import topology_in
 from gostore.protocol.value_classes import ClassTable, ClientClasses, table_of
 from gostore.protocol.values import copy_value
 
@@ -111,6 +113,7 @@ class Setup:
             requests[PEEK] = self.peek, ()
         nodes = NodeTransitions(list(self.programs), names, requests, self.parts, answers, self.observed.approximations)
         nodes.is_fifo = network == Network.FIFO
+        nodes.connect(topology_in(self.names), self.channels)
         clients = Clients([list(asks) for asks in self.asks], judge, before)
         kind = AgreementRules if judge.rejects_conflicts else Rules
         timing = timing_for(self.spec, nodes, (argument for ask in numbered.values() for argument in ask.args))
@@ -154,6 +157,7 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
 
     Raises :class:`ConfigError`, :class:`BadRequest` or :class:`PolicyError` if the protocol cannot be explored.
     """
+    spec = _on_graph_of(start, spec)
     names = spec.names
     if len(names) > NODES_MAX:
         raise ConfigError(
@@ -169,6 +173,12 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
     if spec.clock_drift is not None and (spec.symmetric_groups or spec.eventually is not None):
         other = "symmetric" if spec.symmetric_groups else "eventually"
         raise ConfigError(f"clock_drift cannot be combined with {other}; leave out one of the two, or search twice")
+    if spec.channels == SYNCHRONOUS and (spec.symmetric_groups or spec.clock_drift is not None):
+        other = "symmetric" if spec.symmetric_groups else "clock_drift"
+        raise ConfigError(
+            f"channels={SYNCHRONOUS!r} cannot be combined with {other}: a round has a fixed order of senders, and no "
+            f"duration; leave out {other}"
+        )
     if start is not None:
         check_start(start, names, {name: overrides.get(name, program) for name in names}, spec.channels)
         # Reserve the request numbers that the simulation has used, by adding clients without requests.
@@ -184,6 +194,16 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
     config = Setup(names, classes, requests, spec, start)
     config.settled(lambda: config.rules("growing", Budget()))
     return config
+
+
+def _on_graph_of(start: SimProtocolCluster | None, spec: Specification) -> Specification:
+    """Return ``spec`` with the present graph of ``start``, whose links may have changed since it began."""
+    if start is None or not hasattr(start, "topology"):
+        return spec
+    given = topology_in(spec.names)
+    if given is not None and given not in (start.topology, start._first_topology):
+        raise ConfigError("start runs on another graph than the search; use the same graph in both")
+    return spec if start.topology is None else spec.replace(nodes=start.topology)
 
 
 def check_start(start: SimProtocolCluster, names: tuple[str, ...], used: Mapping[str, Runnable], channels: str) -> None:
@@ -206,6 +226,8 @@ def check_start(start: SimProtocolCluster, names: tuple[str, ...], used: Mapping
             f"start: {node} has not handled the request {kind} yet, which a search cannot inherit; let the simulation "
             f"run until it has, with {node} resumed, or start earlier and put that request into ask="
         )
+    if start.is_within_round:
+        raise ConfigError("start: only some nodes have ended the present round; use a moment between two rounds")
     if start.channels != channels:
         raise ConfigError(
             f"start has channels={start.channels!r}, but the search has {channels!r}; use the same in both"

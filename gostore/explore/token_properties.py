@@ -15,6 +15,7 @@ from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
 from gostore.check.predicates import functions_in, name_of
 from gostore.check.specification import ASSUMPTIONS, Specification
 from gostore.check.user_properties import Replied
+from gostore.protocol.topology import topology_in
 from gostore.protocol.value_classes import PLAIN_ONLY
 from gostore.protocol.values import pack, short, unpack_foreign
 
@@ -47,6 +48,8 @@ class TokenProperties:
     timers: Mapping[str, int] | None = None
     partition: list[list[str]] | None = None
     assumptions: Mapping[str, Any] | None = None
+    graph: Mapping[str, Any] | None = None
+    """The serialized topology."""
 
     @classmethod
     def of(cls, spec: Specification) -> Self:
@@ -68,6 +71,7 @@ class TokenProperties:
             timers=spec.timers_by_node,
             partition=[list(side) for side in spec.sides] or None,
             assumptions=spec.assumptions or None,
+            graph=topology.to_wire() if (topology := topology_in(spec.names)) else None,
         )
 
     def to_wire(self) -> dict[str, Any]:
@@ -79,7 +83,9 @@ class TokenProperties:
         """Decode the result of :meth:`to_wire`. Raises ``TypeError`` or ``ValueError`` if it is malformed."""
         stored = cls(**wire)
         for item in fields(stored):
-            types = {"kinds": dict, "initial": bytes, "timers": dict, "assumptions": dict, "partition": list}
+            types = {"initial": bytes, "partition": list} | dict.fromkeys(
+                ("kinds", "timers", "assumptions", "graph"), dict
+            )
             expected = types.get(item.name, str)
             if not isinstance(getattr(stored, item.name), expected | None):
                 raise TypeError(f"{item.name} is not of type {expected.__name__}")

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from random import Random
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
 
 from gostore.check.history import Outcome
 from gostore.check.specification import Specification
@@ -22,6 +22,7 @@ from gostore.lab.sandbox import client as remote
 from gostore.lab.sandbox.client import RemoteObject, RemoteProgram, SandboxProcess
 from gostore.lab.sandbox.node_proxy import source_for_nodes
 from gostore.protocol.roles import roles_in, with_protocol
+from gostore.protocol.topology import NetworkxGraph, Topology, topology_in
 from gostore.system.browser import IN_TAB
 from gostore.system.cpu_affinity import pin_to_one_cpu
 from gostore.usercode.runtime.error_reports import line_below
@@ -280,13 +281,13 @@ class ProtocolSubject(Subject):
         self._runs: dict[tuple[Any, ...], _SharedRun] = {}
 
     def simulate(
-        self, nodes: int | Sequence[str] | Mapping[str, Any], draws: Draws | int, *, clocks_differ: bool = False,
-        **options: Any,
+        self, nodes: int | Sequence[str] | Mapping[str, Any] | NetworkxGraph, draws: Draws | int, *,
+        clocks_differ: bool = False, graph: Topology | NetworkxGraph | None = None, **options: Any,
     ) -> Any:  # fmt: skip
         """Create a simulated cluster that runs the student's class, like :func:`gostore.simulate`.
 
-        ``nodes`` is their number, their names, or a mapping of roles with None for the student's class.
-        ``clocks_differ`` skews the nodes' clocks by up to a minute.
+        ``nodes`` is their number, their names, a graph, or a mapping of roles with None for the student's class.
+        Roles run on ``graph``. ``clocks_differ`` skews the nodes' clocks by up to a minute.
         """
         from gostore.lab.adversary import SkewedClocks
         from gostore.sim import simulate
@@ -294,7 +295,9 @@ class ProtocolSubject(Subject):
         seed = draws if isinstance(draws, int) else draws.number
         program = SkewedClocks(self.student(self.hash_seed), Random(seed)) if clocks_differ else self.program()
         if isinstance(nodes, Mapping):
-            scenario: dict[str, Any] = {"nodes": with_protocol(roles_in(nodes), program)}
+            scenario: dict[str, Any] = {"nodes": graph, "protocol": with_protocol(roles_in(nodes), program)}
+        elif not isinstance(nodes, int | Sequence) or isinstance(nodes, Topology):
+            scenario = {"nodes": nodes, "protocol": program}
         else:
             names = None if isinstance(nodes, int) else tuple(nodes)
             if names != getattr(program, "names", None):  # an external program is immutable, and has no names
@@ -318,8 +321,10 @@ class ProtocolSubject(Subject):
 
     @renamed_keywords(worlds_max="max_states")
     def explore(
-        self, spec: Specification | int = 3, /, *, max_states: int, answers: bool = True, start: Any = None,
-        mode: str = "exhaustive", seed: int | str | None = None, restarts: bool = True, **fields: Any,
+        self, spec: Specification | int | NetworkxGraph = 3, /, *, max_states: int, answers: bool = True,
+        start: Any = None,
+        mode: str = "exhaustive", seed: int | str | None = None, restarts: bool = True,
+        **fields: Any,
     ) -> None:  # fmt: skip
         """Model-check the student's class like :func:`gostore.explore`, visiting at most ``max_states`` global states.
 
@@ -344,7 +349,11 @@ class ProtocolSubject(Subject):
     def simulate_scenario(self, spec: Specification, seed: int) -> Any:
         """Simulate the student's class with a specification's nodes, other classes and channels; return the cluster."""
         return self.simulate(
-            spec.protocol if spec.roles else spec.nodes, seed, channels=spec.channels, others=spec.others
+            spec.protocol if spec.roles else spec.nodes,
+            seed,
+            graph=topology_in(spec.names),
+            channels=spec.channels,
+            others=spec.others,
         )
 
     def on_one_cpu(self) -> contextlib.AbstractContextManager[None]:
@@ -436,22 +445,28 @@ class ProtocolSubject(Subject):
             )
         return None
 
-    def run_simulated_and_real(self, nodes: int | Mapping[str, Any], script: Callable[[Any], Any]) -> None:
+    def run_simulated_and_real(
+        self,
+        nodes: int | Mapping[str, Any] | NetworkxGraph,
+        script: Callable[[Any], Any],
+        *,
+        channels: str | None = None,
+    ) -> None:
         """Run the coroutine function ``script(cluster)`` on simulated nodes, and then on as many real processes.
 
         The simulation exposes bugs in the class deterministically. The real nodes must then pass the same script,
-        however long they take, so the script must not depend on their speed. ``nodes`` is their number, or a mapping of
-        roles with None for the student's class.
+        however long they take, so the script must not depend on their speed. ``nodes`` is their number, a graph, or a
+        mapping of roles with None for the student's class.
         """
         from gostore.launch import launch
 
-        with self.simulate(nodes, 1) as cluster:
+        with self.simulate(nodes, 1, channels=channels) as cluster:
             cluster.run(script(cluster))
         if self.trouble() or self.silence():
             return
         program, self.used_real_nodes = self.program_of_processes(), True
         roles = roles_in(nodes)
-        real = launch(nodes, protocol=program) if isinstance(nodes, int) else launch(with_protocol(roles, program))
+        real = launch(with_protocol(roles, program) or program, None if roles else cast(Any, nodes), channels=channels)
         with real as cluster:
             try:
                 cluster.run(script(cluster))

@@ -14,6 +14,7 @@ from gostore.core.errors import BadRequest
 from gostore.explore.model.clients import request_entry
 from gostore.play.game import Game, GameTokenStep
 from gostore.protocol.message_labels import text_of
+from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.values import unpack_foreign as unpack
 from gostore.recordings import recorder
 from gostore.recordings.recorder import BEGUN, MESSAGE, MET, REQUEST, is_recorded_as, keys_of_timer
@@ -73,14 +74,17 @@ def take_recorded(
     clients = [asks[0].client if asks else "" for asks in game.found.asks]
     left = Counter((step.node, *step.what[:2]) for step in steps if step.kind == MESSAGE)
     arrived: set[tuple[int, int]] = set()
+    of_rounds = Counter(map(_round_input, steps))
     game.recorded[0] = begin
     for number, step in enumerate(steps, begin + 1):
         if game.now.wrong:
             return
         if step.kind == MET or step.node not in game.names:
-            raise BadRequest("a node is added or removed")
+            raise BadRequest("a node is added or removed, or a link changes")
         node = game.names.index(step.node)
         match step.kind:
+            case _ if game.now.walk.rules.rounds is not None and _round_input(step):
+                _take_round_step(game, of_rounds)
             case recorder.BEGUN if step.what[0] > 1:
                 game.take(("restart", node, None, 0))
             case recorder.MESSAGE:
@@ -99,12 +103,34 @@ def take_recorded(
                 if not indexes:
                     raise BadRequest(f"{step.node} has no such timer in the game")
                 game.take(("timer", node, indexes[0], 0))
-            case recorder.REQUEST:
-                client = operations[step.what[1]].process
-                if client in clients:
-                    game.take(("request", node, clients.index(client), 0))
+            case recorder.REQUEST if (client := operations[step.what[1]].process) in clients:
+                game.take(("request", node, clients.index(client), 0))
         if game.at not in game.recorded or (not game.at and step.kind == BEGUN):
             game.recorded[game.at] = number
+
+
+def _round_input(step: RecordedStep) -> tuple[Any, ...]:
+    """Return (node, sender, message) for a recorded delivery, (node,) for the end of a round, and otherwise ()."""
+    if step.kind == MESSAGE:
+        return step.node, step.what[0], step.what[2]
+    return (step.node,) if (step.kind, step.what[:1]) == (recorder.TIMER, (ROUND_TIMER,)) else ()
+
+
+def _take_round_step(game: Game, recorded: Counter[tuple[Any, ...]]) -> None:
+    """Take the next step of a round, which must be among the ``recorded`` ones; the nodes' turns may have any order."""
+    while steps := [step for step in game.possible() if game.now.walk.rules.is_round_step(game.now.walk.world, step)]:
+        step = steps[0]
+        key: tuple[Any, ...] = (game.names[step.node],)
+        if step.kind == "message":
+            message = game.now.walk.rules.nodes.messages[step.what]
+            key += game.names[message.sender], message.data
+        if step.kind != "lose" and not recorded[key]:
+            break
+        game.act(step)
+        if step.kind != "lose":
+            recorded[key] -= 1
+            return
+    raise BadRequest("a crash, a loss or a random draw has made the recorded round differ from that of the game")
 
 
 def _message_index(game: Game, sender: int, to: int, data: bytes, arrived: set[tuple[int, int]]) -> int:

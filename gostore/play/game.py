@@ -328,7 +328,7 @@ class Game:
                 if rules.network.is_lossy and not step.draws:
                     yield Option(step.node, "lose", words, step._replace(kind="lose"))
             elif step.kind != "double":
-                yield Option(step.node, "timer" if step.kind == "wait" else step.kind, words, step)
+                yield Option(step.node, "timer" if step.kind in ("wait", "round") else step.kind, words, step)
         yield from self._spent_options(rules, world, steps)
 
     def _spent_options(self, rules: Rules, world: GlobalState, steps: list[Step]) -> Iterator[Option]:
@@ -338,11 +338,13 @@ class Game:
             off = (
                 "this timer is not due yet" if rules.has_timer_budget(world, node) else "no more timeouts in this game"
             )
+            if rules.rounds is not None and rules.rounds.is_within(world.nodes):
+                off = "the round ends first"
             expiring = [step.what for step in steps if step.kind == "timer" and step.node == node]
             for index in state.due() if not rules.is_pruned(world.nodes) else ():
                 if (name := state.timers[index][0]) not in expiring:
                     yield Option(node, "timer", f"timer {name}", Step("timer", node, name), off)
-            if state.is_up and not world.left.crashes:
+            if state.is_up and not world.left.crashes and rules.rounds is None:
                 yield Option(
                     node, "restart", "crash and restart", Step("restart", node), "no more crashes in this game"
                 )
@@ -357,6 +359,8 @@ class Game:
             case "request":
                 ask = rules.clients.next_request(world.clients, step.what)
                 return " ".join(["request:", ask.kind, *map(str, ask.args)])
+            case "round":
+                return "end the round"
             case "crash":
                 return "crash"
             case "wait":

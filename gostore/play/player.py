@@ -35,6 +35,7 @@ from gostore.play.property_status import describe_checked, lights_of
 from gostore.play.steps_to_events import GameJournal
 from gostore.play.violation_search import find_violation
 from gostore.protocol.class_loading import Runnable
+from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.recordings.recorder import BEGUN, MET, SAVED
 from gostore.recordings.recording import RecordedStep, Recording, as_recording
 from gostore.replay.check_inference import infer_check
@@ -384,7 +385,9 @@ def play_recording(
         spec = spec.replace(check=infer_check([request.kind for request in loaded.asked]))
     run = recording if isinstance(recording, RecordingReplay) else replay_recording(loaded, spec)
     end = run.violated_at or run.step
-    for begin in _beginnings(run.steps, end, run.cluster.altered_steps) if step is None else [step]:
+    # A game cannot repeat which messages a crash has lost, so it begins with the last round.
+    last_round = [start for start in run.cluster.round_starts if start < end][-1:]
+    for begin in (last_round or _beginnings(run.steps, end, run.cluster.altered_steps)) if step is None else [step]:
         player, note = _recorded_game(run, spec, begin, end, len(run.steps))
         if player.game.now.wrong or not run.violation:
             break
@@ -427,12 +430,16 @@ def _recorded_game(
     """
     recording = run.recording
     start = run.at(begin).cluster if begin else None
-    names = recording.nodes if start is None else tuple(start.nodes)
+    if start is not None and start.is_within_round:
+        start = run.at(begin := start.round_starts[-1]).cluster
+    names = recording.nodes if start is None else start.topology or tuple(start.nodes)
     asks = asks_of_recording(recording, [later for later in run.steps[begin:asked_until] if later.node in names])
     classes = {name: own for name, own in (spec.others or {}).items() if name in names}
     scenario = spec.replace(nodes=names, others=classes, channels=recording.channels, ask=asks)
     player = make_player(setup_for(scenario, start), not_checked=not_checked)
     player._replay, game = run, player.game
+    if recording.channels == SYNCHRONOUS:  # the game may take the violating turn later in its round
+        end = next((later for later in run.cluster.round_starts if later >= end), run.step)
     try:
         take_recorded(game, run.steps[begin:end], recording.asked, begin)
     except BadRequest as error:
@@ -547,13 +554,13 @@ def play(
         spec, timers, crashes = with_token(spec, parsed), max(timers, needed.timers), max(crashes, needed.crashes)
         if missing := parsed.properties.missing(spec):
             not_checked = "; ".join(filter(None, (not_checked, describe_missing(missing))))
-    if run is not None and run.events.of_kind("altered"):
+    if run is not None and (run.events.of_kind("altered") or run.rounds or run.topology is not run._first_topology):
         player = play_recording(run.recording_sync(), spec)
         if not player.game.now.wrong:
             raise BadRequest(player.view["note"] or NO_VIOLATION)
         return player
     if run is not None:
-        spec = spec.replace(nodes=list(run.nodes), channels=run.channels, ask=asks_of_run(run))
+        spec = spec.replace(nodes=run.topology or list(run.nodes), channels=run.channels, ask=asks_of_run(run))
     if not is_given:
         spec = with_defaults(spec, infers_check=ask is None or run is not None)
     config = setup_for(spec.with_timers(timers).replace(crashes=min(crashes, BUDGET_MAX)))

@@ -191,7 +191,11 @@ def _scenario_of(run: Any, spec: Specification) -> Specification:
         other = next(alike, f"{node}/2")
         asks.setdefault(other, next(iter(asks.values())))
     return spec.replace(
-        protocol=programs[names[0]], nodes=names, others=dict(programs), channels=run.channels, ask=asks or spec.ask
+        protocol=programs[names[0]],
+        nodes=run.topology or names,
+        others=dict(programs),
+        channels=run.channels,
+        ask=asks or spec.ask,
     )
 
 

@@ -59,6 +59,9 @@ class GameJournal(StepEvents):
         if (step := position.step).kind == "timer":
             self.words[len(self.events)] = f"handles the timer {step.what!r}"
             self._add(self._game.names[step.node], "note", text=f"timer {step.what}")
+        elif step.kind == "round":
+            self.words[len(self.events)] = "ends the round"
+            self._add(self._game.names[step.node], "note", text="end of the round")
         self.take(position.before, step, position.told)
 
     def _add_beginning(self, position: Position) -> None:

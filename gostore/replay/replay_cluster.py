@@ -253,6 +253,8 @@ class RecordedCluster(SimProtocolCluster):
             self._leave(name)
 
     def _prepare_debugging(self) -> None:
+        self.round_starts: list[int] = []
+        """The number of replayed steps before each synchronous round."""
         self.altered_steps: list[int] = []
         """The numbers of the replayed steps in which an altered message has arrived."""
         self._replayed: list[RecordedStep] = []
@@ -288,6 +290,8 @@ class RecordedCluster(SimProtocolCluster):
             await self._perform()
         except _ReplayEnded:
             pass
+        if self.round_starts[-1:] == [self.taken]:  # no node has taken its turn yet
+            self.is_within_round = False
         await self._put_on_disks()
 
     async def _perform(self) -> None:
@@ -610,6 +614,8 @@ class RecordedCluster(SimProtocolCluster):
         data = dict(event.data)
         if event.kind == "round":
             self._note_round(has_ended=data["has_ended"])
+            if self.is_within_round:
+                self.round_starts.append(self.taken)
             return
         if event.kind == "fault" and data["fault"] in LINK_CHANGES and self.topology is not None:
             self._set_topology(changed_topology(self.topology, data["fault"], **data["arguments"]))

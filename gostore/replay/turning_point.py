@@ -28,6 +28,7 @@ from gostore.explore.model.network import Network
 from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search_config import Setup, setup_for
 from gostore.protocol.message_labels import text_of
+from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.values import unpack
 from gostore.recordings.recorder import BEGUN, MESSAGE, MET, REQUEST
 from gostore.recordings.recording import RecordedStep
@@ -172,6 +173,8 @@ def turning_point_of(repeated: RecordingReplay, max_states: int, limit_s: float)
     if not last or not violation:
         advice = repeated.reason or "pass another property to check"
         raise BadRequest(f"this run has no violation, so it has no turning point (the step that causes one): {advice}")
+    if repeated.spec.channels == SYNCHRONOUS:
+        raise _refusal("the model checker cannot start within a round; use the counterexample of gs.explore instead")
     last = violating_step(repeated)
     steps, membership = repeated.steps, repeated.cluster.membership
     earliest = min(last, max(membership.first_step[name] for name in membership.founders))

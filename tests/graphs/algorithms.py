@@ -54,7 +54,7 @@ class Routing:
 
 
 class FloodSet:
-    def __init__(self, me, rounds):
+    def __init__(self, me, rounds=2):
         self.me, self.left, self.values = me, rounds, {me.data.get("input", me.name)}
 
     def on_start(self):
@@ -72,7 +72,7 @@ class FloodSet:
 
 
 class AwaitingFloodSet:
-    def __init__(self, me, rounds):
+    def __init__(self, me, rounds=2):
         self.me, self.left, self.values = me, rounds, {me.data.get("input", me.name)}
 
     async def on_start(self):

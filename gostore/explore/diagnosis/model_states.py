@@ -6,7 +6,7 @@ from gostore.explore.model.global_state import GlobalState, Rules, Step
 from gostore.protocol.state_observer import Observation, StateTracker
 from gostore.testbed.state_history import StateHistory
 
-CALLBACK_STEPS = ("message", "double", "timer", "request")
+CALLBACK_STEPS = ("message", "double", "timer", "round", "request")
 """The kinds of step that run one callback of a node that is up."""
 
 

@@ -155,7 +155,8 @@ class RecoverabilitySearch:
 
     def steps(self, world: GlobalState) -> list[Step]:
         """Return the steps that are enabled in the global state ``world``, except new requests, losses and waits."""
-        return [step for step in self.rules.steps(world) if step.kind not in ("request", "lose", "wait")]
+        rules, optional = self.rules, ("request", "lose", "wait")
+        return [step for step in rules.steps(world) if step.kind not in optional or rules.is_round_step(world, step)]
 
     def after(self, world: GlobalState, step: Step) -> GlobalState | None:
         """Return the global state that follows ``step``, or None if the step violates the property."""

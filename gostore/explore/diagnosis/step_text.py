@@ -26,10 +26,14 @@ def describe_steps(rules: Rules, steps: Sequence[Step]) -> Iterator[str]:
 
     A duplicate is mentioned only if its second arrival does not show it.
     """
-    walk = Walk(rules)
+    walk, rounds = Walk(rules), 0
     for number, step in enumerate(walk.along(steps), 1):
         arrives_again = any(later.kind in ("message", "double") and later.what == step.what for later in steps[number:])
-        yield text_of(rules, walk.world, step, shows_copy=not arrives_again)
+        text = text_of(rules, walk.world, step, shows_copy=not arrives_again)
+        if rules.is_round_step(walk.world, step):
+            rounds += not rules.is_restarting(walk.world.nodes)
+            text = f"round {rounds}: {text}"
+        yield text
 
 
 def text_of(rules: Rules, world: GlobalState, step: Step, *, shows_copy: bool = False) -> str:
@@ -51,6 +55,8 @@ def text_of(rules: Rules, world: GlobalState, step: Step, *, shows_copy: bool = 
             text = describe_request(
                 ask.client if ask.client != name else "", ask.kind, unpack(pack(list(ask.args))), name
             )
+        case "round":
+            text = f"{name} ends the round"
         case "crash":
             text = f"{name} crashes"
         case "start":
@@ -166,6 +172,8 @@ def _reaction(rules: Rules, step: Step, outcome: Outcome) -> str:
 def _forgotten(rules: Rules, world: GlobalState, step: Step) -> str:
     """Return the attributes that a node loses by crashing in ``step``, as text such as ``voted = n1``, or ""."""
     name = rules.nodes.names[step.node]
+    if rules.rounds is not None:  # the node stays down
+        return ""
     before = rules.attributes(world).get(name, {})
     try:
         following = rules.after(world, step)

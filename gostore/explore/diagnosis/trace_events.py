@@ -20,6 +20,7 @@ from gostore.explore.walk import Walk
 from gostore.lazy_views import load_view
 from gostore.protocol.message_labels import content_of
 from gostore.protocol.node import Deliver, Reply, Send
+from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.values import short
 from gostore.recordings.recorder import TIMER, key_of_timer
 from gostore.recordings.recording import RecordedStep
@@ -57,9 +58,10 @@ class JournalContinuation(StepEvents):
             self.now_s += STEP_S
             self._step_starts.append(self.now_s)
             self._states.take(walk.world, step, self.now_s)
-            if step.kind == "timer":
+            if step.kind in ("timer", "round"):
                 name = rules.nodes.names[step.node]
-                self._timers.append(RecordedStep(self.now_s, name, TIMER, (key_of_timer(step.what),), (0, [])))
+                key = key_of_timer(step.what) if step.kind == "timer" else ROUND_TIMER
+                self._timers.append(RecordedStep(self.now_s, name, TIMER, (key,), (0, [])))
             self.take(walk.world, step, walk.encode(step))
         if failure.kind == "always":
             self._judge(walk.world, invariants, peek)

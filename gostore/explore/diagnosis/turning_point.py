@@ -173,6 +173,8 @@ class _TurningPointSearch:
         first = max(self.lost_after - 1, 0)
         if last < 0 or is_power_cut(steps[first]) or steps[first].kind == "lose":
             return min(first, last)
+        if self._course.rules.rounds is not None:  # no step of a round can be delayed
+            return first if self.lost_after else last
         begins = first == 0 and steps[0].kind == "timer"
         blamed = [index for index in range(first + begins, last) if not _only_repeats(self._course, index)]
         fallback = first if self.lost_after and first in blamed and steps[first].kind != "request" else last
@@ -260,7 +262,7 @@ def turning_point(
             text += f" ({describe_earlier_crash(rules, course.worlds[cut], course.steps[cut])} in step {cut + 1})"
         needed = next((number for sender, number in course.sources.values() if sender == index), None)
         line, source = line_of(rules, world, step, needed)
-        undone = find_stale_overwrite(course, index)
+        undone = None if rules.rounds else find_stale_overwrite(course, index)
         if undone is not None:
             old_world, old = course.worlds[undone.place], course.steps[undone.place]
             text += f" (in step {undone.place + 1}, {describe_stale_overwrite(rules, old, undone.newer)})"

@@ -56,7 +56,9 @@ class FairModel(Continuations):
         return super().state(nodes, clients, in_flight)._replace(timers=self._number(timers, tuple(bounds)))
 
     def are_up(self, nodes: Iterable[int]) -> bool:
-        """Return whether no node is down."""
+        """Return whether no node is down or, since crashes are final with rounds, whether no round is ending."""
+        if self.rules.rounds is not None:
+            return not self.rules.rounds.is_within(nodes)
         states = self._transitions.states
         return all(states[number].is_up for number in nodes)
 
@@ -65,7 +67,9 @@ class FairModel(Continuations):
         is_goal = self._judged.get(nodes)
         if is_goal is None:
             are_up = self.are_up(nodes)
-            is_goal = self._judged[nodes] = are_up and satisfies("eventually", self._goal, self.rules.apps(nodes))
+            names = self._transitions.topology or self._transitions.names
+            is_goal = are_up and satisfies("eventually", self._goal, self.rules.apps(nodes), names)
+            self._judged[nodes] = is_goal
             self.has_seen_false |= are_up and not is_goal
         return is_goal
 
@@ -81,7 +85,7 @@ class FairModel(Continuations):
     def expiries(self, state: FairState) -> list[Step]:
         """Return the expiry of each timer whose deadline may be the earliest."""
         timers, bounds = self._orders[state.timers]
-        return [Step("timer", *timers[index]) for index in may_expire(bounds)]
+        return [Step("timer", *timers[index]) for index in may_expire(bounds) if not self._is_within_round(state)]
 
     def _is_circulating(self, first: FairState) -> bool:
         """Return whether deliveries lead back to the nodes and messages of ``first`` while the goal is false."""

@@ -65,7 +65,7 @@ class LivenessSearch:
             if rules.steering.prune is None:
                 self._checked[DuplicatingSearch(rules.again(Network.GROWING, rules.budget))] = 0
         self._race = Race(SLICE_WORLDS)
-        self._circulates = False
+        self._circulates = rules.rounds is not None  # rounds may go on for ever without any message
         self._seen: set[tuple[object, ...]] = set()
 
     @property
@@ -144,7 +144,7 @@ class LivenessSearch:
         model, nodes, clients = self._model, world.nodes, world.clients
         is_reliable = not rules.network.is_lossy
         if self._circulates or rules.is_pruned(nodes):
-            if not model.is_goal(nodes):
+            if not model.is_goal(nodes) and not (rules.rounds and rules.rounds.is_within(nodes)):
                 root = model.state(nodes, clients, rules.in_flight(world))
                 yield from (root,) if is_reliable else self._with_losses(root)
             return

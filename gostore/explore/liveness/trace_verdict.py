@@ -65,7 +65,8 @@ def stall_at_end(model: FairModel, worlds: Sequence[GlobalState], steps: Sequenc
         return Stall(len(steps), 0)
     for index in reversed(range(len(steps))):
         world, step = worlds[index], steps[index]
-        if step.kind not in ("message", "timer") or step.cut or model.is_goal(world.nodes):
+        is_fair = step.kind in ("message", "timer") or model.rules.is_round_step(world, step)
+        if not is_fair or step.cut or model.is_goal(world.nodes):
             break
         if world[:3] == last[:3] and _is_fair_cycle(model, end, steps[index:]):
             return Stall(len(steps), len(steps) - index)

@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from gostore.explore.model.monitors import PlannedRequest, PropertyMonitor, Rejection
 from gostore.explore.model.transitions import VisibleEffects
+from gostore.protocol.topology import topology_in
 
 REQUESTS_MAX: Final = 1_000
 """The maximum number of requests per client. Request ``k`` of client ``i`` has the number ``i * REQUESTS_MAX + k``."""
@@ -26,6 +27,8 @@ def route_request(client: str, request: Any, names: Collection[str]) -> tuple[st
         match request:
             case [str(node), str(), *_] if node in names:
                 return node, request[1:]
+            case [label, str(), *_] if (graph := topology_in(names)) and graph.name_of(label) in names:
+                return graph.name_of(label), request[1:]
     return client.partition("/")[0], request
 
 

@@ -66,7 +66,9 @@ class Continuations:
         return self.state(world.nodes, world.clients, self.rules.in_flight(world))
 
     def deliveries(self, state: FairState) -> list[Step]:
-        """Return the delivery of each message that the channels allow next."""
+        """Return the delivery of each message that the channels allow next, or the next step of a round."""
+        if self.rules.rounds is not None:
+            return self.rules.rounds.steps(state.nodes, state.in_flight)
         messages, heads = self._transitions.messages, dict[object, int]()
         for number in state.in_flight:
             heads.setdefault(messages[number][:2] if self._is_fifo else number, number)
@@ -75,16 +77,21 @@ class Continuations:
     def urgent_steps(self, state: FairState) -> list[Step]:
         """Return the enabled deliveries, requests and restarts."""
         states, clients, steps = self._transitions.states, self.rules.clients, self.deliveries(state)
-        for client in clients.can_ask(state.clients):
+        for client in () if self._is_within_round(state) else clients.can_ask(state.clients):
             steps.append(Step("request", clients.next_request(state.clients, client).node, client))
         if down := [node for node, number in enumerate(state.nodes) if not states[number].is_up]:
+            if self.rules.rounds is not None:  # these nodes stay down
+                return [step for step in steps if step.node not in down or step.kind == "lose"]
             return [step for step in steps if step.node not in down] + [Step("restart", node) for node in down]
         return steps
+
+    def _is_within_round(self, state: FairState) -> bool:
+        return self.rules.rounds is not None and self.rules.rounds.is_within(state.nodes)
 
     def expiries(self, state: FairState) -> list[Step]:
         """Return the expiry of each timer that may be the next of its node, those with less time left first."""
         steps = []
-        for node, number in enumerate(state.nodes):
+        for node, number in enumerate(() if self._is_within_round(state) else state.nodes):
             own = self._transitions.states[number]
             due = sorted((own.timers[index] for index in own.due()), key=lambda timer: timer[1])
             steps += [Step("timer", node, name) for name, _ in due if node not in self._stopped]
@@ -101,6 +108,8 @@ class Continuations:
     def outcome(self, state: FairState, step: Step) -> Outcome:
         """Return the outcome of ``step`` at its node."""
         kind, node, what = step[:3]
+        if kind == "lose":
+            return Outcome(state.nodes[node], ())
         if kind == "request":
             what = self.rules.clients.request(state.clients, what)
         event = Event("start" if kind == "restart" else kind, what, step.draws)
@@ -119,7 +128,7 @@ class Continuations:
             if isinstance(successor, Rejection):
                 raise ViolationFound(successor, "check")
             clients = successor
-        if kind == "message":
+        if kind in ("message", "lose"):
             index = in_flight.index(what)
             in_flight = in_flight[:index] + in_flight[index + 1 :]
         if outcome.sent:
@@ -127,6 +136,8 @@ class Continuations:
         if outcome.state != nodes[node] or outcome.timers_set:
             timers = self._next_order(timers, step, outcome)
             nodes = (*nodes[:node], outcome.state, *nodes[node + 1 :])
+        if rules.rounds is not None:
+            nodes = rules.rounds.after(state.nodes, state.in_flight, step, outcome.state)
         return FairState(nodes, clients, in_flight, timers)
 
     def random_run(

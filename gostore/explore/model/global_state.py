@@ -123,6 +123,7 @@ class Rules:
         self.timing = timing
         self._pruned: dict[tuple[int, ...], bool] = {}
         self.count = len(nodes.names)
+        self.rounds = nodes.rounds
         self.rescue = RescueSearch(self)
 
     def again(self, network: str, budget: Budget) -> Rules:
@@ -179,7 +180,7 @@ class Rules:
 
     def travelling(self, sent: tuple[int, ...]) -> tuple[int, ...]:
         """Return those of the messages ``sent`` that enter the network, because they cross no partition."""
-        if self.steering.groups is None:
+        if self.steering.groups is None and not self.steering.failed_links:
             return sent
         return tuple(number for number in sent if self.steering.connects(*self.nodes.messages[number][:2]))
 
@@ -280,14 +281,22 @@ class Rules:
         """Yield every enabled step of the global state ``world``, except crashes during a node's first start."""
         if self.is_pruned(world.nodes):
             return
+        if self.rounds is not None:
+            for step in self.rounds.steps(world.nodes, self.in_flight(world)):
+                yield from self.variants(world, step)
+            if self.rounds.is_within(world.nodes):
+                return
+        yield from self._steps_outside_rounds(world)
+
+    def _steps_outside_rounds(self, world: GlobalState) -> Iterator[Step]:
         left = world.left
         for node, number in enumerate(world.nodes):
             if not self.nodes.states[number].is_up:
-                yield from self.variants(world, Step("restart", node))
+                yield from self.variants(world, Step("restart", node)) if self.rounds is None else ()
                 if not self.network.is_lossy:
                     yield from self._losses(world, node)
                 continue
-            for message in self._arriving(world, node):
+            for message in self._arriving(world, node) if self.rounds is None else ():
                 yield from self.variants(world, Step("message", node, message))
                 if left.doubles:
                     yield from self.variants(world, Step("double", node, message))
@@ -302,6 +311,10 @@ class Rules:
             if self.nodes.states[world.nodes[node]].is_up:
                 yield from self.variants(world, Step("request", node, client))
         yield from self.timing.waits(self, world) if self.timing is not None else ()
+
+    def is_round_step(self, world: GlobalState, step: Step) -> bool:
+        """Return whether ``step`` is a part of a synchronous round, and so neither a fault nor a choice."""
+        return self.rounds is not None and self.rounds.is_round_step(world.nodes, step)
 
     def has_timer_budget(self, world: GlobalState, node: int) -> bool:
         """Return whether the budget allows another expiry at ``node``."""
@@ -321,14 +334,14 @@ class Rules:
 
         Its messages may have been in its memory when it crashed. A FIFO channel loses them from the end.
         """
-        yield from (Step("lose", node, message) for message in self._arriving(world, node))
+        yield from (Step("lose", node, message) for message in self._arriving(world, node) if self.rounds is None)
         messages = self.nodes.messages
         sent = [number for number in self.in_flight(world) if messages[number].sender == node]
         if self.network is Network.FIFO:
             sent = list({messages[number].to: number for number in sent}.values())
         for number in dict.fromkeys(sent):
             to = messages[number].to
-            if self.nodes.states[world.nodes[to]].is_up or number not in self._arriving(world, to):
+            if self.nodes.states[world.nodes[to]].is_up or not (self.rounds or number in self._arriving(world, to)):
                 yield Step("lose", to, number)
 
     def loses_last(self, world: GlobalState, step: Step) -> bool:
@@ -447,6 +460,8 @@ class Rules:
                 left = left._replace(crashes=left.crashes - 1)
                 clients = self.clients.ended(clients, step.node)
         after = self._finish(GlobalState(nodes, clients, under_way, left, node_timers), step.node, outcome, step.cut)
+        if self.rounds is not None:
+            return after._replace(nodes=self.rounds.after(nodes, self.in_flight(world), step, after.nodes[step.node]))
         return after if self.timing is None else self.timing.after(self, world, step, after)
 
     def _finish(self, world: GlobalState, node: int, outcome: Outcome, cut: int) -> GlobalState:
@@ -516,7 +531,13 @@ class Rules:
         return f"{self.nodes.names[node]} failed in {failed.callback}: {facts['error']}{below}"
 
     def is_at_rest(self, world: GlobalState) -> bool:
-        """Return whether all nodes are up, no crash has happened, and no client can send a request."""
+        """Return whether all nodes are up, no crash has happened, and no client can send a request.
+
+        With rounds, crashes are final, so they do not count for a property that says what the survivors must deliver.
+        """
+        if self.rounds is not None and self.clients.judge.judges_crash_stop:
+            asked = (self.clients.next_request(world.clients, one).node for one in self.clients.can_ask(world.clients))
+            return not any(self.nodes.states[world.nodes[node]].is_up for node in asked)
         if world.left.crashes != self.budget.crashes or self.clients.can_ask(world.clients):
             return False
         return all(self.nodes.states[number].is_up for number in world.nodes)
@@ -529,6 +550,8 @@ class Rules:
         if self.steering.groups is not None or self.is_pruned(world.nodes):
             return False
         if not self.is_at_rest(world) or not self.clients.at_end(world.clients):
+            return False
+        if self.rounds is not None and self.rounds.steps(world.nodes, self.in_flight(world)):
             return False
         in_flight = set(self.in_flight(world))
         return (
@@ -554,8 +577,10 @@ class Rules:
     def is_restarting(self, nodes: Sequence[int]) -> bool:
         """Return whether a node of a lossy network is between a crash and its restart, where no invariant applies.
 
-        A node that was already down when the search began does not count.
+        A node that was already down when the search began does not count. A synchronous round is such an interval too.
         """
+        if self.rounds is not None:
+            return self.rounds.is_within(nodes)
         states = self.nodes.states
         if not self.network.is_lossy or all(states[number].is_up for number in nodes):
             return False

@@ -5,6 +5,8 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Final
 
+from gostore.protocol.rounds import SYNCHRONOUS
+
 DOUBLES: Final = 1
 """The number of duplicates that a search of the ``once`` network allows. The ``growing`` one allows any number."""
 
@@ -28,7 +30,8 @@ class Network(StrEnum):
     @classmethod
     def of(cls, channels: str) -> Network:
         """Return the model for a value of ``channels=`` that tracks each copy of a message."""
-        return cls.ONCE if channels == "lossy" else cls(channels)
+        # Rounds restrict when the queues deliver; see :mod:`gostore.explore.model.lock_step`.
+        return {"lossy": cls.ONCE, SYNCHRONOUS: cls.FIFO}.get(channels) or cls(channels)
 
     @property
     def is_lossy(self) -> bool:

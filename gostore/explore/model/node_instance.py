@@ -179,7 +179,7 @@ class NodeInstance:
             self.freeze_for_reading()
             return None
         self._frames = _NO_FRAMES
-        return FrozenState(quick is not None, data, self.calls)
+        return FrozenState(quick is not None, data, self.calls, self.core.inbox)
 
     def freeze_for_reading(self) -> FrozenState:
         """Serialize the live state without its suspended callbacks, and with placeholders for its generators."""
@@ -190,7 +190,7 @@ class NodeInstance:
         tasks, frames = self.core.tasks, Frames(self._labels)
         key = frames.key_of((self.state(), *(tasks.waits() if tasks is not None else ())))
         self._frames = frames
-        return key, frames.unidentified
+        return (key, self.core.inbox) if self.core.inbox else key, frames.unidentified
 
     def key_with(self, attributes: Mapping[str, Any], unshared: Sequence[Any]) -> Hashable | None:
         """Return the key that the live state would have if its object had only these ``attributes``.
@@ -267,6 +267,7 @@ class NodeInstance:
         core.app = (
             self._quick.thaw(frozen.data) if frozen.is_quick else self._install(self._constants.thaw(frozen.data))
         )
+        core.inbox = frozen.inbox
         if frozen.calls or core.tasks is not None:
             core.scheduler().reset(frozen.calls)
 

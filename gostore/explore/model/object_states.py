@@ -393,11 +393,11 @@ class LocalCallbacks:
 
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int:
         """Copy the state of a running simulated node, without modifying it, and return the number of that state."""
-        first = self.start((), node, core.name, core.peers, life, saved, 0.0)
+        first = self.start((), node, core.name, core.given_peers, life, saved, 0.0)
         if first.app < 0:
             raise PolicyError(f"{core.name} cannot be copied: its class fails when it is started again")
         instance = self._states[first.app][0]
-        load = functools.partial(self._load, node, core.name, core.peers, life, saved, 0.0)
+        load = functools.partial(self._load, node, core.name, core.given_peers, life, saved, 0.0)
         theirs = NodeInstance(node, core, self._shared, self._answers, load)
         instance.compare_with(theirs)
         if theirs.calls and CALLS not in self._shared:

@@ -85,7 +85,7 @@ class RescueSearch(Continuations):
             return True
         if first in self._rescued:
             return False
-        if not first.in_flight and not self.expiries(first):
+        if not self.deliveries(first) and not self.expiries(first):
             return True
         if self.undecided:
             return False
@@ -153,7 +153,9 @@ class RescueSearch(Continuations):
         self._representatives.clear()
         self._has_merged = False
         calm = reachable(first, partial(self._successors, timers_overtake=False))
-        unrestricted = set() if calm is None else {one for one in calm if not (one.in_flight and self.expiries(one))}
+        unrestricted = (
+            set() if calm is None else {one for one in calm if not (self.deliveries(one) and self.expiries(one))}
+        )
         if calm is not None and len(unrestricted) == len(calm):
             self._doom(first, calm)
             return True

@@ -9,6 +9,7 @@ from typing import Any, Self
 
 from gostore.check.predicates import satisfies
 from gostore.check.specification import Specification
+from gostore.protocol.topology import topology_in
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,19 +24,25 @@ class Steering:
     timers: tuple[int, ...] | None = None
     groups: tuple[int, ...] | None = None
     prune: Callable[[Mapping[str, Any]], bool] | None = None
+    failed_links: frozenset[tuple[int, int]] = frozenset()
+    """The (sender, receiver) of each link that had failed in the simulation from which the search starts."""
 
     @classmethod
     def of(cls, spec: Specification) -> Self:
         """Return the restrictions of a specification. Raises :class:`ConfigError` if they name an unknown node."""
         budgets, sides = spec.timers_by_node, spec.sides
         side_of = {name: number for number, side in enumerate(sides) for name in side}
+        failed = topology.failed if (topology := topology_in(spec.names)) else {}
         return cls(
             None if budgets is None else tuple(budgets.values()),
             tuple(side_of.get(name, -1) for name in spec.names) if sides else None,
             None if spec.prune is None else partial(satisfies, "prune", spec.prune, names=spec.names),
+            frozenset((spec.names.index(sender), spec.names.index(to)) for sender, to in failed),
         )
 
     def connects(self, sender: int, to: int) -> bool:
         """Return whether a message from the node ``sender`` can reach the node ``to``."""
+        if (sender, to) in self.failed_links:
+            return False
         groups = self.groups
         return groups is None or groups[sender] == groups[to] or groups[sender] < 0 or groups[to] < 0

@@ -16,6 +16,7 @@ class Step(NamedTuple):
     for ``start``, it holds (node, cut, *draws) for each earlier step. ``draws`` selects a branch of the callback.
 
     With a :class:`Timing`, ``kind`` may also be ``wait``: time passes on all nodes, as ``what`` says.
+    With synchronous channels, it may be ``round``: the node ends its round.
 
     If ``cut`` is not 0, the node crashes at one of the step's saves: ``abs(cut)`` selects one of the outcome's
     ``cuts``, counted from 1. The node restarts if ``cut`` is positive, and stays down if it is negative.

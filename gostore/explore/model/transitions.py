@@ -28,6 +28,7 @@ from gostore.explore.model.approximations import Approximations, Cause
 from gostore.explore.model.copying.set_order import SEND_ORDER
 from gostore.explore.model.durations import Duration
 from gostore.explore.model.fixed_random import BRANCHING, TICKS, UNIQUE, Draws, FixedRandom
+from gostore.explore.model.lock_step import LockStep, Turn
 from gostore.explore.model.object_states import (
     CALLS,
     CLOCK,
@@ -44,8 +45,10 @@ from gostore.explore.model.timer_order import TimerBounds, after_expiry, may_exp
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Note, Reply, Send, SetTimer, Write
+from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
 from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.state_observer import trace_lines
+from gostore.protocol.topology import Topology, peers_for
 
 if TYPE_CHECKING:
     from gostore.sim.world import SimNode
@@ -59,7 +62,7 @@ class CallbackLimitReached(Exception):
 
 
 class Event(NamedTuple):
-    """An input to one node. ``kind`` is ``message``, ``timer``, ``request``, ``crash`` or ``start``.
+    """An input to one node. ``kind`` is ``message``, ``timer``, ``round``, ``request``, ``crash`` or ``start``.
 
     ``what`` is the number of the message or request, or the name of the timer. ``draws`` selects a branch.
     """
@@ -162,6 +165,9 @@ class State:
     clock_s: float
     view: Any = None
     bounds: TimerBounds = ()
+    round_timer_s: float | None = None
+    """The duration of the round timer, if it is set. It is not among the ``timers``, since only a round fires it."""
+    turn: Turn = None
 
     @property
     def is_up(self) -> bool:
@@ -220,6 +226,8 @@ class NodeTransitions:
         """Whether the order in which a callback sends to one node matters."""
         self.states: list[State] = []
         self.messages: list[Message] = []
+        self.topology: Topology | None = None
+        self.rounds: LockStep | None = None
         self.callbacks = 0
         self.callbacks_max = float("inf")
         self.answers = FixedRandom(answers)
@@ -252,6 +260,11 @@ class NodeTransitions:
         """The lasting views, by (node, object, disk, incarnation). States that differ in timers or clock share one."""
         self._later: dict[tuple[int, float, bool], int] = {}
 
+    def connect(self, topology: Topology | None, channels: str) -> None:
+        """Give the nodes their graph and their kind of channels, before any of them starts."""
+        self.topology = topology
+        self.rounds = LockStep(self.states, self.messages) if channels == SYNCHRONOUS else None
+
     # events
 
     def start(self, node: int, draws: Draws = ()) -> Outcome:
@@ -274,6 +287,8 @@ class NodeTransitions:
         outcome = self._known.get((state, event))
         if outcome is not None:
             return outcome
+        if self.rounds is not None and (plain := self.rounds.without_turn(state)) != state:
+            return NodeTransitions.after(self, plain, event)
         if self.source is not None:
             outcome = self.run(state, event._replace(draws=_fresh_draws(self.source)))
             if outcome.draws:
@@ -362,7 +377,7 @@ class NodeTransitions:
         args = self._arguments(effects, event)
         self._count()
         apps, inputs = self._apps[before.node], (before.app, before.disk, before.life, effects.clock_s)
-        result = apps.run(event.draws, *inputs, event.kind, *args)
+        result = apps.run(event.draws, *inputs, *args)
         if result.app == before.app and event.kind == "message" and not any(result.batches) and not result.draws:
             self.approximations.extend(result.approximations)
             return Outcome(number, ())  # the common case: the message is ignored
@@ -374,14 +389,17 @@ class NodeTransitions:
         self.callbacks += 1
 
     def _arguments(self, effects: _EffectCollector, event: Event) -> tuple[Any, ...]:
-        """Return the arguments of the callback for ``event``. For a timer, also remove it and advance the clock."""
+        """Return the core's method for ``event``, and its arguments. Also remove a timer and advance the clock."""
         if event.kind == "message":
             message = self.messages[event.what]
-            return self.names[message.sender], message.data
+            return "message", self.names[message.sender], message.data
+        if event.kind == "round":
+            effects.round_timer_s = None
+            return "timer", ROUND_TIMER
         if event.kind == "timer":
             effects.fire(event.what)
-            return (event.what,)
-        return event.what, *self._requests[event.what]
+            return "timer", event.what
+        return "request", event.what, *self._requests[event.what]
 
     def _restart(self, before: State, draws: Draws) -> Outcome:
         """Return the outcome of a restart. It loads the class anew, which is slow, but depends on little of a state."""
@@ -394,6 +412,7 @@ class NodeTransitions:
 
     def _start(self, draws: Draws, node: int, disk: bytes | None, life: int, clock_s: float) -> Outcome:
         peers = tuple(name for name in self.names if name != self.names[node])
+        peers = peers_for(self.names[node], peers, self.topology, SYNCHRONOUS if self.rounds else "")
         self._count()
         result = self._apps[node].start(draws, node, self.names[node], peers, life, disk, clock_s)
         return self._perform_all(_EffectCollector(node, disk, life, clock_s), result, is_chosen=bool(draws))
@@ -462,11 +481,25 @@ class NodeTransitions:
         timers, bounds = (tuple(effects.timers), effects.bounds) if app >= 0 else ((), ())
         if timers and not self._parts.clock:  # without a clock, only the bounds distinguish states
             timers = tuple((name, row[0]) for (name, _), row in zip(timers, bounds, strict=True))
-        key = (effects.node, app, timers, bounds, effects.disk, clock_s, effects.life if self._parts.life else 0)
+        round_s = effects.round_timer_s if app >= 0 else None
+        key = (
+            effects.node,
+            app,
+            timers,
+            bounds,
+            round_s,
+            effects.disk,
+            clock_s,
+            effects.life if self._parts.life else 0,
+        )
         number = self._numbers.get(key)
         if number is None:
             number = self._numbers[key] = len(self.states)
-            self.states.append(State(effects.node, app, timers, effects.disk, effects.life, clock_s, bounds=bounds))
+            self.states.append(
+                State(
+                    effects.node, app, timers, effects.disk, effects.life, clock_s, bounds=bounds, round_timer_s=round_s
+                )
+            )
         return number
 
     def number(self, message: Message) -> int:
@@ -505,9 +538,7 @@ class NodeTransitions:
         effects = _EffectCollector.continuing(before)
         args = self._arguments(effects, event)
         draws = self.after(state, event).draws
-        return self._apps[before.node].acts(
-            draws, before.app, before.disk, before.life, effects.clock_s, event.kind, *args
-        )
+        return self._apps[before.node].acts(draws, before.app, before.disk, before.life, effects.clock_s, *args)
 
     def without_call_numbers(self, numbers: tuple[int, ...]) -> Hashable | None:
         """Return a key for the states of all nodes that ignores how many calls they have made so far.
@@ -515,7 +546,7 @@ class NodeTransitions:
         With no message in flight, states with equal keys behave alike. The result is None while a call is open, and for
         protocols without calls.
         """
-        if CALLS not in self._parts.shared:
+        if CALLS not in self._parts.shared or self.rounds is not None:
             return None
         states = [self.states[number] for number in numbers]
         shapes = tuple(self._shapes.get((state.node, state.app), -1) for state in states)
@@ -530,7 +561,7 @@ class NodeTransitions:
         args, apps = self._arguments(effects, event), self._apps[before.node]
         draws = NodeTransitions.after(self, state, event).draws
         return trace_lines(
-            lambda: apps.run(draws, before.app, before.disk, before.life, effects.clock_s, event.kind, *args),
+            lambda: apps.run(draws, before.app, before.disk, before.life, effects.clock_s, *args),
             self.source_of(before.node).filename,
         )[1]
 
@@ -594,6 +625,7 @@ class _EffectCollector:
         self.node, self.disk, self.life, self.clock_s = node, disk, life, clock_s
         self.timers: list[tuple[Hashable, float]] = []
         self.bounds: TimerBounds = ()
+        self.round_timer_s: float | None = None
         self.timers_set: list[tuple[Hashable, float]] = []
         self.sent: list[int] = []
         self.replies: list[tuple[int, bool, bytes]] = []
@@ -605,13 +637,13 @@ class _EffectCollector:
     def continuing(cls, state: State) -> _EffectCollector:
         """Create an accumulator for the effects of a callback that runs in the node state ``state``."""
         effects = cls(state.node, state.disk, state.life, state.clock_s)
-        effects.timers, effects.bounds = list(state.timers), state.bounds
+        effects.timers, effects.bounds, effects.round_timer_s = list(state.timers), state.bounds, state.round_timer_s
         return effects
 
     def copy(self) -> _EffectCollector:
         """Return an independent accumulator. This one must not have taken any action yet."""
         effects = _EffectCollector(self.node, self.disk, self.life, self.clock_s)
-        effects.timers, effects.bounds = list(self.timers), self.bounds
+        effects.timers, effects.bounds, effects.round_timer_s = list(self.timers), self.bounds, self.round_timer_s
         return effects
 
     def fire(self, name: Hashable) -> None:
@@ -629,6 +661,8 @@ class _EffectCollector:
 
     def take(self, action: Action) -> None:
         match action:
+            case SetTimer(name, seconds) if name == ROUND_TIMER:
+                self.round_timer_s = seconds
             case SetTimer(name, _) | CancelTimer(name):
                 if name in (names := [timer for timer, _ in self.timers]):
                     del self.timers[names.index(name)]

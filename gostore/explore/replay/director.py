@@ -33,6 +33,7 @@ from gostore.explore.timing.ticks import Wait
 from gostore.explore.walk import Walk, draws_by_incarnation
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.node import Action, CancelTimer, Core, SetTimer, Write
+from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.state_observer import Observation
 from gostore.sim import simulate
 from gostore.sim.net import Host
@@ -210,7 +211,7 @@ class Director:
             name: _DirectedProgram(program, self) for name, program in zip(found.names, found.programs, strict=True)
         }
         self.cluster: SimProtocolCluster = simulate(
-            len(directed),
+            self.names,
             protocol=cast(Any, directed[self.names[0]]),
             others=cast(Any, directed),
             seed=seed,
@@ -261,6 +262,8 @@ class Director:
             self.clocks[name] = rules.nodes.states[outcome.state].clock_s
             self.disks[name] = rules.nodes.states[world.nodes[step.node]].disk
             self.began.append(self.cluster.sim.now)
+            if rules.is_round_step(world, step) and not self.cluster.is_within_round:
+                self.cluster._note_round(has_ended=False)
             if step.cut:
                 await self._take_cut(name, step, self.token.steps[number - 1][2], outcome.cuts[abs(step.cut) - 1])
             else:
@@ -282,11 +285,13 @@ class Director:
         await asyncio.gather(*self._asked, return_exceptions=True)
 
     def _set_clocks(self, step: Step | None) -> None:
-        """Set all clocks to those that the model has after ``step``, or at the start if it is None."""
+        """Set all clocks and the round to those that the model has after ``step``, or at the start if it is None."""
         walk = self._walk
         with suppress(ViolationFound):
             nodes = (walk.rules.first() if step is None else walk.rules.after(walk.world, step)).nodes
             self.clocks |= zip(self.names, [walk.rules.nodes.states[one].clock_s for one in nodes], strict=True)
+            if self.cluster.is_within_round and not walk.rules.is_restarting(nodes):
+                self.cluster._note_round(has_ended=True)
 
     def _observe(self, step: Step | None) -> None:
         """Evaluate ``sometimes`` and ``eventually`` after ``step``. The replies to ``peek`` are those of the model."""
@@ -346,6 +351,8 @@ class Director:
             case "timer":
                 await asyncio.sleep(max(self.due[name, step.what] - cluster.sim.now, 0.0))
                 cluster.fire(name, step.what)
+            case "round":
+                cluster.fire(name, ROUND_TIMER)
             case "wait":
                 await asyncio.sleep(min(Wait(*step.what).seconds, WAIT_S_MAX))
             case "request":
@@ -418,7 +425,7 @@ class Director:
         is_restarting = Network(self.token.network).is_lossy and not all(
             cluster.process_state(name).alive for name in self.names
         )
-        if self.violation or not self.found.invariants or is_restarting:
+        if self.violation or not self.found.invariants or is_restarting or cluster.is_within_round:
             return
         messages = cluster.messages_in_flight() if self.found.invariants.reads_messages else None
         if self.found.peek is None:

@@ -19,6 +19,8 @@ from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search_config import Setup
 from gostore.explore.walk import Walk
 from gostore.faults.scripted_scenario import STEPS_MAX, request_step
+from gostore.protocol.rounds import SYNCHRONOUS
+from gostore.protocol.topology import topology_in
 from gostore.sim import simulate
 from gostore.usercode.runtime.error_reports import collecting
 
@@ -32,7 +34,9 @@ Steps = list[tuple[Any, ...]]
 
 def schedule_of(token: Token, found: Setup) -> Steps | None:
     """Return a schedule that reproduces the counterexample, or None if requests, delays and crashes cannot."""
-    if found.names != Specification(nodes=len(found.names)).names:  # a simulation starts with the nodes n1, n2, ...
+    is_numbered = found.names == Specification(nodes=len(found.names)).names
+    # A simulation starts with the nodes n1, n2, ... or on the same graph. Delays do not change its rounds.
+    if not (is_numbered or topology_in(found.names)) or found.channels == SYNCHRONOUS:
         return None
     if (
         found.peek is not None
@@ -99,7 +103,7 @@ def _reproduces(schedule: Steps, config: Setup) -> bool:
     first.names = config.names
     with (
         collecting(),  # do not report node failures here; the search has already reported them
-        simulate(len(programs), protocol=first, others=programs, channels=config.channels, seed=SEED) as cluster,
+        simulate(config.names, protocol=first, others=programs, channels=config.channels, seed=SEED) as cluster,
     ):
         cluster.classes = config.classes
         if config.invariants:

@@ -65,7 +65,7 @@ class Execution:
 
     def fork(self) -> Execution:
         """Return a copy that can be continued independently."""
-        fork = object.__new__(Execution)
+        fork = object.__new__(type(self))
         fork.__dict__.update(self.__dict__)
         fork.nodes, fork.steps, fork._node_timers = self.nodes[:], self.steps[:], self._node_timers[:]
         fork._in_flight, fork._held, fork._deadlines = self._in_flight[:], self._held[:], self._deadlines.copy()

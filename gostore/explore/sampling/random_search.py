@@ -19,6 +19,7 @@ from typing import Final, Generic, TypeVar
 
 from gostore.explore.model.global_state import Rules, Step, ViolationFound, opening_of
 from gostore.explore.sampling.execution import Execution
+from gostore.explore.sampling.round_execution import RoundExecution
 from gostore.explore.sampling.scheduler import Phase
 
 FRESH_SHARE: Final = 0.15
@@ -118,6 +119,7 @@ class RandomSearch:
 
     def _begin(self) -> Execution:
         rules, rng = self.rules, self._rng
+        execution = Execution if rules.rounds is None else RoundExecution
         crashed: list[Step] = []
         while rules.budget.crashes and rng.random() < CUT_START_SHARE:
             if not (cuts := [step for step in rules.start_cuts(crashed) if step.cut]):
@@ -134,8 +136,8 @@ class RandomSearch:
             try:
                 world = rules.after(world, step)
             except ViolationFound:
-                return Execution(rules, world, steps, is_wrong=True)
-        return Execution(rules, world, steps)
+                return execution(rules, world, steps, is_wrong=True)
+        return execution(rules, world, steps)
 
     def _phase(self, is_orderly: bool) -> Phase:
         phases = self._phases[is_orderly]

@@ -131,11 +131,13 @@ def find_livelock(search: ExactlyOnceSearch | ReferenceSearch) -> Failure | None
     """Look among the states of a completed search for one in which a request waits while messages circulate."""
     rules = search.rules
     cyclic = cyclic_deliveries(rules.nodes)
-    for world in search.visited() if cyclic else ():
+    for world in search.visited() if cyclic or rules.rounds else ():
         if not rules.is_at_rest(world) or not (violation := rules.clients.at_end(world.clients)):
             continue
         in_flight = rules.in_flight(world)
         circulates = any((world.nodes[rules.nodes.messages[number].to], number) in cyclic for number in in_flight)
+        if rules.rounds is not None:  # rounds may go on for ever without any message
+            circulates = not rules.rounds.is_within(world.nodes)
         if circulates and rules.rescue.is_hopeless(world.nodes, world.clients, in_flight):
             if rules.nodes.reads_clock:
                 rules.nodes.approximations.add(Cause.UNDECIDED, CIRCULATES_UNTIL_LATER)

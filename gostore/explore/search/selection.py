@@ -26,7 +26,7 @@ def unpacked_search(rules: Rules, **options: Any) -> ReferenceSearch:
     """Return a search that takes every step of ``rules``, and so knows exactly which messages are in flight."""
     if rules.timing is not None:
         return TimedSearch(rules, **options)
-    return (FifoSearch if rules.network is Network.FIFO else ReferenceSearch)(rules, **options)
+    return (FifoSearch if rules.network is Network.FIFO and not rules.rounds else ReferenceSearch)(rules, **options)
 
 
 def unpacked_searches(rules: Rules, checker: StateChecker) -> list[ReferenceSearch]:

@@ -1,7 +1,7 @@
 """Decides which of the nodes that ``symmetric=`` names are treated alike by the scenario of a search.
 
-Nodes with different requests, timer budgets or sides of a partition are not interchangeable, even if they run the same
-class. Each named group is therefore split into the groups whose members the scenario does not tell apart.
+Nodes with different neighbours, requests, timer budgets or sides of a partition are not interchangeable, even if they
+run the same class. Each named group is therefore split into the groups whose members the scenario does not tell apart.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from gostore.core.errors import ConfigError
 from gostore.explore.model.global_state import Rules
 from gostore.explore.model.monitors import PlannedRequest
 from gostore.explore.symmetry.swap import Swap
+from gostore.protocol.topology import Topology
 from gostore.protocol.values import map_scalars, pack
 
 
@@ -56,6 +57,8 @@ def _require_same_class(rules: Rules, first: int, second: int) -> None:
 def _difference(rules: Rules, first: int, second: int) -> str:
     """Return a clause that says how the scenario tells two nodes apart, or ""."""
     steering, pair = rules.steering, f"{rules.nodes.names[first]} and {rules.nodes.names[second]}"
+    if rules.nodes.topology is not None and not _is_automorphism(rules.nodes.topology, first, second):
+        return f"{pair} have different neighbours in the graph"
     if _counterparts(rules, first, second) is None:
         return f"the requests in ask differ for {pair}"
     if steering.timers is not None and steering.timers[first] != steering.timers[second]:
@@ -64,6 +67,13 @@ def _difference(rules: Rules, first: int, second: int) -> str:
     if any(steering.connects(first, node) != steering.connects(second, node) for node in others):
         return f"the partition separates {pair}"
     return ""
+
+
+def _is_automorphism(topology: Topology, first: int, second: int) -> bool:
+    """Return whether exchanging two nodes keeps all links. Attributes matter only if code reads them, as names do."""
+    image = dict(zip(topology, topology, strict=True)) | {topology[first]: topology[second]}
+    image[topology[second]] = topology[first]
+    return all(image[target] in topology.successors[image[source]] for source, target, _ in topology.edges())
 
 
 def _counterparts(rules: Rules, first: int, second: int) -> tuple[int, ...] | None:

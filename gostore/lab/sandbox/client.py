@@ -26,6 +26,10 @@ from gostore.lab.sandbox.connection import Limits, SandboxConnection
 from gostore.lab.sandbox.reply_decoding import StudentError, action_of
 from gostore.lab.sandbox.set_codec import Members, pack_with_sets, unpack_with_sets
 from gostore.protocol.class_loading import StartArguments, source_in_role
+from gostore.protocol.neighbourhood import (
+    destinations,
+    peers_to_wire,
+)
 from gostore.protocol.node import Action, Core, Failed, Reply
 from gostore.protocol.state_observer import Observation
 from gostore.protocol.values import pack, short
@@ -370,12 +374,12 @@ class RemoteCore:
     def __init__(self, program: RemoteProgram, name: str, peers: tuple[str, ...], clock: Clock, *start: Any) -> None:
         self.failed = False
         self.name = name
-        self.peers = peers
+        self.peers = self.given_peers = peers
         self._program = program
         self._student = program.student
-        self._known = {name, *peers}
+        self._known = {name, *destinations(peers)}
         self._open: set[int] = set()
-        self._first = ("start", name, peers, *start)
+        self._first = ("start", name, peers_to_wire(peers), *start)
         self._wall_s, self._steady_s = clock.wall_s, clock.steady_s or clock.wall_s
 
     @property
@@ -399,10 +403,10 @@ class RemoteCore:
     def written(self) -> list[Action]:
         return self._ask("written", self.name)
 
-    def meet(self, peers: tuple[str, ...]) -> None:
+    def meet(self, peers: tuple[str, ...]) -> list[Action]:
         self._known.update(peers)
-        self.peers = peers
-        self._ask("meet", self.name, peers)
+        self.peers = self.given_peers = peers
+        return self._ask("meet", self.name, peers_to_wire(peers))
 
     def refuse(self, why: str) -> None:
         """Ignore a request to terminate the node for flooding its cluster; graded runs already limit callbacks."""

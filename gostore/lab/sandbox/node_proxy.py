@@ -15,6 +15,7 @@ from gostore.core.policy_slots import PolicySource
 from gostore.lab.sandbox.client import RemoteProgram, SandboxProcess
 from gostore.protocol.class_loading import packed_role
 from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Me, Note, Reply, Request, Send, SetTimer, Write
+from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.values import pack, unpack
 
 TEMPLATE: Final = """
@@ -49,7 +50,9 @@ class SubmissionProxy:
         program, roles = RemoteProgram(student), me._core.roles
         if roles or parameters:
             program = program.in_role(packed_role(roles, parameters))
-        self._core = program.core(me.name, me.peers, life=me.life, rng=me.random, clock=me.now, saved=saved, note=print)
+        self._core = program.core(
+            me.name, me._core.given_peers, life=me.life, rng=me.random, clock=me.now, saved=saved, note=print
+        )
 
     def on_start(self) -> None:
         self._do(self._core.start())
@@ -59,6 +62,12 @@ class SubmissionProxy:
 
     def on_timer(self, name: Any) -> None:
         self._do(self._core.timer(name))
+
+    def on_round(self, inbox: Any) -> None:
+        self._do(self._core.timer(ROUND_TIMER))  # the student's core has collected the same inbox
+
+    def on_link(self, peer: str, is_up: bool) -> None:
+        self._do(self._core.meet(self._me._core.given_peers))
 
     def on_request(self, request: Request) -> None:
         number = len(self._requests)

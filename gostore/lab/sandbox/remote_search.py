@@ -18,6 +18,11 @@ from gostore.explore.model.source_lines import TracedEffect
 from gostore.lab.sandbox.reply_decoding import StudentError, action_of
 from gostore.protocol.class_loading import Program
 from gostore.protocol.message_labels import ATTRIBUTES_MAX
+from gostore.protocol.neighbourhood import (
+    destinations,
+    peers_from_wire,
+    peers_to_wire,
+)
 from gostore.protocol.node import Action, Core
 from gostore.protocol.state_observer import StateTracker
 from gostore.protocol.values import pack, short, unpack
@@ -37,7 +42,7 @@ class SearchHost:
         self,
         program: Program,
         packed: Callable[[list[Action]], list[Any]],
-        timers: list[Any],
+        timers: Mapping[Any, Any],
         nodes: Mapping[str, Core],
     ) -> None:
         self._program = program
@@ -52,8 +57,8 @@ class SearchHost:
         self._apps.append(LocalCallbacks([self._program.in_role(role)] * NODES_MAX, FixedRandom(answers), names, clock))
         return len(self._apps) - 1
 
-    def start(self, search: int, draws: list[int], node: int, name: str, peers: list[str], *rest: Any) -> Any:
-        return self._told(lambda: self._apps[search].start(tuple(draws), node, name, tuple(peers), *rest))
+    def start(self, search: int, draws: list[int], node: int, name: str, peers: Any, *rest: Any) -> Any:
+        return self._told(lambda: self._apps[search].start(tuple(draws), node, name, peers_from_wire(peers), *rest))
 
     def adopt(self, search: int, node: int, name: str, saved: bytes | None, life: int) -> Any:
         return self._told(lambda: CallbackResult(self._apps[search].adopt(node, self._nodes[name], saved, life), []))
@@ -114,8 +119,8 @@ class RemoteCallbacks:
     def start(
         self, draws: Draws, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
     ) -> CallbackResult:
-        self._known |= {name, *peers}
-        return self._ask("start", draws, node, name, peers, life, saved, clock_s)
+        self._known |= {name, *destinations(peers)}
+        return self._ask("start", draws, node, name, peers_to_wire(peers), life, saved, clock_s)
 
     def run(
         self, draws: Draws, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
@@ -125,7 +130,7 @@ class RemoteCallbacks:
         return self._ask("run", draws, app, saved, life, clock_s, callback, *args)
 
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int:
-        self._known |= {core.name, *core.peers}
+        self._known |= {core.name, *destinations(core.given_peers)}
         return self._ask("adopt", node, core.name, saved, life).app
 
     def view(self, app: int, saved: bytes | None, life: int) -> Any:

@@ -35,7 +35,11 @@ from gostore.lab.sandbox.remote_search import SearchHost, generator_of
 from gostore.lab.sandbox.search_path import importable_in, shared_libraries
 from gostore.lab.sandbox.set_codec import pack_with_sets, unpack_with_sets
 from gostore.protocol.class_loading import Program
+from gostore.protocol.neighbourhood import (
+    peers_from_wire,
+)
 from gostore.protocol.node import Action, CancelTimer, Core, Failed, Me, Note, Request, SetTimer
+from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.state_observer import CallbackObserver, Observation
 from gostore.protocol.tasks import Wait
 from gostore.protocol.values import unpack
@@ -167,8 +171,9 @@ class Runner:
         self._nodes: dict[str, Core] = {}
         self._observers: dict[str, CallbackObserver | None] = {}
         """The observer of each node that the debugger follows; None until the node's next start."""
-        self._names: dict[Hashable, int] = {}
-        self._timers: list[Hashable] = []
+        self._names: dict[Hashable, int | str] = {ROUND_TIMER: ROUND_TIMER}
+        """The number of each timer. The round timer keeps its name, by which the grader recognizes it."""
+        self._timers: dict[int | str, Hashable] = {ROUND_TIMER: ROUND_TIMER}
         self._hosted = SearchHost(self._program, self._packed, self._timers, self._nodes)
         self._answers: dict[str, FixedRandom] = {}
         """Maps a node to its fixed random generator, for nodes that use the model checker's generator."""
@@ -273,7 +278,7 @@ class Runner:
     # Requests for protocol nodes
 
     def ask_start(
-        self, node: str, peers: list[str], life: int, state: list[Any], saved: bytes | None, role: bytes | None = None
+        self, node: str, peers: Any, life: int, state: list[Any], saved: bytes | None, role: bytes | None = None
     ) -> list[Any]:
         rng = generator_of(state, random.Random(0))
         if isinstance(rng, FixedRandom):
@@ -281,7 +286,7 @@ class Runner:
         notes: list[Action] = []
         try:
             core = self._program.in_role(role).core(
-                node, tuple(peers), life=life, rng=rng, clock=self._moment.clock, saved=saved,
+                node, peers_from_wire(peers), life=life, rng=rng, clock=self._moment.clock, saved=saved,
                 note=lambda text: notes.append(Note(text)),
             )  # fmt: skip
         except BaseException as error:
@@ -319,9 +324,8 @@ class Runner:
     def ask_written(self, node: str) -> list[Any]:
         return self._packed(self._nodes[node].written())
 
-    def ask_meet(self, node: str, peers: list[str]) -> list[Any]:
-        self._nodes[node].meet(tuple(peers))
-        return []
+    def ask_meet(self, node: str, peers: Any) -> list[Any]:
+        return self._packed(self._nodes[node].meet(peers_from_wire(peers)))
 
     def ask_saved(self, node: str) -> bytes | None:
         return self._nodes[node].saved
@@ -351,10 +355,10 @@ class Runner:
             return action.callback, failure_facts(self._source, action.callback, action.error)
         return self._number(action[0]), *action[1:]
 
-    def _number(self, name: Hashable) -> int:
+    def _number(self, name: Hashable) -> int | str:
         if name not in self._names:
-            self._names[name] = len(self._timers)
-            self._timers.append(name)
+            self._names[name] = number = len(self._timers) - 1
+            self._timers[number] = name
         return self._names[name]
 
 

@@ -27,6 +27,7 @@ class FrozenState(NamedTuple):
     is_quick: bool
     data: bytes
     calls: tuple[tuple[str, int], ...] = ()
+    inbox: tuple[tuple[str, bytes], ...] = ()
 
 
 class NodeInput(NamedTuple):
@@ -59,7 +60,8 @@ class SimulatedPast(NamedTuple):
 
     def replay(self, core: Core, answers: FixedRandom) -> None:
         """Give the inputs to a core that has not started, whose generator ``answers`` repeats the node's numbers."""
-        core.peers, core.saved, core.life = self.peers, self.saved, self.life
+        core.set_peers(self.peers)
+        core.saved, core.life = self.saved, self.life
         answers.original = rng = _generator(self.rng_state)
         answers.gauss_next = self.rng_state[2]
         try:

@@ -1,0 +1,87 @@
+"""Synchronous rounds in the model checker; :mod:`gostore.protocol.rounds` states their rules.
+
+The turns of a round commute, and no invariant sees a state within a round. The model therefore runs them in the order
+of the nodes, so a round branches only at random draws and at crashes during saves. Requests, timers and other crashes
+happen between rounds. A crashed node stays down, and each of its messages of that round may be lost.
+
+The first step of a round gives each node its ``turn``: the messages that are in flight to it at that moment. It is a
+part of the node's state, so every search that knows node states and messages in flight also knows the round.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from gostore.explore.model.step import Step
+from gostore.protocol.rounds import NEEDED_S
+
+if TYPE_CHECKING:
+    from gostore.explore.model.transitions import Message, State
+
+Turn = tuple[int, ...] | None
+"""The messages that a node has yet to receive in this round, or None if it has no step left in it."""
+
+
+class LockStep:
+    """Decides which step of a round is next. ``states`` and ``messages`` are the tables of the nodes' transitions."""
+
+    def __init__(self, states: list[State], messages: list[Message]) -> None:
+        self._states, self._messages = states, messages
+        self._with_turns: dict[tuple[int, Turn], int] = {}
+        self._plain: dict[int, int] = {}
+
+    def is_within(self, nodes: Iterable[int]) -> bool:
+        """Return whether a round has begun and not ended in these node states."""
+        return not self._plain.keys().isdisjoint(nodes)
+
+    def is_round_step(self, nodes: Sequence[int], step: Step) -> bool:
+        """Return whether ``step`` is a part of a round, rather than something that happens between two."""
+        return step.kind in ("message", "round") or (step.kind == "lose" and not self._states[nodes[step.node]].is_up)
+
+    def steps(self, nodes: Sequence[int], in_flight: Sequence[int]) -> list[Step]:
+        """Return the next step of the present or the next round; none if no round is needed."""
+        for node, turn in enumerate(self._turns(nodes, in_flight)):
+            if turn:
+                return [Step("message" if self._states[nodes[node]].is_up else "lose", node, turn[0])]
+            if turn is not None:
+                return [Step("round", node)]
+        return []
+
+    def after(self, nodes: Sequence[int], in_flight: Sequence[int], step: Step, state: int) -> tuple[int, ...]:
+        """Return the node states after ``step``, whose callback has left its node in ``state``."""
+        following = (*nodes[: step.node], state, *nodes[step.node + 1 :])
+        if not self.is_round_step(nodes, step):
+            return following
+        turns = self._turns(nodes, in_flight)
+        own = turns[step.node]
+        turns[step.node] = self._remaining(state, own[1:]) if own else None
+        return tuple(map(self._with_turn, following, turns))
+
+    def without_turn(self, state: int) -> int:
+        """Return the state that a callback sees, which does not depend on the messages that are yet to come."""
+        return self._plain.get(state, state)
+
+    def _turns(self, nodes: Sequence[int], in_flight: Sequence[int]) -> list[Turn]:
+        states = [self._states[number] for number in nodes]
+        if self.is_within(nodes) or not (in_flight or any(state.round_timer_s == NEEDED_S for state in states)):
+            return [state.turn for state in states]
+        # The queues of the network are in the order of their senders.
+        return [
+            self._remaining(number, tuple(one for one in in_flight if self._messages[one].to == node))
+            for node, number in enumerate(nodes)
+        ]
+
+    def _remaining(self, state: int, messages: tuple[int, ...]) -> Turn:
+        return messages if messages or self._states[state].round_timer_s is not None else None
+
+    def _with_turn(self, state: int, turn: Turn) -> int:
+        plain = self.without_turn(state)
+        if turn is None:
+            return plain
+        if (plain, turn) not in self._with_turns:
+            self._with_turns[plain, turn] = number = len(self._states)
+            self._plain[number] = plain
+            self._states.append(replace(self._states[plain], turn=turn))
+        return self._with_turns[plain, turn]
