@@ -154,7 +154,7 @@ def install_packages(target):
     uv = [str(PYTHON), "-m", "uv", "pip", "install", "--quiet", "--compile-bytecode", "--python", str(PYTHON)]
     wheels = ["--only-binary", ":all:"]
     with open(VENV / "uv.log", "wb") as log:
-        steps = ([*pip, *wheels, "uv"], [*uv, *wheels, "--editable", target])
+        steps = ([*pip, *wheels, "uv"], [*uv, *wheels, "--no-binary", "gostore", "--editable", target])
         if not any(subprocess.call(step, cwd=ROOT, stdout=log, stderr=log) for step in steps):
             return
     print(f"uv has failed (see {VENV / 'uv.log'}); installing with pip, which takes longer", flush=True)

@@ -119,13 +119,6 @@ FAULTS: Final = {
 }
 
 GROUPS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
-    "The store": (
-        "Read this first: the parts of a node, and its clients.",
-        (
-            "", "core", "system", "cluster", "storage", "comm", "consensus", "services", "services/membership",
-            "services/db", "services/fs", "services/admin", "client", "recovery", "compat",
-        ),
-    ),
     "Your own code": (
         "How a user's class gets to the nodes, and the environment in which it runs there.",
         ("usercode", "protocol", "programs", "recordings", "services/user"),
@@ -142,6 +135,13 @@ GROUPS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "Teach and measure": (
         "Programs that use the rest as any user could.",
         ("lab", "workloads", "experiments", "bench"),
+    ),
+    "The store": (
+        "The parts of a node, and its clients.",
+        (
+            "", "core", "system", "cluster", "storage", "comm", "consensus", "services", "services/membership",
+            "services/db", "services/fs", "services/admin", "client", "recovery", "compat",
+        ),
     ),
 }  # fmt: skip
 """The groups of packages: heading -> description and folders in ``gostore/``. Subpackages follow their parent."""

@@ -80,3 +80,9 @@ def test_every_documented_result_is_a_verdict() -> None:
     assert len(results) >= 8
     # These two check nothing: a lesson holds a verdict, and a turning point explains a known violation.
     assert {one.__name__ for one in results if not issubclass(one, Verdict)} == {"Lesson", "TurningPoint"}
+
+
+def test_documented_classes_have_distinct_names() -> None:
+    """Sphinx links an annotation by its last name, so a shared name would link to the wrong class."""
+    names = [one.__name__ for one in set(documented_classes())]
+    assert [name for name in names if names.count(name) > 1] == []

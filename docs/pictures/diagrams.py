@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import gostore as gs
+from docs.generate import GROUPS
 from docs.pictures.readme_example import counterexample
 from gostore.cluster.ring import TOKENS
 from gostore.core.ring_tokens import token_of
@@ -21,21 +22,19 @@ from gostore.viz.svg_colors import FONT, dark_style_sheet, ink
 
 ROOT: Final = Path(__file__).parents[2]
 
-STACKS: Final = {"Imports run one way": "The tools", "A node is built in layers": "A node"}
-"""The layer contracts in ``pyproject.toml``, and their headings in the picture."""
-
 PURPOSES: Final = {
     "cli": "command line", "bench": "benchmarks", "lab": "autograder", "experiments": "sweeps",
-    "explore": "model checker", "play": "game", "workloads": "Maelstrom", "viz": "live view, diagrams, debugger",
-    "launch": "real processes", "sim": "deterministic simulation", "testbed": "one interface to every cluster",
-    "check": "consistency checkers", "client": "files and objects", "faults": "fault injection",
+    "explore": "model checker", "play": "game", "workloads": "Maelstrom", "viz": "live view, debugger",
+    "launch": "real processes", "sim": "simulator", "testbed": "cluster interface",
+    "check": "history checkers", "client": "files and objects", "faults": "fault injection",
     "replay": "record and replay",
-    "trace": "event journal", "node": "composes a node", "services": "membership, database, file system",
+    "trace": "event journal", "node": "composes a node", "services": "membership, db, fs",
     "consensus": "Raft", "comm": "RPC", "cluster": "ring, views", "storage": "log, chunks",
-    "env": "clock, randomness, disk", "config": "settings", "usercode": "loads users' classes",
-    "core": "errors, events, timestamps",
+    "env": "clock, disk, tasks", "config": "settings", "usercode": "loads users' classes",
+    "core": "errors, events", "system": "operating systems", "recovery": "disaster recovery", "compat": "old names",
+    "protocol": "a protocol's core", "programs": "other languages", "recordings": "logs of inputs",
 }  # fmt: skip
-"""A label for each package of these contracts."""
+"""A label for each package, and for the modules that compose a node."""
 
 
 def pictures() -> dict[str, Callable[[Path], None]]:
@@ -96,31 +95,43 @@ def draw_counterexample(target: Path) -> None:
     target.write_text(counterexample().space_time().svg(), encoding="utf-8", newline="\n")
 
 
-def draw_architecture(target: Path) -> None:
-    """Draw the layers that import-linter enforces, as two stacks of packages."""
+def package_layers() -> dict[str, int]:
+    """Map each package to its layer in the import contract, counted from the lowest layer that is drawn."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
-    contracts = {contract["name"]: contract for contract in project["tool"]["importlinter"]["contracts"]}
-    top, row_px, box_px = 50, 52, 44
-    parts, rows, count = [], {}, 0
-    for (name, heading), left, width, color in zip(
-        STACKS.items(), (16, 626), (540, 238), ("message", "cls"), strict=True
-    ):
-        layers = [layer.replace("gostore.", "").replace(":", "|").split(" | ") for layer in contracts[name]["layers"]]
-        parts.append(_text(left, 32, heading, "title"))
-        count = max(count, len(layers))
-        for row, packages in enumerate(layers):
-            y, box_width = top + row * row_px, (width + 8) / len(packages) - 8
-            for column, package in enumerate(packages):
-                x, rows[package] = left + column * (box_width + 8), y + box_px / 2
-                box = f'x="{x:.1f}" y="{y}" width="{box_width:.1f}" height="{box_px}" rx="6"'
-                parts.append(f'<rect {ink(color)} fill-opacity="0.1" {box}/><rect {ink(f"s-{color}")} {box}/>')
-                parts.append(_text(x + box_width / 2, y + 19, package, "name", "middle"))
-                parts.append(_text(x + box_width / 2, y + 35, PURPOSES[package], "muted", "middle"))
-    parts.append(f'<path {ink("s-ink")} stroke-width="1.4" d="M556 {rows["sim"]}H590V{rows["node"]}"/>')
-    parts += [_arrow(590, 625, rows["node"], "ink"), _text(590, rows["sim"] + 17, "run", "ink", "middle")]
-    bottom = top + count * row_px + 16
-    parts.append(_text(16, bottom, "No package imports a package above it in its stack.", "muted"))
-    _write_svg(target, 880, bottom + 16, "The packages of GoStore in layers", parts)
+    contract = next(one for one in project["tool"]["importlinter"]["contracts"] if one["type"] == "layers")
+    layers = [layer.replace(":", "|").split(" | ") for layer in reversed(contract["layers"])]
+    drawn = [[name for name in layer if name in PURPOSES] for layer in layers]
+    return {name: number for number, layer in enumerate(filter(None, drawn), 1) for name in layer}
+
+
+def draw_architecture(target: Path) -> None:
+    """Draw every package in its group, with the layer that import-linter enforces."""
+    layers = package_layers()
+    columns = 5
+    parts = []
+    y = 16
+    for heading, (_, folders) in GROUPS.items():
+        packages = [folder for folder in folders if folder and "/" not in folder]
+        if "" in folders:
+            packages += ["node", "env", "config"]
+        parts += [_text(16, y + 19 + 15 * row, line, "name") for row, line in enumerate(textwrap.wrap(heading, 14))]
+        for place, package in enumerate(sorted(packages, key=lambda name: -layers[name])):
+            row, column = divmod(place, columns)
+            parts += _package_box(130 + column * 148, y + row * 52, package, layers[package])
+        y += math.ceil(len(packages) / columns) * 52 + 10
+        parts.append(f'<path {ink("s-line")} d="M16 {y - 9}H864"/>')
+    parts.append(_text(16, y + 12, "The number is a package's layer. No package imports from a higher layer.", "muted"))
+    _write_svg(target, 880, y + 28, "The packages of GoStore in six groups, with their layers", parts)
+
+
+def _package_box(x: int, y: int, package: str, layer: int) -> list[str]:
+    box = f'x="{x}" y="{y}" width="140" height="44" rx="6"'
+    return [
+        f'<rect {ink("message")} fill-opacity="0.1" {box}/><rect {ink("s-message")} {box}/>',
+        _text(x + 8, y + 19, package, "name"),
+        _text(x + 132, y + 19, str(layer), "muted", "end"),
+        _text(x + 8, y + 35, PURPOSES[package], "muted"),
+    ]
 
 
 def draw_write_path(target: Path) -> None:

@@ -1,6 +1,7 @@
 """The manual's screenshots and animations: the product's widgets, shown in headless Chromium.
 
 The live view is recorded first and photographed afterwards, so that the browser does not slow the cluster down.
+Each file's comment lists the controls that it shows, which a test compares with those of the product.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from PIL import Image
+from PIL.PngImagePlugin import PngInfo
 
 import gostore as gs
 from docs.examples import run_cell
@@ -70,6 +72,7 @@ class WidgetPage:
     def image(self, last: str = "", margin_px: int = 0) -> Image.Image:
         """Return a screenshot. With the selector ``last``, it ends ``margin_px`` below that element."""
         image = Image.open(io.BytesIO(self.driver.get_screenshot_as_png())).convert("RGB")
+        image.info["comment"] = json.dumps(self.driver.execute_script("return controls()"))
         if not last:
             return image
         bottom = "(document.querySelector(arguments[0]).getBoundingClientRect().bottom + arguments[1])"
@@ -79,7 +82,7 @@ class WidgetPage:
     def save(self, target: Path) -> None:
         """Write a screenshot without the empty space below the widget."""
         self.driver.execute_script("return advance(performance.now(), [])")
-        self.image("body", margin_px=12).save(target, optimize=True)
+        save_screenshot(self.image("body", margin_px=12), target)
 
 
 @contextmanager
@@ -217,7 +220,7 @@ def photograph_classroom(target: Path) -> None:
     with recording.open_page(1280, 720, 1) as page:
         page.click(".gs-to-lecture")
         recording.play_to_the_end(page)
-        page.image().save(target, optimize=True)
+        save_screenshot(page.image(), target)
 
 
 def film_live_view(target: Path) -> None:
@@ -302,6 +305,18 @@ def photograph_protocol_view(target: Path) -> None:
         page.save(target)
 
 
+def controls_in(file: Path) -> list[str]:
+    """Return the labels of the controls that a screenshot, or the last frame of an animation, shows."""
+    with Image.open(file) as image:
+        return json.loads(image.info["comment"])
+
+
+def save_screenshot(image: Image.Image, target: Path) -> None:
+    metadata = PngInfo()
+    metadata.add_text("comment", image.info["comment"])
+    image.save(target, optimize=True, pnginfo=metadata)
+
+
 def save_animation(images: list[Image.Image], target: Path) -> None:
     images = [image.crop((0, 0, *images[-1].size)) for image in images]
     # One palette for all frames lets the file store only the pixels that change.
@@ -311,5 +326,13 @@ def save_animation(images: list[Image.Image], target: Path) -> None:
         sheet.paste(sample, (0, number * sample.height))
     palette = sheet.quantize(128, Image.Quantize.MAXCOVERAGE, kmeans=2)
     first, *rest = (image.quantize(palette=palette, dither=Image.Dither.NONE) for image in images)
-    first.save(target, save_all=True, append_images=rest, duration=FRAME_S * 1000, loop=0, optimize=True)
+    first.save(
+        target,
+        save_all=True,
+        append_images=rest,
+        duration=FRAME_S * 1000,
+        loop=0,
+        optimize=True,
+        comment=images[-1].info["comment"],
+    )
     assert target.stat().st_size < ANIMATION_SIZE_BYTES_MAX, f"{target} is too large for a README: film less"
