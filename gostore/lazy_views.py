@@ -22,7 +22,7 @@ HOMES: Final = {
     "attribute_changes": "gostore.testbed.attribute_history",
     "graph_of": "gostore.viz.cluster.networkx_graph",
     "open_failure": "gostore.play.player",
-    "plot": "gostore.viz.figures",
+    "plot_cluster": "gostore.viz.figures",
     "repeat_run": "gostore.replay.recording_replay",
     "situations_of": "gostore.play.situation_table",
     "situations_of_search": "gostore.play.situation_table",

@@ -11,6 +11,7 @@ example, the event loop opens sockets in the network, and the network posts call
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, overload
 
 from gostore.lazy import lazy
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from gostore.check.specification import Specification
     from gostore.protocol import NodesArgument, ProtocolArgument
     from gostore.protocol.roles import Role
+    from gostore.sim.base import SimOptions
     from gostore.sim.cluster import SimCluster
     from gostore.sim.loop import Processor
     from gostore.sim.net import NetConfig
@@ -150,13 +152,23 @@ def simulate(
             own, settings["services"] = _as_classes(own, names)
         slots = {**(policies or {}), **own, **({"placement": placement} if placement is not None else {})}
         return SimCluster(count, options, slots, settings)
-    from gostore.protocol import prepare_nodes, refuse_store_options
-    from gostore.sim.protocol_cluster import SimProtocolCluster
+    from gostore.protocol import refuse_store_options
 
     refuse_store_options(placement=placement, policies=policies, services=services, **settings)
+    return _protocol_cluster(given, options, channels, protocol, others)
+
+
+def _protocol_cluster(given: Any, options: SimOptions, channels: str, protocol: Any, others: Any) -> SimProtocolCluster:
+    from gostore.protocol import prepare_nodes
+    from gostore.sim.protocol_cluster import SimProtocolCluster
+    from gostore.testbed.cluster_origin import ClusterOrigin
+
+    count = DEFAULT_NODES if given is None else given
     program, overrides, roles = prepare_nodes(protocol, others, channels, given if isinstance(given, tuple) else None)
     count = count if roles is None else given or len(roles.names)
-    return SimProtocolCluster(count, program, options, others=overrides, channels=channels, roles=roles)
+    cluster = SimProtocolCluster(count, program, options, others=overrides, channels=channels, roles=roles)
+    cluster.origin = ClusterOrigin(protocol, others, partial(_protocol_cluster, given, options, channels))
+    return cluster
 
 
 def _as_classes(own: dict[str, type], names: list[str]) -> tuple[dict[str, type], list[str]]:

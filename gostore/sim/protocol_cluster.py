@@ -14,7 +14,7 @@ import weakref
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import Context
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final, cast
 
@@ -44,6 +44,7 @@ from gostore.sim.errors import BrokenInvariant
 from gostore.sim.faults import ProtocolFaults
 from gostore.sim.fifo_channels import ReliableChannels
 from gostore.sim.handles import SimHandle
+from gostore.sim.intervention_log import InterventionLog
 from gostore.sim.protocol_process import (
     PORT,
     MessageRouting,
@@ -105,7 +106,9 @@ class _Runner(SimRunner):
     "asked",
     "check_invariants",
     "drivers",
+    "duplicate",
     "has_invariants",
+    "interventions",
     "invariants",
     "mail",
     "misses_notes",
@@ -148,6 +151,17 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         )
         world.net.shuffle_ties()
         super().__init__(options, world, runner)
+        self.duplicate = partial(
+            SimProtocolCluster,
+            given,
+            program=program,
+            options=replace(options, trace_sink=None),
+            others=others,
+            channels=channels,
+            roles=roles,
+        )
+        """Creates a cluster with the same code and seed, which :attr:`interventions` can lead through the same run."""
+        self.interventions = InterventionLog(world.scheduler)
         self.protocol, self.channels = program.name, channels
         self.classes, self._roles = classes, roles
         self._seed = self.history.seed = world.seed
@@ -216,6 +230,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def _add_place(self, name: str, program: Runnable) -> ProtocolNodeRecord:
         record = self._places[name] = ProtocolNodeRecord(name, program)
+        self.interventions.counters[name] = record.figures
         self.nodes.add(NodeHandle(self, self._runner, name))
         return record
 
@@ -304,6 +319,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         number = len(self._places) + 1
         while name is None or name in self.sim.nodes:
             name, number = f"n{number}", number + 1
+        self.interventions.add("add_node", {"node": name, **settings})
         record = self._add_place(name, self._roles.program_of(name) if self._roles else self._program)
         await cover_new_nodes(self.faults)
         self._names = NodeNames(self._places)
@@ -312,7 +328,12 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         await self._wait_started([record])
         return name
 
+    def _publish_fault(self, kind: str, arguments: Mapping[str, object]) -> None:
+        self.interventions.add(kind, arguments)
+        super()._publish_fault(kind, arguments)
+
     async def _remove_node(self, name: str) -> None:
+        self.interventions.add("remove_node", {"node": name})
         if self._places[name].life.alive:
             self._kill_node(name)
         self._removed[name] = self._places.pop(name).program
@@ -369,6 +390,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._last_request = number = self._last_request + 1
         request = InFlightSimRequest(node, kind, operation, data, asyncio.get_running_loop().create_future())
         self._asked[number] = request
+        self.interventions.add("ask", {"node": node, "kind": kind, "args": data, "timeout_s": timeout_s})
         self.sim.trace.add(self.sim.now, f"ask {node} {kind}")
         self.sim.scheduler.after(self._latency_s(node), self._arrive, number)
         try:

@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import contextlib
 import heapq
-from collections.abc import Callable, Iterator, Mapping
+import statistics
+from collections.abc import Callable, Hashable, Iterator, Mapping
 from typing import Any, Final, NamedTuple, cast
 
 from gostore.check.predicates import Invariant, Invariants, SkippedState, name_of
 from gostore.core.errors import BadRequest, GoStoreError, NotFound, NotSupported, Unavailable
+from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.state_outline import Field, Outline, compact_text, outline_of
 from gostore.protocol.values import short, unpack
 from gostore.sim.fifo_channels import ReliableChannels
@@ -30,6 +32,8 @@ HANDLING_S: Final = 50e-6
 SAVE_S_MAX: Final = 10.0
 FLIGHT_S: Final = 0.6
 """In slow motion, the fastest message in flight takes this many real seconds."""
+FOLLOWED_MAX: Final = 12
+"""With more messages in flight, slow motion follows a typical one. It would hardly advance if it waited for each."""
 
 
 class InFlight(NamedTuple):
@@ -55,7 +59,7 @@ class ProtocolControl:
     def __init__(self, cluster: SimProtocolCluster) -> None:
         self.lock = cluster._sim_runner._turn
         """Hold this lock so that several calls see the same instant."""
-        self._cluster = cluster
+        self.cluster = cluster
         self._scheduler = cluster.sim.scheduler
         self._net = cluster.sim.net
 
@@ -66,7 +70,7 @@ class ProtocolControl:
     @property
     def progress(self) -> tuple[float, int, int]:
         """A value that changes whenever the simulation advances or gets another invariant."""
-        return self._scheduler.now, self._scheduler.count, len(self._cluster.invariants)
+        return self._scheduler.now, self._scheduler.count, len(self.cluster.invariants)
 
     @contextlib.contextmanager
     def observed(self, observer: Callable[[str, Any], None]) -> Iterator[None]:
@@ -79,7 +83,7 @@ class ProtocolControl:
 
         with contextlib.ExitStack() as stack:
             with self.lock:
-                stack.enter_context(self._cluster._after_callbacks(notify))
+                stack.enter_context(self.cluster._after_callbacks(notify))
             yield
             with self.lock:
                 stack.close()
@@ -89,27 +93,32 @@ class ProtocolControl:
     def snapshot(self) -> dict[str, Any]:
         """Return the cluster's snapshot."""
         with self.lock:
-            return self._cluster._snapshot_now()
+            return self.cluster._snapshot_now()
 
-    def outlines(self, fields_of: Callable[[Any], tuple[Field, ...]]) -> dict[str, Outline]:
-        """Return the outline of each running node. ``fields_of`` converts a protocol object."""
+    def outlines(self, fields_of: Callable[[str, Any], tuple[Field, ...]]) -> dict[str, Outline]:
+        """Return the outline of each running node. ``fields_of`` converts a node's name and object."""
         with self.lock:
-            drivers = self._cluster.drivers()
-            apps = self._cluster.running_instances()
-            return {name: outline_of(drivers[name], fields_of(app)) for name, app in apps.items()}
+            drivers = self.cluster.drivers()
+            apps = self.cluster.running_instances()
+            return {name: outline_of(drivers[name], fields_of(name, app)) for name, app in apps.items()}
 
     def in_flight(self) -> list[InFlight]:
         """Return the messages and requests in flight, in order of arrival."""
         with self.lock:
             found = [message for message, _ in self._datagrams()]
-            if isinstance(carrier := self._cluster.mail.carrier, ReliableChannels):
+            if isinstance(carrier := self.cluster.mail.carrier, ReliableChannels):
                 found += [
                     _message(queue.source.name, queue.target.name, data, arrives_s)
                     for queue in carrier._queues
                     for arrives_s, data in queue.messages
                 ]
+            if (rounds := self.cluster.mail.rounds) is not None:
+                found += [_message(a.name, b.name, data, rounds.ends_s) for a, b, data in rounds.waiting()]
+            # A message on a link that has failed is lost, although it is discarded only when it arrives.
+            works_since_s = self.cluster.mail.works_since_s
+            found = [one for one in found if one.sent_s >= works_since_s.get((one.sender, one.receiver), 0.0)]
             for arrives_s, _, function, number in self._scheduler.heap:
-                if function == self._cluster._arrive and (request := self._cluster._asked.get(number)):
+                if function == self.cluster._arrive and (request := self.cluster._asked.get(number)):
                     sent_s = min(arrives_s - self._net.links.default.latency_s, self.now_s)
                     found.append(InFlight("", request.node, 0, request.kind, request.args, sent_s, arrives_s))
             return sorted(found, key=lambda message: message.arrives_s)
@@ -117,10 +126,10 @@ class ProtocolControl:
     def invariants(self) -> list[tuple[str, str, bool]]:
         """Return (name, violation or reason, whether it was evaluated) for each invariant of ``cluster.always``."""
         with self.lock:
-            return [self._evaluate(invariant) for invariant in self._cluster.invariants]
+            return [self._evaluate(invariant) for invariant in self.cluster.invariants]
 
     def _evaluate(self, invariant: Invariant) -> tuple[str, str, bool]:
-        cluster, name = self._cluster, name_of(invariant).replace("<lambda>", "invariant")
+        cluster, name = self.cluster, name_of(invariant).replace("<lambda>", "invariant")
         skipped: list[SkippedState] = []
         single = Invariants([invariant], cluster.nodes, skipped.append)
         try:
@@ -136,7 +145,7 @@ class ProtocolControl:
 
     def content_of(self, message: InFlight) -> str:
         """Return the text of a message, or of a request's arguments."""
-        return short(unpack(message.data, self._cluster.classes), CONTENT_CHARACTERS_MAX)
+        return short(unpack(message.data, self.cluster.classes), CONTENT_CHARACTERS_MAX)
 
     def _datagrams(self) -> Iterator[tuple[InFlight, Callable[[], None]]]:
         """Yield each datagram in flight, with a function that takes it off the network."""
@@ -171,11 +180,15 @@ class ProtocolControl:
 
         Errors of the simulation, such as a violated invariant, propagate.
         """
-        runner = self._cluster._sim_runner
+        with self.lock:
+            self._run_scheduler(self.now_s + seconds, CALLBACKS_MAX, until)
+
+    def _run_scheduler(self, until_s: float, callbacks_max: int, is_done: Callable[[], bool] | None) -> None:
+        runner = self.cluster._sim_runner
         with self.lock:
             self._check_running()
             with runner.around(), runner._bounds.applied():
-                self._scheduler.drive(until=self.now_s + seconds, count_max=CALLBACKS_MAX, predicate=until)
+                self._scheduler.drive(until=until_s, count_max=callbacks_max, predicate=is_done)
 
     def advance_in_slow_motion(self, real_s: float) -> None:
         """Advance by ``real_s``, or by so much less that each message in flight takes ``FLIGHT_S`` of real time."""
@@ -183,7 +196,11 @@ class ProtocolControl:
             between = [one for one in self.in_flight() if one.sender != one.receiver and not self._is_held_up(one)]
             latency_s = min((message.arrives_s - message.sent_s for message in between), default=FLIGHT_S)
             seconds = real_s * min(max(latency_s, HANDLING_S) / FLIGHT_S, 1.0)
-            drivers = self._cluster.drivers().values()
+            if len(between) > FOLLOWED_MAX:
+                typical_s = statistics.median(message.arrives_s - message.sent_s for message in between)
+                self.advance(real_s * min(max(typical_s, HANDLING_S) / (2 * FLIGHT_S), 1.0))
+                return
+            drivers = self.cluster.drivers().values()
             before = sum(driver.sent for driver in drivers)
 
             def has_sent() -> bool:
@@ -201,11 +218,13 @@ class ProtocolControl:
     def step(self) -> None:
         """Advance to the next arrival, timeout or completed save. Raises :class:`BadRequest` if none is pending."""
         with self.lock:
-            cluster = self._cluster
+            cluster = self.cluster
             drivers = [driver for name, driver in cluster.drivers().items() if cluster.process_state(name).answers]
             retry_s = self._net.config.retransmit_s
             waits_s = [retry_s if self._is_held_up(one) else one.arrives_s - self.now_s for one in self.in_flight()]
-            waits_s += [left_s for driver in drivers for _, left_s in driver.timers_left()]
+            waits_s += [left_s for driver in drivers for name, left_s in driver.timers_left() if name != ROUND_TIMER]
+            if (rounds := cluster.mail.rounds) is not None and rounds.is_busy:
+                waits_s.append(rounds.ends_s - self.now_s)
             waits_s += [SAVE_S_MAX for driver in drivers if driver.saves]
             before = self._callbacks()
             self._advance_to_callback(max(min(waits_s, default=0.0), 0.0) + HANDLING_S)
@@ -217,7 +236,7 @@ class ProtocolControl:
         return message.arrives_s < self.now_s - HANDLING_S
 
     def _callbacks(self) -> int:
-        return sum(record.figures.callbacks for record in self._cluster._places.values())
+        return self.cluster.interventions.count_steps()
 
     def drop(self, message_id: str) -> InFlight:
         """Lose a message in flight, and return it.
@@ -231,10 +250,11 @@ class ProtocolControl:
             if not self.can_lose(message):
                 raise NotSupported("only a message between two nodes can be dropped, and only on a lossy channel")
             next(remove for datagram, remove in self._datagrams() if datagram == message)()
+            self.cluster.interventions.add("drop", {"message": message_id})
             return message
 
     def can_lose(self, message: InFlight) -> bool:
-        return self._cluster.mail.carrier is None and message.sender not in ("", message.receiver)
+        return self.cluster.mail.carrier is None and message.sender not in ("", message.receiver)
 
     def expire(self, node: str, timer: str) -> None:
         """Make a pending timer expire now. ``timer`` is its name in the node's outline.
@@ -243,20 +263,24 @@ class ProtocolControl:
         """
         with self.lock:
             self._check_running()
-            driver = self._cluster.drivers().get(node)
-            if driver is None or not self._cluster.process_state(node).answers:
+            driver = self.cluster.drivers().get(node)
+            if driver is None or not self.cluster.process_state(node).answers:
                 raise BadRequest(f"{node} is not running, so its timers cannot expire")
             names = [name for name, _ in driver.timers_left() if compact_text(name) == timer]
             if not names:
                 raise BadRequest(f"{node} has no pending timer {timer}")
             before = driver.figures.callbacks
-            # A node's callback may run only while the scheduler is driven.
-            self._scheduler.after(0.0, lambda _: self._cluster.fire(node, names[0]))
+            self._fire(node, names[0])
             self.advance(1.0, lambda: driver.figures.callbacks != before)
+
+    def _fire(self, node: str, timer: Hashable) -> None:
+        self.cluster.interventions.add("expire", {"node": node, "timer": timer})
+        # A node's callback may run only while the scheduler is driven.
+        self._scheduler.after(0.0, lambda _: self.cluster.fire(node, timer))
 
     def send_request(self, node: str, kind: str, args: tuple[Any, ...]) -> None:
         """Put a client's request in flight, and do not wait for the reply. Errors in sending it propagate."""
-        cluster, errors = self._cluster, []
+        cluster, errors = self.cluster, []
 
         async def request() -> None:
             try:
@@ -273,7 +297,7 @@ class ProtocolControl:
             raise errors[0]
 
     def _check_running(self) -> None:
-        if self._scheduler.dead or not self._cluster._running:
+        if self._scheduler.dead or not self.cluster._running:
             raise Unavailable("this simulated cluster is not running")
 
 

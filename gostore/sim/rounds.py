@@ -33,13 +33,18 @@ class SynchronousChannels:
         """The duration of the round timer of each node that has set it."""
         self._turns: dict[Host, list[tuple[Host, bytes]]] = {}
         """The nodes that have yet to take their turn, with the sender and the data of each of their messages."""
-        self._last_arrival_s = 0.0
+        self._last_arrival_s = self._earliest_end_s = 0.0
         self._is_scheduled = False
 
     @property
     def is_busy(self) -> bool:
         """Whether a round is ending, or another one is needed."""
         return bool(self._turns or self._outboxes) or NEEDED_S in self._timers.values()
+
+    @property
+    def ends_s(self) -> float:
+        """The time at which the current round ends, unless it has to wait for a node."""
+        return max(self._last_arrival_s, self._earliest_end_s, self._net.scheduler.now)
 
     def send(self, source: Host, target: Host, data: bytes) -> None:
         net = self._net
@@ -80,6 +85,7 @@ class SynchronousChannels:
     def _schedule(self) -> None:
         if not self._is_scheduled:
             self._is_scheduled = True
+            self._earliest_end_s = self._net.scheduler.now + ROUND_S
             self._net.scheduler.after(ROUND_S, self._await_arrivals)
 
     def _await_arrivals(self, _: None) -> None:

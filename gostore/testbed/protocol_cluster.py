@@ -43,6 +43,7 @@ from gostore.protocol.value_classes import ClassTable
 from gostore.recordings.recording import Recording
 from gostore.tab_completion import hidden_members
 from gostore.testbed.base import STATUS_TIMEOUT_S, WAIT_STATUS_TIMEOUT_S_MAX, check_number
+from gostore.testbed.cluster_origin import ClusterOrigin
 from gostore.testbed.eventual_condition import ConditionWait
 from gostore.testbed.graph_cluster import GraphCluster
 from gostore.usercode.runtime.error_reports import line_below
@@ -124,7 +125,7 @@ class Failure:
         return f"{self.node} failed in {self.callback} at {self.time_s:.3f} s{run}: {self.error}{where}"
 
 
-@hidden_members("classes", "is_within_round", "late_nodes", "original_programs", "printed", "state_history")
+@hidden_members("classes", "is_within_round", "late_nodes", "origin", "original_programs", "printed", "state_history")
 @renamed_members(situations="coverage", apps="instances")
 class ProtocolCluster(GraphCluster):
     """A cluster that runs the user's protocol. ``gs.simulate`` and ``gs.launch`` create it for a class.
@@ -138,6 +139,7 @@ class ProtocolCluster(GraphCluster):
     """The kind of channels between the nodes: "lossy", "reliable", "fifo" or "synchronous"."""
     classes: ClassTable
     """The user's own classes of typed values, in which replies and deliveries arrive."""
+    origin: ClusterOrigin | None = None
     _roles: RolePrograms | None
 
     def __init__(self, name: str, runner: Runner) -> None:

@@ -2,20 +2,30 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 from xml.etree import ElementTree
 
+from gostore.core.errors import BadRequest
 from gostore.system.browser_stubs import refuse_without
-from gostore.viz.cluster.networkx_graph import graph_of
-from gostore.viz.cluster.svg import MIDDLE, RING_PX, svg_of
-from gostore.viz.cluster.view_model import cluster_picture, graph_picture, ring_of
+from gostore.testbed.protocol_cluster import ProtocolCluster
+from gostore.viz.cluster.networkx_graph import ClusterGraph, graph_of
+from gostore.viz.cluster.svg import MARGIN_PX, MIDDLE, RING_PX, draw_log, svg_of
+from gostore.viz.cluster.view_model import Picture, cluster_picture, graph_picture, ring_of
+from gostore.viz.live.cluster_interface import with_process_states
+from gostore.viz.live.key_markers import file_mark, key_mark, shown_mark
+from gostore.viz.live.protocol_watch import ProtocolWatch
 from gostore.viz.palette import INK
+from gostore.viz.protocol_state.encodings import Encodings, refuse_encodings
 from gostore.viz.saving import draw
+from gostore.viz.svg_colors import printable
 
 if TYPE_CHECKING:
     import networkx as nx
     from matplotlib.axes import Axes
+
+LOG_COLUMNS: Final = 8
 
 
 def plot(what: Mapping[str, Any] | nx.Graph, ax: Axes | None = None, *, layout: str = "auto") -> Axes:
@@ -25,12 +35,52 @@ def plot(what: Mapping[str, Any] | nx.Graph, ax: Axes | None = None, *, layout: 
     :func:`gostore.viz.cluster.view_model.graph_picture` describes. Without ``ax``, a new figure of 5 x 5 inches is
     created; its axes have ``save("ring.pdf")``, and ``.figure`` can be resized.
     """
-    refuse_without("matplotlib", "plot()", "use cluster.view() or gs.GraphView(graph) here")
-    from matplotlib.transforms import Affine2D
-
     graph = graph_of(what) if isinstance(what, Mapping) else what
     is_cluster = "arcs" in graph.graph or isinstance(what, Mapping)
     picture = cluster_picture(graph) if is_cluster else graph_picture(graph, layout=layout)
+    return _draw_picture(picture, ring_of(graph), ax)
+
+
+def plot_cluster(
+    cluster: Any, ax: Axes | None = None, *, key: str | None = None, file: str | None = None, **encodings: Any
+) -> Axes:
+    """Draw a cluster; see :meth:`gostore.testbed.base.Cluster.plot`."""
+    if not isinstance(cluster, ProtocolCluster):
+        refuse_encodings({name: value for name, value in encodings.items() if name != "layout"})
+        graph = ClusterGraph(cluster.snapshot_sync())
+        picture = cluster_picture(graph)
+        if key is not None and file is not None:
+            raise BadRequest("plot() marks either a key or a file; pass one of them")
+        if key is not None:
+            picture["mark"] = shown_mark(key_mark(key, cluster.locate_sync(key)), picture)
+        if file is not None:
+            picture["mark"] = shown_mark(file_mark(file, cluster.locate_file_sync(file)), picture)
+        return _draw_picture(picture, ring_of(graph), ax)
+    if key is not None or file is not None:
+        raise BadRequest("key= and file= mark replicas in the store; for your own class, use color=")
+    if encodings.get("chart"):
+        raise BadRequest("plot() draws one moment; for a number over time, use cluster.view(chart=...)")
+    watch = ProtocolWatch(cluster, Encodings.of(**encodings))
+    watch.catch_up()
+    snapshot = with_process_states(watch.snapshot(), cluster)
+    watch.check_encodings()
+    picture = cluster_picture(ClusterGraph(snapshot))
+    watch.decorate(picture, snapshot)
+    for error in watch.errors():
+        warnings.warn(error, RuntimeWarning, stacklevel=3)
+    return _draw_picture(picture, watch.links(), ax)
+
+
+def _draw_picture(picture: Picture, ring: Mapping[str, Any], ax: Axes | None) -> Axes:
+    refuse_without("matplotlib", "plot()", "use cluster.view() or gs.GraphView(graph) here")
+    from matplotlib.transforms import Affine2D
+
+    svg = svg_of({**picture, "title": ""}, ring, stable=True, paper="none")
+    bottom_px = MIDDLE[1] + RING_PX / 2
+    for table in picture.get("logs", ()):
+        cells, bottom_px = draw_log(table, MARGIN_PX, bottom_px, LOG_COLUMNS)
+        svg = printable("".join([svg.removesuffix("</svg>"), *cells, "</svg>"]))
+    extra = 2 * (bottom_px - MIDDLE[1]) / RING_PX - 1  # the height of the logs, in radii of the ring
     if ax is None:
         # Bypass pyplot, which would keep the figure alive. The axes display the figure in a notebook.
         from matplotlib.backends.backend_agg import FigureCanvasAgg
@@ -38,18 +88,17 @@ def plot(what: Mapping[str, Any] | nx.Graph, ax: Axes | None = None, *, layout: 
 
         from gostore.viz.savable_axes import NotebookAxes
 
-        figure = Figure(figsize=(5, 5), layout="constrained")
+        figure = Figure(figsize=(5, 5 + 2.1 * extra), layout="constrained")
         FigureCanvasAgg(figure)
         ax = figure.add_subplot(axes_class=NotebookAxes)
     ax.set_aspect("equal")
     ax.set_axis_off()
     ax.set_xlim(-1.14, 1.14)
-    ax.set_ylim(-1.14, 1.14)
+    ax.set_ylim(-1.14 - extra, 1.14)
     ax.set_title(" · ".join([picture["title"], *picture["facts"]]), fontsize=10, color=INK, loc="left")
     # run the layout first: the font size depends on the size of the axes
     ax.figure.canvas.figure.draw_without_rendering()
     # The ring is the unit circle.
     transform = Affine2D().translate(-MIDDLE[0], -MIDDLE[1]).scale(2 / RING_PX, -2 / RING_PX) + ax.transData
-    svg = svg_of({**picture, "title": ""}, ring_of(graph), stable=True, paper="none")
     draw(ElementTree.fromstring(svg), ax, transform)  # noqa: S314 - we generated this SVG
     return ax

@@ -17,6 +17,8 @@ from gostore.viz.cluster.raft_panel import GROUPS_MAX
 from gostore.viz.cluster.recent_events import DEADLY, RecentEvents, affected_nodes
 from gostore.viz.cluster.state import GONE, DisplayState
 
+EXPLAINED_NODES_MAX: Final = 40
+"""In a larger protocol cluster, only the nodes that do not run are explained."""
 GAUGES: Final = ("calls", "gossip", "commits", "missing")
 
 Words = tuple[str, str]
@@ -25,7 +27,8 @@ Words = tuple[str, str]
 
 def build_explanations(moment: DisplayState) -> dict[str, list[str]]:
     """Return the live view's "why?" explanations of one cluster state, as a mapping from topic to ``[title, text]``."""
-    names = [f"node:{name}" for name in moment.states]
+    is_large = moment.snapshot.get("kind") == "protocol" and len(moment.states) > EXPLAINED_NODES_MAX
+    names = [f"node:{name}" for name in (moment.named("down", "failed", "stopped") if is_large else moment.states)]
     names += [f"group:{group['name']}" for group in moment.groups[:GROUPS_MAX]]
     if moment.snapshot.get("kind") != "protocol":
         names += ["master", *(f"gauge:{name}" for name in GAUGES)]
@@ -54,6 +57,8 @@ def _node(name: str, moment: DisplayState) -> Words:
     match state:
         case "down" | "stopped":
             return _dead(name, moment)
+        case "failed":
+            return f"Why has {name} failed?", moment.node(name)["exception"]
         case "paused":
             since = past.last("fault", fault="pause", arguments={"node": name})
             when = f" since {past.at(since)}" if since else ""

@@ -181,6 +181,8 @@ def _protocol(moment: DisplayState) -> tuple[str, str]:
     snapshot = moment.snapshot
     protocol = snapshot.get("protocol") or "your protocol"
     head = _troubles(moment, ("down", "paused"))
+    if failed := moment.named("failed"):
+        head = f"{names_of(failed)} raised an exception. {head}".strip()
     if moment.sides:
         head = f"Network partition: {' | '.join(names_of(side.nodes) for side in moment.sides)}. {head}".strip()
     head = head or f"{number_of(len(moment.states)).capitalize()} nodes run {protocol}."

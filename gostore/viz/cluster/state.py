@@ -23,6 +23,7 @@ LOOKS: Final = {
     "paused": "paused",
     "leaving": "departing",
     "down": "gone",
+    "failed": "gone",
     "stopped": "gone",
 }
 """Maps each displayed node state to the style in which such a node is drawn."""
@@ -80,6 +81,8 @@ def moment_of(snapshot: Mapping[str, Any], past: RecentEvents | None = None) -> 
         states[name] = state_of(node, side, doubted=bool(doubts[name]))
         if states[name] == "down" and not node.get("life") and past.said_goodbye(name):
             states[name] = "stopped"
+        if node.get("exception"):
+            states[name] = "failed"
     groups = [_without_dead_leader(group, sides, states) for group in snapshot.get("groups") or ()]
     below = snapshot.get("below")
     return DisplayState(

@@ -14,6 +14,8 @@ from xml.sax.saxutils import escape, quoteattr
 
 from gostore.protocol.values import short
 from gostore.viz.cluster.animation import Moment, animate_frames
+from gostore.viz.cluster.protocol_svg import draw_protocol
+from gostore.viz.cluster.svg_text import text_at
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER, TYPE_COLORS
 from gostore.viz.svg_colors import printable
@@ -28,8 +30,6 @@ FONT: Final = "font-family:system-ui,'DejaVu Sans',sans-serif"
 ON_RING_MIN: Final = 31
 """With at least this many nodes, the nodes are drawn on the ring itself instead of inside it."""
 EVENTS_SHOWN: Final = 7
-LABELLED_MAX: Final = 8
-"""With more nodes than this, the attributes of a protocol's nodes are not drawn."""
 LOG_CELLS_SHOWN: Final = 5
 
 TROUBLES: Final = ("suspect", "cut", "paused", "busy", "alone")
@@ -77,20 +77,39 @@ def _moment(picture: Picture, ring: Mapping[str, Any], *, stable: bool) -> str:
     caption = picture["title"] if stable else " · ".join([picture["title"], *picture["facts"]])
     full = picture["mode"] == "cluster" and not stable
     title = picture["story"]["head"] if full else caption
-    # With many nodes the names are outside the ring, so shrink it to make space.
-    radius = RING_PX / 2 - (18 if len(picture["nodes"]) >= ON_RING_MIN else 0)
-    positions = node_places(picture, MIDDLE, radius, ringed=bool(ring and ring["arcs"]))
     parts = [text_at(MARGIN_PX, 30, title, size=15, weight=600)]
-    parts += _ring(ring, picture, MIDDLE, radius)
-    parts += _links(picture, positions)
-    parts += _walls(picture, MIDDLE, radius, positions)
-    parts += _nodes(picture, positions, stable=stable)
-    if not stable and len(positions) <= LABELLED_MAX:
-        parts += [label for node in picture["nodes"] for label in _state_labels(node, *positions[node["id"]])]
+    if "shape" in picture:
+        parts += draw_protocol(picture, ring.get("topology"))
+    else:
+        # With many nodes the names are outside the ring, so shrink it to make space.
+        radius = RING_PX / 2 - (18 if len(picture["nodes"]) >= ON_RING_MIN else 0)
+        positions = node_places(picture, MIDDLE, radius, ringed=bool(ring and ring["arcs"]))
+        parts += _ring(ring, picture, MIDDLE, radius)
+        parts += _links(picture, positions)
+        parts += _walls(picture, MIDDLE, radius, positions)
+        parts += _replica_marks(picture["mark"], radius, positions) if picture.get("mark") else []
+        parts += _nodes(picture, positions, stable=stable)
     if full:
         parts.append(text_at(MARGIN_PX, RING_PX + 2 * MARGIN_PX + 22, caption, color=MUTED, size=11))
         parts += _side(picture, RING_PX + 2 * MARGIN_PX + 8)
     return "".join(parts)
+
+
+def _replica_marks(
+    mark: Mapping[str, Any], radius: float, places: Mapping[str, tuple[float, float, float]]
+) -> list[str]:
+    """Return the position of a key or file on the ring, a halo around each of its replicas, and a caption."""
+    out = [text_at(MARGIN_PX, 46, short(mark["words"], 70), size=11, halo=True)]
+    for tick in mark["ticks"]:
+        (x1, y1), (x2, y2) = _at(MIDDLE, radius - BAND_PX - 5, tick["turn"]), _at(MIDDLE, radius + 5, tick["turn"])
+        out.append(f'<path d="M{x1:.1f} {y1:.1f}L{x2:.1f} {y2:.1f}" stroke="{INK}" stroke-width="3"/>')
+        for x, y, _ in (places[name] for name in tick["owners"] if tick["main"] and name in places):
+            out.append(f'<path d="M{x1:.1f} {y1:.1f}L{x:.1f} {y:.1f}" stroke="{INK}" stroke-dasharray="2 4"/>')
+    for name, (x, y, disc) in places.items():
+        if name in (mark["owners"] or ()):
+            circle = f'cx="{x:.1f}" cy="{y:.1f}" r="{disc + 8:g}"'
+            out.append(f'<circle data-replica={quoteattr(name)} {circle} fill="{LINE}" stroke="{INK}"/>')
+    return out
 
 
 def _walls(
@@ -260,8 +279,7 @@ def _nodes(picture: Picture, places: Mapping[str, tuple[float, float, float]], *
     on_ring = picture["mode"] == "cluster" and len(places) >= ON_RING_MIN
     for node in picture["nodes"]:
         x, y, radius = places[node["id"]]
-        look, color = node["look"], GONE if stable and "role" in node else node["color"]
-        state = node.get("role") if not stable and look == "ok" else ""
+        look, color = node["look"], node["color"]
         wide = _stroke_px(look, radius, woven=bool(node.get("texture")))
         dash = {"suspect": "5 4", "paused": "5 4", "arriving": "1 3", "departing": "1 3"}.get(look)
         out.append(
@@ -281,22 +299,9 @@ def _nodes(picture: Picture, places: Mapping[str, tuple[float, float, float]], *
                 f'<circle cx="{x:.1f}" cy="{y:.1f}" r="{radius + 5:g}" fill="none" stroke="{color}" '
                 f'stroke-dasharray="1.5 3"/>'
             )
-        out += _label({**node, "state": state or node["state"]}, x, y, radius, on_ring=on_ring)
+        out += _label(node, x, y, radius, on_ring=on_ring)
         out.append("</g>")
     return out
-
-
-def _state_labels(node: Mapping[str, Any], x: float, y: float, radius: float) -> list[str]:
-    """Return the attributes of a protocol's node, above a node in the upper half and below one in the lower half."""
-    lines = [f"{name} {value}" for name, value in node.get("labels", ())[:3]]
-    if len(node.get("role", "")) * 6 > 2 * radius:  # it does not fit into the disc
-        lines = [node["role"], *lines[:2]]
-    top = y + radius + 16 if node["y"] > 0.05 else y - radius - 8 - 13 * (len(lines) - 1) - 12 * (len(node["id"]) > 6)
-    color = MUTED if node["look"] == "gone" else INK
-    return [
-        text_at(x, top + 13 * row, short(line, 26), size=11, color=color, anchor="middle", halo=True)
-        for row, line in enumerate(lines)
-    ]
 
 
 def _protocol_panels(picture: Picture, x: float, y: float) -> tuple[list[str], float]:
@@ -311,14 +316,23 @@ def _protocol_panels(picture: Picture, x: float, y: float) -> tuple[list[str], f
         y += 16
         out.append(text_at(x, y, short(f"{name}: {outcome}", 44), color=INK if outcome == "holds" else TROUBLE))
     for table in picture["logs"][:1]:
-        y += 22
-        out.append(text_at(x, y, table["name"], size=13, weight=600))
-        for node, cells in table["rows"][:LABELLED_MAX]:
-            y += 17
-            out.append(text_at(x, y, short(node, 7), size=11))
-            for column, cell in enumerate(cells[-LOG_CELLS_SHOWN:]):
-                if cell is not None:
-                    out.append(_log_cell(x + 50 + 46 * column, y, *cell))
+        cells, y = draw_log(table, x, y, LOG_CELLS_SHOWN)
+        out += cells
+    return out, y
+
+
+def draw_log(table: Mapping[str, Any], x: float, y: float, columns: int) -> tuple[list[str], float]:
+    """Return the last ``columns`` positions of the nodes' logs, and the y coordinate below them."""
+    out = [text_at(x, y + 22, table["name"], size=13, weight=600)]
+    out.append(text_at(x + 9 * len(table["name"]) + 8, y + 22, table["note"], size=11, color=MUTED))
+    y += 37
+    for column, position in enumerate(table["columns"][-columns:]):
+        text, color = (f"≠ {position}", TROUBLE) if position in table["conflicts"] else (str(position), MUTED)
+        out.append(text_at(x + 72 + 46 * column, y, text, size=11, color=color, anchor="middle"))
+    for node, cells in table["rows"]:
+        y += 17
+        out.append(text_at(x, y, short(node, 7), size=11))
+        out += [_log_cell(x + 50 + 46 * column, y, *cell) for column, cell in enumerate(cells[-columns:]) if cell]
     return out, y
 
 
@@ -398,25 +412,6 @@ def _cross(x: float, y: float, arm: float = 5) -> str:
         f'<path d="M{x - arm:.1f} {y - arm:.1f}L{x + arm:.1f} {y + arm:.1f}M{x - arm:.1f} {y + arm:.1f}'
         f'L{x + arm:.1f} {y - arm:.1f}" stroke="{DROP}" stroke-width="2" fill="none"/>'
     )
-
-
-def text_at(
-    x: float,
-    y: float,
-    text: str,
-    *,
-    size: int = 12,
-    weight: int = 400,
-    color: str = INK,
-    anchor: str = "start",
-    halo: bool = False,
-) -> str:
-    attributes = f'x="{x:.1f}" y="{y:.1f}" font-size="{size}" font-weight="{weight}" text-anchor="{anchor}"'
-    # Draw the halo as a separate text element, because not every renderer supports paint-order.
-    below = (
-        f'<text {attributes} fill="{PAPER}" stroke="{PAPER}" stroke-width="3" aria-hidden="true">{escape(text)}</text>'
-    )
-    return f'{below if halo else ""}<text {attributes} fill="{color}">{escape(text)}</text>'
 
 
 def picture_alt_text(picture: Picture, *, stable: bool = False) -> str:

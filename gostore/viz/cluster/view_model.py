@@ -316,7 +316,7 @@ def _positions(graph: nx.Graph, names: Sequence[Hashable], layout: str) -> tuple
     """Return the (x, y) at which to draw each node of a graph, and whether the layout may be stretched to fit."""
     if layout not in LAYOUTS:
         raise ValueError(f"layout must be one of {', '.join(LAYOUTS)}, got {layout!r}")
-    positions = [position for name in names if (position := _given_position(graph.nodes[name])) is not None]
+    positions = [position for name in names if (position := given_position(graph.nodes[name])) is not None]
     if layout == "auto" and names and len(positions) == len(names):
         # Flip the y axis, which points down on screen. A cluster's graph already uses screen coordinates.
         up = 1.0 if "sides" in graph.graph else -1.0
@@ -342,7 +342,7 @@ def _tree_positions(graph: nx.Graph, names: Sequence[Hashable]) -> list[tuple[fl
     return [positions[name] for name in names]
 
 
-def _given_position(data: Mapping[str, Any]) -> tuple[float, float] | None:
+def given_position(data: Mapping[str, Any]) -> tuple[float, float] | None:
     """Read a node's position from ``pos`` (pair or string), GraphML's ``x`` and ``y``, or GEXF; None if it has none."""
     position: Any = data.get("pos")
     viz = data.get("viz")
@@ -355,9 +355,10 @@ def _given_position(data: Mapping[str, Any]) -> tuple[float, float] | None:
     if position is None:
         position = data.get("x"), data.get("y")
     try:
-        return float(position[0]), float(position[1])
+        x, y = float(position[0]), float(position[1])
     except (TypeError, ValueError, IndexError, KeyError):
         return None
+    return (x, y) if math.isfinite(x + y) else None
 
 
 def _edge_bends(edges: Sequence[tuple[Any, Any, Any]]) -> list[float]:

@@ -46,3 +46,19 @@ class ViewSource(Protocol):
         Each chunk is ``{"chunk", "token", "owners", "held"}``.
         """
         ...
+
+
+def with_process_states(snapshot: dict[str, Any], source: object) -> dict[str, Any]:
+    """Add each node's process state (stopped, killed, ...) to a snapshot, if the source knows it."""
+    process_state = getattr(source, "process_state", None)
+    if process_state is None:
+        return snapshot
+    nodes = []
+    for node in snapshot["nodes"]:
+        life = str(process_state(node["name"]))
+        if life == "stopped" and node["state"] == "offline":
+            # A node that was shut down cleanly has the state "left". This one is only missing, for example because
+            # a laptop was closed. All that is known is whether it responds.
+            life = "running" if node["alive"] else ""
+        nodes.append({**node, "life": life})
+    return {**snapshot, "nodes": nodes}

@@ -19,25 +19,29 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
-from gostore.core.errors import BadRequest, NotSupported
+from gostore.core.errors import NotSupported
 from gostore.core.events import Event
+from gostore.sim.rerun import Rerun
 from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.viz.cluster.animation import frame_signature
 from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, format_clock
 from gostore.viz.cluster.view_model import Picture, cluster_picture, ring_of
 from gostore.viz.live.cell_tracker import CellTracker
+from gostore.viz.live.cluster_interface import with_process_states
 from gostore.viz.live.event_downsampling import Gauges, Sampler, apply_states, with_traffic
 from gostore.viz.live.event_ticker import LINES_MAX, SHOWN
 from gostore.viz.live.following import SAMPLE_PATH, Following
 from gostore.viz.live.key_markers import file_mark, key_mark, shown_mark
 from gostore.viz.live.lecture_demos import FAILS, DemoRunner
 from gostore.viz.live.periodic import pump_of_view
-from gostore.viz.live.protocol_watch import ProtocolWatch, Show
+from gostore.viz.live.protocol_watch import ProtocolWatch
+from gostore.viz.live.run_navigator import RunNavigator
 from gostore.viz.live.simulation_clock import AUTO, SimulationClock
-from gostore.viz.live.steering import Steering
+from gostore.viz.live.steering import OPEN_VIEWS, Steering
+from gostore.viz.protocol_state.encodings import Encodings, Show, refuse_encodings
 
 if TYPE_CHECKING:
     from gostore.viz.live.cluster_interface import ViewSource
@@ -54,7 +58,9 @@ QUIET_SNAPSHOT_S: Final = 6.0
 """Seconds between two snapshots while the cluster is idle."""
 SNAPSHOT_REST_S: Final = 0.2
 AUTO_NODES_MAX: Final = 12
-"""Up to this many nodes, a simulated protocol starts at the speed "auto". A larger one would hardly advance."""
+"""Up to this many nodes, a simulated protocol starts at the speed "auto". A larger one does so only without timers,
+whose steady messages would let it hardly advance.
+"""
 FLIGHT_VISIBLE_S: Final = 0.2
 """A message that takes less real time than this is animated after its arrival, and not drawn in flight."""
 MARK_TEXT_MAX: Final = 1024
@@ -93,10 +99,10 @@ class LiveViewController(Following, Steering):
     send_state: Callable[..., None]
     """Sends the current ``picture`` and ``ring`` to all pages that display the view."""
 
-    def _prepare(self, source: ViewSource, update_s: float, show: Show = None) -> None:
+    def _prepare(self, source: ViewSource, update_s: float, show: Show = None, **encodings: Any) -> None:
         """Initialize the live view's controller and take the first cluster snapshot.
 
-        Errors from the snapshot propagate. Raises :class:`BadRequest` if ``show`` does not fit the cluster.
+        Errors from the snapshot propagate. Raises :class:`BadRequest` if an encoding does not fit the cluster.
         """
         self._source = source
         # Two locks, so that the client thread never waits for rendering. Never acquire the second while holding the
@@ -129,26 +135,53 @@ class LiveViewController(Following, Steering):
             self._refresh, interval_s=SNAPSHOT_S, rest_s=SNAPSHOT_REST_S, name="gostore-view-snapshots"
         )
         if isinstance(source, ProtocolCluster):
-            self._protocol = ProtocolWatch(source, show)
+            self._protocol = ProtocolWatch(source, Encodings.of(show, **encodings))
+            self._navigator = RunNavigator(source, self._attach)
             self._sampler.ticker.digits = 3
-        elif show is not None:
-            raise BadRequest("show= selects attributes of your own class, so it needs a cluster with protocol=...")
+        else:
+            refuse_encodings({"show": show, **encodings})
         self._snapshot = self._take_snapshot()
         if self._protocol is not None:
-            self._protocol.check_show()
+            self._protocol.check_encodings()
         self._sampler.ticker.started_ms = self._snapshot.get("started_ms")
         self._gauges.add(self._snapshot)
         self._cells = CellTracker(self._on_cell)
         self._director = DemoRunner(source, self._draw)
         sleep = getattr(source, "sleep_sync", None) if self._snapshot.get("world") == "simulation" else None
-        control = None if self._protocol is None else self._protocol.control
-        slow_motion = None if control is None else control.advance_in_slow_motion
-        self._clock = None if sleep is None else SimulationClock(sleep, self._is_cell_active, slow_motion)
-        if self._clock is not None and control is not None and len(self._snapshot["nodes"]) <= AUTO_NODES_MAX:
-            self._clock.set_speed(AUTO)
+        self._clock = None if sleep is None else SimulationClock(sleep, self._is_cell_active)
+        if self._protocol is not None and self._protocol.control is not None:
+            self._clock = SimulationClock(self._sleep, self._is_cell_active, self._advance_in_slow_motion)
+            if len(self._snapshot["nodes"]) <= AUTO_NODES_MAX or not self._protocol.motion()["timers"]:
+                self._clock.set_speed(AUTO)
 
     def _start(self) -> None:
         """Subscribe to the cluster's events and start the threads that send updates to the live view's front end."""
+        self._subscribe()
+        self._draw()
+        self._kept = frame_signature(self.picture)
+        self._ticks.start()
+        self._snapshots.start()
+        if self._protocol is not None:
+            OPEN_VIEWS.add(self)
+
+    def _attach(self, cluster: ProtocolCluster, rerun: Rerun | None, is_same_run: bool) -> None:
+        """Show another cluster from now on."""
+        with self._drawing:
+            before = self._watch()
+            self._unsubscribe()
+            before.close()
+            watch = ProtocolWatch(cluster, before.encodings, rerun)
+            if is_same_run:
+                watch.adopt_style(before)
+            if watch.control is None:
+                cluster.watch_sync("message")
+            with self._counting:
+                self._source, self._protocol, self._sampler = cast("ViewSource", cluster), watch, Sampler()
+                self._recent_events.clear()
+            self._sampler.ticker.digits, self._sampler.ticker.started_ms = 3, watch.snapshot()["started_ms"]
+            self._subscribe()
+
+    def _subscribe(self) -> None:
         if self._protocol is not None:
             self._protocol.start()
             self._snapshot = self._take_snapshot()
@@ -159,10 +192,6 @@ class LiveViewController(Following, Steering):
                 self._sampler.ticker.add(event)
             self._recent_events.extend(self._source.journal.recent(EVENTS_MAX, kinds=KINDS, wait=False))
             self._event_count += 1
-        self._draw()
-        self._kept = frame_signature(self.picture)
-        self._ticks.start()
-        self._snapshots.start()
 
     def _keep(self) -> None:
         """Hook that stores a static image of the live view in the notebook's output. It does nothing for a web page."""
@@ -244,9 +273,13 @@ class LiveViewController(Following, Steering):
     def _step_to_event(self) -> None:
         control = self._control()
         self._simulation_clock().pause()
-        control.step()
+        if isinstance(control, Rerun):
+            self._runs().move(1)
+        else:
+            control.step()
 
     def _simulation_clock(self) -> SimulationClock:
+        self._check_open()
         if self._clock is None:
             raise NotSupported("only the time of a simulated cluster can be controlled; use gs.simulate(...)")
         return self._clock
@@ -261,12 +294,16 @@ class LiveViewController(Following, Steering):
         self._snapshots.nudge()  # in case the thread is about to draw an older snapshot
 
     def close(self) -> None:
-        """Cancel the event subscription and stop the live view's threads. Calling it again has no effect."""
+        """Stop the live view's threads, and release the cluster. Calling it again has no effect."""
         if hasattr(self, "_unsubscribe"):
             self._director.close()
             self._end()
             self._ticks.stop()
             self._snapshots.stop()
+            self._is_closed = True
+            self._source = cast("ViewSource", None)
+            self._protocol = self._navigator = self._failed_check = self._clock = self._locator = None
+            del self._unsubscribe, self._director
 
     # -- in the client thread
 
@@ -284,6 +321,9 @@ class LiveViewController(Following, Steering):
     # -- in the view's threads
 
     def _tick(self) -> None:
+        if self._navigator is not None and self._source is not self._navigator.original:
+            with self._exclusive():
+                self._navigator.follow_user()
         advanced = self._clock is not None and self._clock.advance(visible=self.seen)
         if self._clock is not None and self.picture["clock"] not in (None, self._clock.shown()):
             self._snapshots.nudge()
@@ -335,18 +375,7 @@ class LiveViewController(Following, Steering):
     def _take_snapshot(self) -> dict[str, Any]:
         """Return a cluster snapshot with each node's process state (stopped, killed, ...) from the testbed."""
         snapshot = self._source.snapshot_sync() if self._protocol is None else self._protocol.snapshot()
-        process_state = getattr(self._source, "process_state", None)
-        if process_state is None:
-            return snapshot
-        nodes = []
-        for node in snapshot["nodes"]:
-            life = str(process_state(node["name"]))
-            if life == "stopped" and node["state"] == "offline":
-                # A node that was shut down cleanly has the state "left". This one is only missing, for example because
-                # a laptop was closed. All that is known is whether it responds.
-                life = "running" if node["alive"] else ""
-            nodes.append({**node, "life": life})
-        return {**snapshot, "nodes": nodes}
+        return with_process_states(snapshot, self._source)
 
     def _refresh(self) -> None:
         self._snapshots.interval_s = QUIET_SNAPSHOT_S  # until something happens
@@ -357,6 +386,7 @@ class LiveViewController(Following, Steering):
 
     def _update_snapshot(self) -> dict[str, Any]:
         """Take a snapshot, draw it, and return it."""
+        watch = self._protocol
         try:
             snapshot, note = self._take_snapshot(), ""
         except Exception as error:  # show any error in the view, and retry at the next refresh
@@ -369,6 +399,8 @@ class LiveViewController(Following, Steering):
                 with self._drawing:
                     self._mark = mark if self._locator is locate else self._mark
         with self._drawing:
+            if watch is not self._protocol or self._is_closed:  # the snapshot is of a cluster that is no longer shown
+                return self._snapshot
             self._gauges.add(snapshot)
             self._snapshot, self._note = snapshot, note
             self._draw()
@@ -388,7 +420,9 @@ class LiveViewController(Following, Steering):
         self._cells.close()
         self._unsubscribe()
         if self._protocol is not None:
+            OPEN_VIEWS.discard(self)
             self._protocol.close()
+            self._runs().close()
 
     def _drawn(self) -> tuple[Picture, dict[str, Any]]:
         graph = ClusterGraph({**self._snapshot, "below": self._gauges.below})
@@ -398,10 +432,12 @@ class LiveViewController(Following, Steering):
             self._past = RecentEvents(events, started_ms=self._snapshot.get("started_ms") or 0)
         picture = cluster_picture(graph, self._past)
         picture["mark"], picture["note"] = shown_mark(self._mark, picture), self._note
-        changes = []
+        changes, ring = [], ring_of(graph)
         if self._protocol is not None:
             self._protocol.decorate(picture, self._snapshot)
             picture["motion"], changes = self._motion(self._protocol), self._protocol.take_changes()
+            ring |= self._protocol.links()
+            self._add_navigation(picture, self._snapshot)
         with self._counting:
             for change in changes:
                 self._sampler.ticker.add_change(*change)
@@ -424,7 +460,7 @@ class LiveViewController(Following, Steering):
             picture["status"] = "live" if clock["playing"] else "paused"
             is_slow = clock["speed"] != AUTO and clock["speed"] < SLOW
             picture["uptime"] = format_clock(picture["time_s"] + 1e-9, digits=3 if is_slow else 2)
-        return picture, ring_of(graph)
+        return picture, ring
 
     def _draw(self) -> None:
         """Rebuild the live view's drawing data for the nodes and the token ring.
@@ -449,9 +485,11 @@ class LiveViewController(Following, Steering):
 
     def _on_cell(self) -> None:
         self._cell_s = self._cell_event_s = time.monotonic()
-        if self._clock is not None:
-            with self._clock.lock:  # the cell begins when the clock's current advance is over
-                pass
+        with self._exclusive():  # the cell begins when the clock's current advance is over
+            pass
+        if self._navigator is not None and not self._cells.running:
+            self._navigator.changes.check()
+            self._snapshots.nudge()
         self._on_visibility_change()
 
     def _on_visibility_change(self) -> None:
@@ -485,28 +523,10 @@ class LiveViewController(Following, Steering):
                 self._perform("rumour", "", lambda: self.follow_rumour(node, epoch=epoch))
             case {"type": "follow", "what": "nothing"}:
                 self._close_walkthrough()
-            case _:
-                self._steer(content)
-
-    def _steer(self, content: Any) -> None:
-        """Handle the use of a control that only the view of a protocol has."""
-        match content:
             case {"type": "clock", "do": "event"}:
                 self._perform("step", "", self._step_to_event)
-            case {"type": "drop", "id": str(message)}:
-                self._perform("drop", "", lambda: self._control().drop(message))
-            case {"type": "expire", "node": str(node), "timer": str(timer)}:
-                self._perform("expire", node, lambda: self._control().expire(node, timer))
-            case {"type": "request", "node": str(node), "text": str(text)}:
-                self._perform("request", node, lambda: self._send_request(node, text))
-            case {"type": "debug", "time_s": int() | float() | None as time_s}:
-                self._perform("debug", "", lambda: self._open_debugger(time_s))
-
-    def _open_debugger(self, time_s: float | None) -> None:
-        if self._clock is not None:
-            self._clock.pause()
-        violations = [text for _, outcome, text in self.picture.get("invariants", ()) if outcome == "violated"]
-        self._show_debugger(self._debugger_at(time_s, violations[0] if violations else ""))
+            case _:
+                self._steer(content)
 
     def _show_debugger(self, debugger: Any) -> None:
         """Send the debugger to the front end, as a page that needs no kernel."""
@@ -521,11 +541,19 @@ class LiveViewController(Following, Steering):
 
     def _act(self, what: str, node: str) -> None:
         """Inject or undo the fault that the user clicked in the live view."""
-        faults = getattr(self._source, "faults", None)
-        if faults is None or what not in ACTIONS:
+        if not hasattr(self._source, "faults") or what not in ACTIONS:
             return
-        fault = {"cut": "isolate"}.get(what, what)
-        self._perform(what, node, lambda: getattr(faults, f"{fault}_sync")(*([] if what == "heal" else [node])))
+
+        def act() -> None:
+            cluster: Any = self._source if self._protocol is None else self._branched().cluster
+            if what != "heal":
+                getattr(cluster.faults, "isolate_sync" if what == "cut" else f"{what}_sync")(node)
+                return
+            cluster.faults.heal_sync()
+            if self._protocol is not None:
+                self._restore_links()
+
+        self._perform(what, node, act)
 
     def _perform(self, what: str, node: str, action: Callable[[], object]) -> None:
         """Perform the action of a control, and report its end to the page.
@@ -572,6 +600,7 @@ class LiveViewController(Following, Steering):
             self._set_mark({"name": text, "error": str(error)})
 
     def _track_location(self, ask: Callable[[], dict[str, Any]]) -> None:
+        self._check_open()
         mark = ask()
         self._locator = ask
         self._set_mark(mark)

@@ -14,83 +14,146 @@ Lock order: the simulation's lock, then that of the watch. The client thread tak
 from __future__ import annotations
 
 import contextlib
+import re
 import threading
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any, Final
 
+from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.protocol.request_discovery import find_request_kinds
-from gostore.protocol.state_outline import Field, Outline, fields_in
+from gostore.protocol.rounds import ROUND_TIMER
+from gostore.protocol.state_outline import Field, Outline, compact_text
+from gostore.protocol.topology import Topology
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_control import InFlight, ProtocolControl
 from gostore.testbed.node_outlines import copied_objects, reported_outlines
 from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.viz.cluster.view_model import Picture
-from gostore.viz.protocol_state.attribute_choice import AttributeChooser, matches
+from gostore.viz.protocol_state.attribute_choice import matches
+from gostore.viz.protocol_state.encodings import LAYOUTS, SELECTORS_MAX, Encodings, Show, property_names
 from gostore.viz.protocol_state.state_picture import Change, StatePicture
 from gostore.viz.spacetime.labels import state_after
-
-Show = Sequence[str] | Callable[[Any], Any] | None
-"""The attributes to draw, or a function from a protocol object to a dictionary of values or to a role."""
 
 OBSERVED_NODES_MAX: Final = 40
 """A larger simulation is polled like real processes, because observing a callback takes time for each node."""
 OBSERVED_MAX: Final = 1_000
 """The number of callbacks that are observed between two reads. Later changes are merged into the next read."""
-FLIGHTS_MAX: Final = 60
+FLIGHTS_MAX: Final = 120
+"""The number of messages in flight that can be opened, the next to arrive first."""
+DOTS_MAX: Final = 3_000
+"""The number of further messages in flight that are drawn."""
+NODES_MAX: Final = 10_000
+LINKS_MAX: Final = 100_000
+WEIGHTS_MAX: Final = 40
+"""Up to this many links are labelled with their ``weight``."""
 TYPES_MAX: Final = 24
-SHOWN_FLIGHTS_MAX: Final = 2_000
+SHOWN_FLIGHTS_MAX: Final = 20_000
+_ROUND_TIMER_TEXT: Final = compact_text(ROUND_TIMER)
 
 
 class ProtocolWatch:
-    """The state of one protocol cluster, as the live view draws it. Raises :class:`BadRequest` for a bad ``show``."""
+    """The state of one protocol cluster, as the live view draws it. Raises :class:`BadRequest` if it is too large."""
 
-    def __init__(self, cluster: ProtocolCluster, show: Show = None) -> None:
+    def __init__(
+        self, cluster: ProtocolCluster, show: Encodings | Show = None, control: ProtocolControl | None = None
+    ) -> None:
+        if len(cluster.nodes) > NODES_MAX:
+            raise BadRequest(f"a picture has at most {NODES_MAX:,} nodes; draw a part of cluster.graph() instead")
         self.cluster = cluster
-        self.control = ProtocolControl(cluster) if isinstance(cluster, SimProtocolCluster) else None
-        self._function = show if callable(show) else None
-        self._names = _attribute_names(show)
-        self._state = StatePicture(AttributeChooser(self._names, show_all=self._function is not None))
+        self.control = control or (ProtocolControl(cluster) if isinstance(cluster, SimProtocolCluster) else None)
+        self._state = StatePicture(show if isinstance(show, Encodings) else Encodings.of(show))
+        self._names = set(cluster.nodes)
+        self._errors: dict[str, dict[str, str]] = {}
+        """For each node, the exceptions of the user's selectors by their names."""
+        self._exceptions: dict[str, str] = {}
+        """For each node, the latest exception of its callbacks."""
+        self._links: tuple[Topology | None, dict[str, Any]] = None, {}
         self._lock = threading.Lock()
         self._observed: deque[tuple[str, tuple[Field, ...], float]] = deque()
         self._client_events: deque[Event] = deque(maxlen=OBSERVED_MAX)
         self._changes: deque[Change] = deque(maxlen=OBSERVED_MAX)
         self._types: dict[str, int] = {}
         self._shown_flights: dict[tuple[str, int], None] = {}
-        self._flights: list[tuple[InFlight, str]] = []
+        self._flights: list[InFlight] = []
+        self._contents: dict[InFlight, str] = {}
         self._invariants: list[tuple[str, str, bool]] = []
         self._running: list[str] = []
         self._progress: object = None
         self._time_s = 0.0
-        self._show_error = ""
         self._observing = contextlib.ExitStack()
-        sources = {program.source.source for program in cluster.original_programs().values()}
+        self._sources = sources = {program.source.source for program in cluster.original_programs().values()}
+        classes = cluster.origin.classes() if cluster.origin else []
+        self._properties = [name for cls in classes for name in property_names(cls)]
         self._kinds = list(dict.fromkeys(kind for source in sorted(sources) for kind in _request_kinds(source)))
 
-    def start(self) -> None:
-        """Catch up with the events so far, and begin to observe a simulation's callbacks."""
+    @property
+    def encodings(self) -> Encodings:
+        return self._state.encodings
+
+    def encode(self, encodings: Encodings) -> None:
+        """Use other encodings from the next snapshot on."""
+        with self._lock:
+            self._state.encode(encodings)
+            self._errors.clear()
+            self._observed.clear()
+
+    def adopt_style(self, other: ProtocolWatch) -> None:
+        """Draw like ``other``, which watches another moment of the same simulation."""
+        self._types = dict(other._types)
+        self._state.adopt_style(other._state)
+        if other.cluster is self.cluster:  # an earlier step has become the present
+            self._state.series.forget_after(other._time_s)
+
+    def catch_up(self) -> None:
+        """Take note of the events so far."""
         with self.control.lock if self.control is not None else contextlib.nullcontext():
             for event in list(self.cluster.events):
                 self.add(event)
+
+    def start(self) -> None:
+        """Catch up with the events so far, and begin to observe a simulation's callbacks."""
+        self.catch_up()
         if self.control is not None and len(self.cluster.nodes) <= OBSERVED_NODES_MAX:
             self._observing.enter_context(self.control.observed(self._after_callback))
 
     def close(self) -> None:
         self._observing.close()
 
-    def check_show(self) -> None:
-        """Raise :class:`BadRequest` if ``show`` has failed on a node, or names an attribute that no node has."""
-        if self._show_error:
-            raise BadRequest(self._show_error)
-        paths = self._state.paths()
-        for name in self._names or ():
-            if paths and not any(matches(name, path) for path in paths):
+    def check_encodings(self) -> None:
+        """Raise :class:`BadRequest` if a function has failed on all nodes, or a name is no attribute of the class."""
+        paths, show = self._state.paths(), self.encodings.show
+        for name, error in next(iter(self._errors.values()), {}).items():
+            if all(name in errors for errors in self._errors.values()):
+                raise BadRequest(error)
+        unknown = [(key, name) for key, names in self.encodings.channels.items() for name in names if name not in paths]
+        if show is not None and not callable(show):
+            unknown += [("show", name) for name in show if not any(matches(name, path) for path in paths)]
+        for channel, name in unknown if self._running else ():
+            assignment = re.compile(rf"self\.{re.escape(name.partition('.')[0])}\s*[:,=]")
+            is_assigned_later = any(map(assignment.search, self._sources))
+            if not is_assigned_later or any(path.startswith(f"{name.partition('.')[0]}.") for path in paths):
+                layouts = f"; layouts: {', '.join(LAYOUTS)}" if channel == "layout" else ""
                 raise BadRequest(
-                    f"show: attribute {name!r} does not exist; existing attributes: {', '.join(paths)}. For a property "
-                    f"or an attribute that is created later, pass a function: show=lambda node: {{{name!r}: ...}}"
+                    f"{channel}: attribute {name!r} does not exist; existing attributes: "
+                    f"{', '.join(paths if channel == 'show' else self._attribute_names()) or 'none'}{layouts}. "
+                    f"To compute a value, pass a function: {channel}=lambda node: ..."
                 )
+
+    def errors(self) -> list[str]:
+        """Describe the first exception of each of the user's selectors."""
+        found: dict[str, str] = {}
+        for node, errors in list(self._errors.items()):
+            for name, error in errors.items():
+                found.setdefault(name, f"{error} (on {node})")
+        return list(found.values())
+
+    def _attribute_names(self) -> list[str]:
+        topology = self.cluster.topology
+        of_graph = [key for data in topology.data.values() for key in data if isinstance(key, str)] if topology else []
+        return list(dict.fromkeys([*self._state.paths(), *self._properties, *of_graph]))
 
     # in the thread that delivers events or advances the simulation
 
@@ -101,6 +164,9 @@ class ProtocolWatch:
                 self._types.setdefault(event.data["function"], len(self._types))
         elif event.kind in ("request", "reply", "node_started", "node_failed"):
             self._client_events.append(event)
+        if event.kind == "node_failed":
+            line = f", line {event.data['line']}" if event.data["line"] else ""
+            self._exceptions[event.node] = f"{event.data['error']} ({event.data['callback']}{line})."
 
     def was_shown_in_flight(self, event: Event) -> bool:
         """Return whether the view has drawn a received message on its way, so that it needs no animation now."""
@@ -108,17 +174,13 @@ class ProtocolWatch:
 
     def _after_callback(self, node: str, app: Any) -> None:
         if self.control is not None and len(self._observed) < OBSERVED_MAX:
-            self._observed.append((node, self._fields_of(app), self.control.now_s))
+            self._observed.append((node, self._fields_of(node, app), self.control.now_s))
 
-    def _fields_of(self, app: Any) -> tuple[Field, ...]:
-        try:
-            if self._function is None:
-                return fields_in(app, self.cluster.nodes)
-            shown = self._function(app)
-            return fields_in(dict(shown) if isinstance(shown, Mapping) else {"role": shown}, self.cluster.nodes)
-        except Exception as error:  # the user's function or objects may raise anything, which must not end the run
-            self._show_error = f"show: {type(error).__name__}: {error}"
-            return ()
+    def _fields_of(self, node: str, app: Any) -> tuple[Field, ...]:
+        topology = self.cluster.topology
+        graph_data = topology.data.get(node, {}) if topology else {}
+        fields, self._errors[node] = self.encodings.read(app, self._names, graph_data)
+        return fields
 
     # in the view's threads
 
@@ -129,17 +191,28 @@ class ProtocolWatch:
 
     def snapshot(self) -> dict[str, Any]:
         """Return the cluster's snapshot, and read the nodes' states at the same moment."""
+        snapshot = self._read_snapshot()
+        crashed = ProcessState.CRASHED
+        nodes = [
+            {**node, "exception": self._exceptions[node["name"]]}
+            if node["name"] in self._exceptions and self.cluster.process_state(node["name"]) is crashed
+            else node
+            for node in snapshot["nodes"]
+        ]
+        return {**snapshot, "nodes": nodes}
+
+    def _read_snapshot(self) -> dict[str, Any]:
         if self.control is not None:
             with self.control.lock:
                 self.read()
                 return self.control.snapshot()
         snapshot: dict[str, Any] = self.cluster.snapshot_sync()
         outlines = reported_outlines(self.cluster)
-        if self._function is not None:
-            self._show_error = ""
+        if self.encodings.needs_objects:
+            self._names = set(self.cluster.nodes)
             copies = copied_objects(self.cluster) if snapshot["running"] else {}
             outlines = {
-                name: outlines[name]._replace(fields=self._fields_of(app))
+                name: outlines[name]._replace(fields=self._fields_of(name, app))
                 for name, app in copies.items()
                 if name in outlines
             }
@@ -154,12 +227,14 @@ class ProtocolWatch:
         assert control is not None
         with control.lock, self._lock:
             before = self._state.appearance(), self._invariants, len(self._types)
-            self._progress, self._show_error = control.progress, ""
+            self._progress, self._names = control.progress, set(self.cluster.nodes)
             while self._observed:
                 node, fields, time_s = self._observed.popleft()
                 self._changes += self._state.observe(node, Outline(fields), time_s)
+                self._state.sample(self._running, time_s)
             self._take_in(control.outlines(self._fields_of), control.now_s)
-            self._flights = [(message, control.content_of(message)) for message in control.in_flight()[:FLIGHTS_MAX]]
+            self._flights = control.in_flight()
+            self._contents = {message: control.content_of(message) for message in self._flights[:FLIGHTS_MAX]}
             self._invariants = control.invariants()
             return before != (self._state.appearance(), self._invariants, len(self._types))
 
@@ -170,7 +245,9 @@ class ProtocolWatch:
                 holders = self._state.lock_holders
                 (holders.add if status == "inside" else holders.discard)(event.node)
         for node, outline in outlines.items():
-            self._changes += self._state.observe(node, outline, time_s)
+            timers = tuple(timer for timer in outline.timers if timer[0] != _ROUND_TIMER_TEXT)
+            self._changes += self._state.observe(node, outline._replace(timers=timers), time_s)
+        self._state.sample(outlines, time_s)
         self._running, self._time_s = list(outlines), time_s
 
     def take_changes(self) -> list[Change]:
@@ -183,24 +260,58 @@ class ProtocolWatch:
     def motion(self, visible_s: float = 0.0) -> dict[str, Any]:
         """Return the pending timers, and the messages in flight whose latency is at least ``visible_s``."""
         with self._lock:
-            flights = [flight for flight in self._flights if flight[0].arrives_s - flight[0].sent_s >= visible_s]
+            flights = [flight for flight in self._flights if flight.arrives_s - flight.sent_s >= visible_s]
             if len(self._shown_flights) > SHOWN_FLIGHTS_MAX:
                 self._shown_flights = {}
-            self._shown_flights.update(dict.fromkeys((message.sender, message.number) for message, _ in flights))
+            self._shown_flights.update(dict.fromkeys((message.sender, message.number) for message in flights))
+            others = [message for message in flights if message not in self._contents]
             return {
                 "time_s": self._time_s,
                 "timers": self._state.timers(self._running),
-                "flights": [self._flight(message, content) for message, content in flights],
+                "flights": [self._flight(one, self._contents[one]) for one in flights if one in self._contents],
+                "dots": [[one.sender, one.receiver, one.label, self._progress_of(one)] for one in others[:DOTS_MAX]],
+                "undrawn": max(len(others) - DOTS_MAX, 0),
             }
 
     def _flight(self, message: InFlight, content: str) -> dict[str, Any]:
-        latency_s = message.arrives_s - message.sent_s
         return {
             "id": message.id, "from": message.sender, "to": message.receiver, "type": message.label,
             "content": content, "left_s": max(message.arrives_s - self._time_s, 0.0),
-            "progress": round(min((self._time_s - message.sent_s) / latency_s, 1.0), 3) if latency_s > 0 else 1.0,
+            "progress": self._progress_of(message),
             "losable": self.control is not None and self.control.can_lose(message),
         }  # fmt: skip
+
+    def _progress_of(self, message: InFlight) -> float:
+        latency_s = message.arrives_s - message.sent_s
+        return round(min((self._time_s - message.sent_s) / latency_s, 1.0), 3) if latency_s > 0 else 1.0
+
+    def links(self) -> dict[str, Any]:
+        """Return the graph for the trait ``ring``, which holds what is large and changes rarely."""
+        topology = self.cluster.topology
+        if topology is not None and topology is not self._links[0]:
+            edges = [(a, b, False, data) for a, b, data in topology.edges()]
+            failed = [
+                (a, b) for a, b in topology.failed if topology.is_directed or a < b or (b, a) not in topology.failed
+            ]
+            edges += [(a, b, True, {}) for a, b in failed]
+            if len(edges) > LINKS_MAX:
+                raise BadRequest(f"a picture has at most {LINKS_MAX:,} links; draw a part of cluster.graph() instead")
+            links = []
+            for a, b, has_failed, data in edges:
+                weight = compact_text(data["weight"]) if "weight" in data and len(edges) <= WEIGHTS_MAX else ""
+                links.append([*((a, b) if topology.is_directed else sorted((a, b))), has_failed, weight])
+            self._links = topology, {"topology": {"directed": topology.is_directed, "links": sorted(links)}}
+        return self._links[1]
+
+    def _menu(self) -> list[dict[str, Any]]:
+        """Return, for each channel, what it shows and what it could show."""
+        names, layout = self._attribute_names(), self.encodings.layout
+        menu = {key: {"channel": key, "chosen": self.encodings.names(key), "options": names} for key in SELECTORS_MAX}
+        menu["chart"]["options"] = list(dict.fromkeys([*self._state.series.names(), *self._properties]))
+        menu["layout"]["options"] = [*LAYOUTS, *names]
+        if layout is not None:
+            menu["layout"]["chosen"] = [layout if isinstance(layout, str) else "given positions"]
+        return list(menu.values())
 
     def decorate(self, picture: Picture, snapshot: Mapping[str, Any]) -> None:
         """Add the nodes' states, the message types and the invariants to a cluster's picture."""
@@ -208,7 +319,8 @@ class ProtocolWatch:
         with self._lock:
             if not snapshot["running"]:
                 self._running, self._flights = [], []
-            self._state.decorate(picture, snapshot["nodes"])
+            self._state.decorate(picture, snapshot["nodes"], self.cluster.topology)
+            picture["menu"] = self._menu()
             picture["types"] = [[label, sent.get(label, 0)] for label in list(self._types)]
             picture["invariants"] = [
                 [name, "inconclusive" if not is_evaluated else "violated" if violation else "holds", violation]
@@ -216,16 +328,8 @@ class ProtocolWatch:
             ]
         picture["title"] = picture["title"].replace("GoStore", self.cluster.protocol, 1)
         picture["request_kinds"] = self._kinds
-        picture["note"] = picture["note"] or self._show_error
-
-
-def _attribute_names(show: Show) -> list[str] | None:
-    if show is None or callable(show):
-        return None
-    names = [show] if isinstance(show, str) else show
-    if not isinstance(names, list | tuple) or not all(isinstance(name, str) for name in names):
-        raise BadRequest(f'show must be a list of attribute names, such as ["term"], or a function, got {show!r:.60}')
-    return list(names)
+        if self.cluster.channels == "synchronous":
+            picture["facts"].append(f"round {self.cluster.rounds}")
 
 
 def _request_kinds(source: str) -> list[str]:

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     import networkx as nx
 
     from gostore.viz.live.cluster_interface import ViewSource
-    from gostore.viz.live.protocol_watch import Show
+    from gostore.viz.protocol_state.encodings import Encoding, Show
 
 
 __all__ = ["ClusterView", "GraphView", "PictureView"]
@@ -85,8 +85,19 @@ class ClusterView(PictureView, LiveViewController):
     view stops updating when the cluster stops or :meth:`close` is called. Errors from the first call of
     ``source.snapshot_sync()`` propagate.
 
-    ``show`` chooses what is drawn of a protocol's nodes: a list of attribute names, or a function that takes a node's
-    object and returns a dictionary of values, or its role. It raises :class:`BadRequest` if it does not fit the nodes.
+    For a protocol, each of these takes the name of an attribute, a property or a node attribute of the graph, or a
+    function of a node's object. ``{"name": function}`` names a function, and False draws nothing.
+
+    - ``color``: numbers get a colour scale, and other values a colour each.
+    - ``label``: the text beside a node; also a list of up to eight.
+    - ``edges``: arrows to the nodes that a value names or contains; also a list of up to three.
+    - ``log``: a list, or a dictionary with integer keys, aligned with those of the other nodes; also two.
+    - ``chart``: a number over time. By default it is that of the colour scale.
+    - ``layout``: a ring in the order of the value, or its position if it is a pair of numbers. It can also be
+      ``"ring"``, ``"grid"``, ``"spring"``, ``"tree"`` (of the arrows), a layout function of networkx, or its result.
+
+    What is not given is chosen automatically from ``show``: all attributes, a list of their names, or a function that
+    returns a dictionary of values or a role. :class:`BadRequest` is raised for an argument that fits no node.
     With ``dock``, the view appears beside the notebook; see :meth:`dock`.
     """
 
@@ -96,10 +107,27 @@ class ClusterView(PictureView, LiveViewController):
     _debugger: Any = None
 
     def __init__(
-        self, source: ViewSource, *, show: Show = None, dock: bool = False, update_s: float = UPDATE_S
+        self,
+        source: ViewSource,
+        *,
+        color: Encoding = None,
+        label: Encoding = None,
+        edges: Encoding = None,
+        log: Encoding = None,
+        chart: Encoding = None,
+        layout: Any = None,
+        show: Show = None,
+        dock: bool = False,
+        update_s: float = UPDATE_S,
     ) -> None:
-        self._prepare(source, update_s, show)
-        picture, ring = self._drawn()
+        self._prepare(
+            source, update_s, show, color=color, label=label, edges=edges, log=log, chart=chart, layout=layout
+        )
+        try:
+            picture, ring = self._drawn()
+        except BaseException:
+            self._cells.close()
+            raise
         self._moments = AnimationFrames()
         self._moments.add(picture, ring)
         super().__init__(picture=picture, ring=ring, docking={"wanted": bool(dock), "since_s": time.time()})
@@ -124,10 +152,23 @@ class ClusterView(PictureView, LiveViewController):
         if not can_be_replaced():
             super()._show_debugger(debugger)
             return
-        if self._debugger is not None:
-            self._debugger.close()
+        self._close_debugger()
         self._debugger = debugger
         self.send({"type": "debugger", "place": debugger.place})
+
+    def _close_debugger(self) -> None:
+        if self._debugger is not None:
+            self._debugger.close()
+        self._debugger = None
+
+    def receive(self, content: Any) -> None:
+        match content:
+            case {"type": "close"}:
+                self.close()
+                return
+            case {"type": "debugged"}:
+                self._close_debugger()
+        super().receive(content)
 
     def graph(self) -> nx.DiGraph:
         """Return the cluster state that the live view currently shows, as a networkx graph."""
@@ -147,8 +188,13 @@ class ClusterView(PictureView, LiveViewController):
         return svg_of(self.picture, self.ring, before=self._moments.before())
 
     def close(self) -> None:
-        """Stop updating the live view. The last image stays on the page."""
+        """Stop updating the live view, and release its cluster, which keeps running. The last image stays."""
+        was_open = hasattr(self, "_unsubscribe")
         LiveViewController.close(self)
+        self._close_debugger()
+        if was_open:
+            self.send({"type": "closed"})
+            self._keep()
         super().close()
 
 

@@ -11,7 +11,8 @@ in one of three ways:
 
 The choice rests on the values and on the usual words of the field, such as "term" or "ballot". An attribute with an
 unknown name is chosen if it changes or differs between the nodes. That evidence is only ever added to, so the choice
-settles and does not flicker.
+settles and does not flicker. Where the meaning of an attribute is uncertain, it is a plain label, which cannot be
+wrong. The user's encodings (:mod:`gostore.viz.protocol_state.encodings`) replace each part of the choice.
 """
 
 from __future__ import annotations
@@ -35,6 +36,8 @@ FLAG_WORDS: Final = frozenset({
 LOG_WORDS: Final = frozenset({"log", "entries", "history", "ledger", "chain", "blocks", "slots", "journal"})
 START_WORDS: Final = frozenset({"first", "base", "offset", "included", "compacted", "snapshot"})
 """An integer with such a name is the index of a compacted log's first entry ("first"), or of the entry before it."""
+POINTER_WORDS: Final = frozenset({"parent", "father", "next", "successor", "succ", "hop"})
+"""Of several attributes that name other nodes, one with such a name is drawn as arrows."""
 COMMIT_WORDS: Final = ("commit", "committed", "decided", "applied", "executed", "delivered")
 WEIGHTS: Final = (
     dict.fromkeys(("term", "epoch", "view", "clock", "timestamp", "balance"), 6)
@@ -60,6 +63,8 @@ CHANGE_CHARACTERS_MAX: Final = 40
 HOLDS_LOCK: Final = "holds lock"
 
 _GENERIC: Final = frozenset({"number", "id", "name", "index", "count", "size"})
+_FILLERS: Final = frozenset({"current", "my", "id", "name", "node"})
+_INDEX_WORDS: Final = frozenset({"log", "last", "index"})
 _WORD: Final = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])")
 _UNSET: Final = frozenset({"None", "False", "[]", "{}"})
 
@@ -83,12 +88,20 @@ class _Evidence:
     kinds: set[str] = field(default_factory=set)
     texts: set[str] = field(default_factory=set)
     changed: bool = False
+    grew: bool = False
     shrank: bool = False
-    size_max: int = 0
+    is_long: bool = False
+    names_nodes: bool = False
 
     @property
     def varies(self) -> bool:
         return len(self.texts) > 1
+
+    @property
+    def amount(self) -> int:
+        """A number that grows whenever something new has been seen."""
+        flags = self.changed, self.grew, self.shrank, self.is_long, self.names_nodes
+        return len(self.kinds) + len(self.texts) + sum(flags)
 
 
 @dataclass(frozen=True)
@@ -114,6 +127,11 @@ class AttributeChooser:
     def __init__(self, show: Sequence[str] | None = None, *, show_all: bool = False) -> None:
         self._show, self._is_explicit = show, show_all or show is not None
         self._evidence: dict[str, _Evidence] = {}
+        self.channels: Mapping[str, Sequence[str]] = {}
+        """The paths that the user has chosen for a channel."""
+        self.version = 0
+        """Grows with the evidence. While it stays the same, equal fields give equal choices."""
+        self.has_roles = False
 
     def learn(self, before: Iterable[Field], after: Iterable[Field]) -> list[tuple[Field, Field]]:
         """Record a node's new state, and return the old and new value of each field that has changed."""
@@ -123,22 +141,37 @@ class AttributeChooser:
             if previous == new or (new.path not in self._evidence and len(self._evidence) >= PATHS_MAX):
                 continue
             evidence = self._evidence.setdefault(new.path, _Evidence())
+            self.version -= evidence.amount
             evidence.kinds.add(new.kind)
-            evidence.size_max = max(evidence.size_max, new.size)
+            evidence.is_long |= new.size > 2
+            evidence.names_nodes |= bool(new.node)
             if len(evidence.texts) <= VALUES_MAX:
                 evidence.texts.add(new.text)
             if previous is not None:
                 evidence.changed = True
+                evidence.grew |= new.size > previous.size
                 evidence.shrank |= new.size < previous.size
                 changes.append((previous, new))
+            self.version += evidence.amount
         return changes
+
+    def pointers(self) -> list[str]:
+        """Return the attributes that have named a node, best first. Arrows to a leader would only repeat its role."""
+        named = [Field(path, "", "") for path, evidence in self._evidence.items() if evidence.names_nodes]
+        paths = [one.path for one in self._candidates(named) if "." not in one.path]
+        paths = [path for path in paths if not words_in(path) & {*OFFICES, "vote", "voted"}]
+        return sorted(paths, key=lambda path: not words_in(path) & POINTER_WORDS)
 
     def choose(self, node: str, fields: Sequence[Field], *, holds_lock: bool = False) -> NodeChoice:
         """Return how to draw the node ``node``, whose fields have been passed to :meth:`learn`."""
+        by_path = {one.path: one for one in fields}
+        given = {key: [by_path[path] for path in paths if path in by_path] for key, paths in self.channels.items()}
         fields = [one for one in self._candidates(fields) if one.path in self._evidence]
         logs = [one for one in fields if self._is_log(one)]
         logs = sorted(logs, key=lambda one: not words_in(one.path) & LOG_WORDS)[: None if self._is_explicit else 1]
-        role, source = self._role(node, fields, holds_lock)
+        logs = given.get("log", [one for one in logs if one not in given.get("label", ())])
+        role, source = ("", None) if "color" in given else self._role(node, fields, holds_lock)
+        self.has_roles |= bool(role) and (source is None or source.kind != "class")
         is_enumeration = source is not None and source.kind in ("enum", "word", "class")
         is_redundant = is_enumeration or (source is not None and source.kind == "flag")
         labels = [
@@ -155,6 +188,8 @@ class AttributeChooser:
             informative = [one for one in labels if one.text not in _UNSET or _weight_of(one.path) >= ESSENTIAL]
             chosen = (informative or labels[:1])[:LABELS_MAX]
             labels = sorted((one for one in fields if one in chosen), key=self._place_of)
+        labels = given.get("label", list(dict.fromkeys([*given.get("color", ()), *labels])))
+        watched.update(path for paths in self.channels.values() for path in paths)
         return NodeChoice(
             role, source is not None and source.kind == "class", tuple(labels),
             tuple(_renumbered(log, fields) for log in logs[:LOGS_MAX]),
@@ -179,10 +214,8 @@ class AttributeChooser:
             return source.text, source
         for office in OFFICES:
             for one in fields:
-                if one.node == node and office in words_in(one.path):
+                if one.node == node and words_in(one.path) - _FILLERS == {office}:
                     return office, one
-        if (own := self._self_reference(node, fields)) is not None:
-            return label_of(own.path), own
         if holds_lock and not self._is_explicit:
             return HOLDS_LOCK, None
         for one in self._flags(fields):
@@ -191,50 +224,36 @@ class AttributeChooser:
         classes = (one for one in fields if one.kind == "class" and self._evidence[one.path].varies)
         return next(((one.text, one) for one in classes), ("", None))
 
-    def _self_reference(self, node: str, fields: Sequence[Field]) -> Field | None:
-        """Return an attribute with an unknown name that was unset and now names its own node, as ``boss`` might."""
-        if any(words_in(one.path) & {*OFFICES} for one in fields):
-            return None
-        own = (one for one in fields if one.node == node and not words_in(one.path) & {"vote", "voted", "last"})
-        return next((one for one in own if "none" in self._evidence[one.path].kinds), None)
-
     def _is_enumeration(self, one: Field) -> bool:
         evidence = self._evidence[one.path]
         if "enum" in evidence.kinds:
             return True
         is_few_words = evidence.kinds - {"none"} == {"word"} and len(evidence.texts) <= VALUES_MAX
-        return is_few_words and bool(words_in(one.path) & ROLE_WORDS or self._looks_like_a_role(one, evidence))
-
-    def _looks_like_a_role(self, one: Field, evidence: _Evidence) -> bool:
-        """Return whether a string attribute is never unset, and its name does not suggest a client's data."""
-        is_data = any(WEIGHTS.get(word) for word in words_in(one.path)) or "." in one.path
-        return evidence.kinds == {"word"} and not is_data and (evidence.varies or self._is_explicit)
+        return is_few_words and bool(words_in(one.path) & ROLE_WORDS)
 
     def _flags(self, fields: Sequence[Field]) -> list[Field]:
         """Return the attributes that give a node a role while they are set."""
         named = [one for one in fields if words_in(one.path) & FLAG_WORDS and self._can_be_flag(one)]
         if named or any(words_in(one.path) & {*OFFICES, *ROLE_WORDS} for one in fields):
             return named[:FLAGS_MAX]
-        for kind in ("flag", "none"):
-            for one in fields:
-                evidence = self._evidence[one.path]
-                if kind in evidence.kinds and (evidence.varies or self._is_explicit):
-                    return [one]
-        return []
+        flags = [one for one in fields if one.kind == "flag"]
+        return [one for one in flags if self._evidence[one.path].varies or self._is_explicit][:1]
 
     def _can_be_flag(self, one: Field) -> bool:
-        kinds, words = self._evidence[one.path].kinds, words_in(one.path)
-        if words & {*OFFICES, "candidate", *COMMIT_WORDS}:  # otherwise it names a node, or lists entries
-            return kinds == {"flag"} or (words == {"decided"} and not kinds & {"list", "collection", "integer"})
-        return bool(kinds & {"flag", "none", "collection"}) or one.kind == "value"
+        kinds = self._evidence[one.path].kinds
+        if words_in(one.path) == {"decided"} and "none" in kinds:  # it holds the decision
+            return "flag" not in kinds
+        return kinds - {"none"} == {"flag"}
 
     def _is_log(self, one: Field) -> bool:
         evidence = self._evidence[one.path]
         if one.kind != "list" and one.text != "{}":  # an empty dictionary may be about to get numbered entries
             return False
-        if words_in(one.path) & LOG_WORDS or (self._is_explicit and one.kind == "list"):
+        if words_in(one.path) & LOG_WORDS:
             return True
-        return "list" in evidence.kinds and evidence.size_max > 2 and evidence.varies and not evidence.shrank
+        if one.text.startswith("{"):  # integer keys need not be positions
+            return False
+        return self._is_explicit or (evidence.is_long and evidence.grew and not evidence.shrank)
 
     def _score(self, node: str, one: Field) -> int:
         evidence = self._evidence[one.path]
@@ -261,7 +280,8 @@ def _renumbered(log: Field, fields: Sequence[Field]) -> Field:
     if not words_in(log.path) & LOG_WORDS or not log.text.startswith("["):
         return log
     for one in fields:
-        if one.kind == "integer" and words_in(one.path) & START_WORDS and "term" not in words_in(one.path):
+        words = words_in(one.path) - _INDEX_WORDS
+        if one.kind == "integer" and words and words <= START_WORDS:
             shift = integer_in(one.text) - ("first" in words_in(one.path))
             return log._replace(cells=tuple((at + shift, term, text) for at, term, text in log.cells))
     return log

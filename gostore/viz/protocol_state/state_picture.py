@@ -1,42 +1,33 @@
-"""Adds the state of a user's protocol to the live view's picture: roles, labels, logs and the changes between them.
+"""Adds the state of a user's protocol to the live view's picture: colours, labels, arrows, logs and positions.
 
 The module is pure. :class:`StatePicture` is told each state of a node that was observed, and keeps the latest.
+``static/modules/types.d.ts`` describes the result.
 """
 
 from __future__ import annotations
 
-import zlib
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from gostore.protocol.state_outline import Field, Outline
+from gostore.protocol.topology import Topology
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.view_model import Picture
-from gostore.viz.palette import GONE, OKABE_ITO
-from gostore.viz.protocol_state.attribute_choice import (
-    HOLDS_LOCK,
-    OFFICES,
-    AttributeChooser,
-    NodeChoice,
-    describe_change,
-    integer_in,
-    label_of,
-    names_for,
-)
+from gostore.viz.palette import GONE
+from gostore.viz.protocol_state.attribute_choice import AttributeChooser, NodeChoice, describe_change, names_for
+from gostore.viz.protocol_state.color_scale import PROMINENT, SWATCHES_MAX, ColorScale, ink_on
+from gostore.viz.protocol_state.encodings import Encodings
+from gostore.viz.protocol_state.log_tables import delivery_table, log_tables
+from gostore.viz.protocol_state.node_layout import NodeLayout, place_by_attribute
+from gostore.viz.protocol_state.time_series import TimeSeries
 
-BLUE, GOLD, GREEN, PINK, SKY, _ = OKABE_ITO
-ROLE_COLORS: Final = (SKY, GREEN, PINK, BLUE, GOLD)
-PROMINENT: Final = frozenset({*OFFICES[:7], HOLDS_LOCK, "inside", "critical", "token", "has token"})
-"""Roles that few nodes have at a time. They are gold, and are marked on the time bar."""
-RESTING: Final = frozenset({"", "follower", "idle", "released", "init", "initial", "susceptible", "normal"})
-"""Roles that are grey, so that the others stand out."""
-COLUMNS_MAX: Final = 12
-"""The number of log positions that are drawn."""
-ROWS_MAX: Final = 12
-"""The logs of a cluster with more nodes than this are drawn for its first nodes only."""
-CELL_COLORS: Final = 7
-ROLES_MAX: Final = 100
 TIMER_NAMES_MAX: Final = 500
+LABELLED_MAX: Final = 12
+"""More nodes have little room for labels, so an attribute colours them if they have no roles."""
+FAULTS_DRAWN_MAX: Final = 300
+"""Without a graph, more faulty links than this would hide the nodes, and are only counted."""
+TABLE_COLUMNS_MAX: Final = 80
 
 
 class Change(NamedTuple):
@@ -51,14 +42,32 @@ class Change(NamedTuple):
 class StatePicture:
     """The latest known state of each node of a protocol, and the way in which it is drawn."""
 
-    def __init__(self, chooser: AttributeChooser) -> None:
+    def __init__(self, encodings: Encodings) -> None:
         self.lock_holders: set[str] = set()
-        self._chooser = chooser
+        self.series = TimeSeries()
+        self._sampled_s = 0.0
+        show = encodings.show
+        self._chooser = AttributeChooser(None if callable(show) else show, show_all=callable(show))
         self._outlines: dict[str, Outline] = {}
-        self._choices: dict[tuple[str, bool], NodeChoice] = {}
-        """The choice for each node, with and without the lock, until the state of any node changes."""
-        self._colors: dict[str, str] = {}
+        self._choices: dict[str, tuple[object, NodeChoice]] = {}
+        """The latest choice for each node, after the inputs from which it was made."""
         self._timer_spans: dict[str, float] = {}
+        self._layout = NodeLayout(None)
+        self.encode(encodings)
+
+    def encode(self, encodings: Encodings) -> None:
+        """Draw with these encodings from now on."""
+        self.encodings = encodings
+        self._chooser.channels = {channel: list(names) for channel, names in encodings.channels.items()}
+        self._choices.clear()
+        self._scale = ColorScale("")
+        if self._layout.given is not encodings.layout:
+            self._layout = NodeLayout(encodings.layout)
+
+    def adopt_style(self, other: StatePicture) -> None:
+        """Take the choices, colours, positions and chart of another moment of the same run, so that nothing jumps."""
+        self._chooser, self._scale, self._layout = other._chooser, other._scale, other._layout
+        self.series = other.series
 
     def observe(self, node: str, outline: Outline, time_s: float) -> list[Change]:
         """Record a state of a node, and return the changes of the attributes that are drawn."""
@@ -72,7 +81,6 @@ class StatePicture:
             return []
         old_role = self._choose(node, before.fields).role
         changes = self._chooser.learn(before.fields, outline.fields)
-        self._choices.clear()
         choice, names = self._choose(node, outline.fields), names_for(outline.fields)
         mark = f"{node} {choice.role}" if choice.role != old_role and choice.role.lower() in PROMINENT else ""
         texts = [describe_change(old, new, names) for old, new in changes if new.path in choice.watched]
@@ -87,10 +95,16 @@ class StatePicture:
         return [*self.lock_holders, *((one.fields, one.requests) for one in self._outlines.values())]
 
     def _choose(self, node: str, fields: Sequence[Field]) -> NodeChoice:
-        key = node, node in self.lock_holders
-        if key not in self._choices:
-            self._choices[key] = self._chooser.choose(node, fields, holds_lock=key[1])
-        return self._choices[key]
+        holds_lock = node in self.lock_holders
+        inputs = fields, holds_lock, self._chooser.version
+        if node not in self._choices or self._choices[node][0] != inputs:
+            self._choices[node] = inputs, self._chooser.choose(node, fields, holds_lock=holds_lock)
+        return self._choices[node][1]
+
+    def sample(self, running: Iterable[str], time_s: float) -> None:
+        """Add the latest numbers of the running nodes to the chart."""
+        self._sampled_s = time_s
+        self.series.add(time_s, {node: self._outlines[node] for node in running})
 
     def timers(self, running: Sequence[str]) -> dict[str, list[list[Any]]]:
         """Return ``[name, seconds left, seconds of a full circle]`` for each node's timers, the longest kind first.
@@ -106,103 +120,115 @@ class StatePicture:
             if (outline := self._outlines.get(node)) is not None and outline.timers
         }
 
-    def decorate(self, picture: Picture, nodes: Sequence[Mapping[str, Any]]) -> None:
+    def decorate(self, picture: Picture, nodes: Sequence[Mapping[str, Any]], topology: Topology | None) -> None:
         """Add the state to a cluster's picture. ``nodes`` are the entries of its snapshot."""
         outlines = {node["id"]: self._outlines.get(node["id"], Outline(())) for node in picture["nodes"]}
         choices = {name: self._choose(name, outline.fields) for name, outline in outlines.items()}
+        running = {node["id"]: choices[node["id"]] for node in picture["nodes"] if node["look"] != "gone"}
         classes = {node["name"]: str(node.get("protocol", "")) for node in nodes}
-        roles: dict[str, list[str]] = {}
+        has_classes = len(set(classes.values())) > 1
+        columns = self.paths()[:TABLE_COLUMNS_MAX]
+        names = names_for(Field(path, "", "") for path in self.paths())
         for node in picture["nodes"]:
-            choice, outline, is_down = choices[node["id"]], outlines[node["id"]], node["look"] == "gone"
-            names = names_for(outline.fields)
-            role = "" if is_down else choice.role
-            node["role"] = role or (classes[node["id"]] if len(set(classes.values())) > 1 and not is_down else "")
-            node["color"], node["texture"] = GONE if choice.is_class else self._color_of(role), 0
-            node["plain"] = node["color"] == GONE
-            node["labels"] = [[names[one.path], one.text] for one in choice.labels]
-            node["requests"] = [] if is_down else list(outline.requests)
+            name = node["id"]
+            texts = {one.path: one.text for one in outlines[name].fields}
+            node["role"], node["requests"], process = "", [], node["state"]
+            if name in running:
+                node["role"] = choices[name].role or (classes[name] if has_classes else "")
+                node["requests"] = list(outlines[name].requests)
+            else:
+                process = f"{picture['answers'][f'node:{name}'][1]} Its last state follows."
+            node["labels"] = [[names[one.path], one.text] for one in choices[name].labels]
+            node["values"] = [texts.get(path, "") for path in columns]
             counters = [fact for fact in node["facts"] if fact[0] in ("sent", "received", "saves", "delivered")]
-            state = [[names[one.path], one.text] for one in outline.fields]
-            cause = picture["answers"][f"node:{node['id']}"][1]
-            process = f"{cause} Its last state follows." if is_down else node["state"]
-            node["facts"] = [["node", process], *state, *counters]
-            if not node["plain"]:
-                roles.setdefault(role, []).append(node["id"])
-        picture["logs"] = _log_tables(choices) or _delivery_table(nodes)
+            node["facts"] = [["node", process], *([names[path], text] for path, text in texts.items()), *counters]
+        picture["columns"] = [names[path] for path in columns]
+        picture["logs"] = log_tables(choices)
+        if not picture["logs"] and self.encodings.names("log") is None:
+            picture["logs"] = delivery_table(nodes)
+        # The last state of a stopped cluster is its result, so it keeps its colours and arrows.
+        drawn = running | {node["id"]: choices[node["id"]] for node in picture["nodes"] if node["state"] == "stopped"}
+        picture["arrows"] = self._arrows(drawn, set(outlines), topology)
+        if topology is not None:
+            picture["links"] = [link for link in picture["links"] if link["b"] in topology.successors[link["a"]]]
+        elif len(picture["links"]) > FAULTS_DRAWN_MAX:
+            picture["facts"].append(f"faults on {len(picture['links']):,} links")
+            picture["links"] = []
+        self._paint(picture, drawn)
+        self._place(picture, topology)
+        charted = self.encodings.names("chart")
+        if charted is None and picture["key"]["ramp"]:
+            charted = [picture["key"]["name"]]
+        picture["chart"] = self.series.chart(charted[0], self._sampled_s) if charted else None
+
+    def _column(self, path: str, nodes: Iterable[str]) -> dict[str, Field]:
+        """Return one field of each of these nodes that has it."""
+        known = (node for node in nodes if node in self._outlines)
+        return {node: one for node in known for one in self._outlines[node].fields if one.path == path}
+
+    def _arrows(self, sources: Iterable[str], nodes: set[str], topology: Topology | None) -> list[dict[str, Any]]:
+        def arrows_of(path: str) -> dict[str, Any]:
+            pairs = ((node, target) for node, one in self._column(path, sources).items() for target in one.targets)
+            return {"name": path, "pairs": [(a, b) for a, b in pairs if a != b and b in nodes]}
+
+        if (paths := self.encodings.names("edges")) is not None:
+            return [arrows_of(path) for path in paths]
+        for arrows in map(arrows_of, self._chooser.pointers()):
+            # An arrow across a graph would look like one of its links.
+            if arrows["pairs"] and (topology is None or all(_is_link(topology, *pair) for pair in arrows["pairs"])):
+                return [arrows]
+        return []
+
+    def _paint(self, picture: Picture, choices: Mapping[str, NodeChoice]) -> None:
+        roles = {node: choice.role for node, choice in choices.items() if not choice.is_class}
+        paths = self.encodings.names("color")
+        if paths is None and len(picture["nodes"]) > LABELLED_MAX and not self._chooser.has_roles:
+            paths = self._default_color(choices, [arrows["name"] for arrows in picture["arrows"]])
+        name, fields = "", {}
+        if paths:
+            name, fields = paths[0], self._column(paths[0], choices)
+        elif paths is None:
+            fields = {node: Field("", "word", role) for node, role in roles.items()}
+        if self._scale.name != name:
+            self._scale = ColorScale(name)
+        colors, picture["key"] = self._scale.paint(fields)
+        holders: dict[str, list[str]] = {}
+        for node in picture["nodes"]:
+            color = colors.get(node["id"], GONE)
+            node.update(color=color, ink=ink_on(color), plain=color == GONE, texture=0)
+            if paths is None and color != GONE:
+                holders.setdefault(roles[node["id"]], []).append(node["id"])
         if picture["status"] != "stopped":
-            ordered = sorted(roles.items(), key=lambda item: item[0].lower() not in PROMINENT)
+            ordered = sorted(holders.items(), key=lambda item: item[0].lower() not in PROMINENT)
             summary = "".join(f"{role[0].upper()}{role[1:]}: {names_of(names)}. " for role, names in ordered[:4])
             picture["story"] = {**picture["story"], "more": summary + picture["story"]["more"]}
 
-    def _color_of(self, role: str) -> str:
-        if role.lower() in RESTING:
-            return GONE
-        if role not in self._colors and len(self._colors) < ROLES_MAX:
-            taken = list(self._colors.values())
-            choices = (GOLD, *ROLE_COLORS) if role.lower() in PROMINENT else ROLE_COLORS
-            self._colors[role] = min(choices, key=taken.count)
-        return self._colors.get(role, GONE)
+    def _default_color(self, choices: Mapping[str, NodeChoice], arrows: Sequence[str]) -> list[str]:
+        """Return the first label whose values a key can explain, if there is one. An earlier choice is kept."""
+        if self._scale.name and self._scale.name not in arrows:
+            return [self._scale.name]
+        labelled = {one.path for choice in choices.values() for one in choice.labels}
+        for path in self.paths():
+            if path in labelled and path not in arrows:
+                fields = self._column(path, choices).values()
+                words = Counter(one.text for one in fields if one.number is None)
+                if len(words) <= SWATCHES_MAX and len({one.text for one in fields}) > 1:
+                    return [path]
+        return []
+
+    def _place(self, picture: Picture, topology: Topology | None) -> None:
+        names = [node["id"] for node in picture["nodes"]]
+        if paths := self.encodings.names("layout"):
+            shape, points = place_by_attribute(names, self._column(paths[0], names))
+        else:
+            arrows = [pair for arrows in picture["arrows"][:1] for pair in arrows["pairs"]]
+            shape, points = self._layout.place(names, topology, arrows)
+        picture["shape"] = shape
+        if points:
+            picture["walls"] = []  # they are arcs of the cluster's own circle
+            for node in picture["nodes"]:
+                node["x"], node["y"] = points[node["id"]]
 
 
-def _log_tables(choices: Mapping[str, NodeChoice]) -> list[dict[str, Any]]:
-    """Return one table for each log, with a row for each node that has it."""
-    paths = dict.fromkeys(log.path for choice in choices.values() for log in choice.logs)
-    tables = []
-    for path in paths:
-        logs = {node: log for node, choice in choices.items() for log in choice.logs if log.path == path}
-        commits = {node: choices[node].commit for node in logs if choices[node].logs[0].path == path}
-        counts = {node: integer_in(commit.text) for node, commit in commits.items() if commit is not None}
-        # A counter beyond the end of the list does not count its entries, for example after a compaction.
-        if any(count > (logs[node].cells[-1][0] if logs[node].cells else 0) for node, count in counts.items()):
-            counts = {}
-        counter = next((label_of(commit.path) for commit in commits.values() if commit is not None and counts), "")
-        cells = {node: log.cells for node, log in logs.items()}
-        note = f"filled: position ≤ {counter}" if counter else ""
-        has_gaps = any(log.text[0] == "{" for log in logs.values())
-        tables.append(_table(label_of(path), cells, counts, note, has_gaps=has_gaps))
-    return tables
-
-
-def _delivery_table(nodes: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
-    """Return the table of the values that the nodes have passed to ``me.deliver``, if one has delivered several."""
-    cells = {}
-    for node in nodes:
-        recent, count = node.get("delivered", ()), node.get("counters", {}).get("delivered", 0)
-        cells[node["name"]] = [(position, "", text) for position, text in enumerate(recent, count - len(recent) + 1)]
-    is_sequence = any(len(row) > 1 for row in cells.values())
-    return [_table("delivered", cells, {}, "")] if is_sequence and len(cells) <= ROWS_MAX else []
-
-
-def _table(
-    name: str,
-    cells: Mapping[str, Sequence[tuple[int, str, str]]],
-    counts: Mapping[str, int],
-    note: str,
-    *,
-    has_gaps: bool = False,
-) -> dict[str, Any]:
-    """Align the last entries of the nodes' logs by position.
-
-    A cell is ``[term, text, index of its colour, whether it is filled]``, or None where the node has no entry.
-    """
-    shown = dict(list(cells.items())[:ROWS_MAX])
-    positions = [cell[0] for row in shown.values() for cell in row]
-    last = max(positions, default=0)
-    columns = list(range(max(min(positions, default=1), last - COLUMNS_MAX + 1), last + 1))
-    rows = []
-    for node, row in shown.items():
-        entries = {
-            position: [term, text, _cell_color(term, text), position <= counts.get(node, 0)]
-            for position, term, text in row
-        }
-        # Entries before the first that a node has reported are compacted or too old. In numbered slots, they are gaps.
-        first = row[0][0] if row and not has_gaps else 0
-        unknown = ["", "…", CELL_COLORS, False]
-        rows.append([node, [entries.get(column, unknown if column < first else None) for column in columns]])
-    hidden = f"the first {ROWS_MAX} of {len(cells)} nodes" if len(cells) > ROWS_MAX else ""
-    return {"name": name, "note": "; ".join(filter(None, (note, hidden))), "columns": columns, "rows": rows}
-
-
-def _cell_color(term: str, text: str) -> int:
-    """Colour an entry by its term, or else by its content, so that logs which diverge look different."""
-    return (integer_in(term) - 1 if term else zlib.crc32(text.encode(errors="replace"))) % CELL_COLORS
+def _is_link(topology: Topology, a: str, b: str) -> bool:
+    return any(end in topology.successors[start] or (start, end) in topology.failed for start, end in ((a, b), (b, a)))

@@ -245,6 +245,9 @@ class Debugger {
       return;
     }
     if ((key === " " || key === "Enter") && target.matches("button, summary")) return;
+    const isFiltered = !this.help.hidden || this.query.value || this.causes || this.hiddenNodes.size || this.hiddenTypes.size;
+    if (key === "Escape" && !isFiltered && this.root.closest("dialog")) return; // the browser closes the dialog
+    if (key === "Escape" && !isFiltered && !this.model) window.parent.postMessage({ escape: true }, "*");
     const { trace, cursor } = this;
     const press = (name) => () => this.controls[name].hidden || this.controls[name].click();
     const step = (way) => () => this.move(way, (row) => !shiftKey || trace.rows.node[row] === trace.rows.node[cursor]);
@@ -350,6 +353,8 @@ class Debugger {
     this.title.textContent = this.title.title = trace.title;
     this.stepWord.textContent = step < 0 ? "After step" : "Step";
     this.stepInput.value = trace.stepAt(cursor);
+    this.root.dataset.step = trace.game ? "" : trace.stepAt(cursor); // the live view follows this cursor
+    if (!this.model) window.parent.postMessage({ step: this.root.dataset.step }, "*");
     const total = String(trace.stepAt(trace.length - 1));
     this.stepInput.style.width = `${total.length + 2}ch`;
     this.clock.textContent = `of ${total}${trace.clock === "seconds" ? ` · ${time.toFixed(4)} s` : ""}`;

@@ -24,7 +24,7 @@ class Diagram {
     this.canvas = make("canvas", { "aria-hidden": "true" });
     this.labels = make("div", { class: "gd-rows" });
     this.extent = make("div", {}, make("div", { class: "gd-viewport" }, this.labels, this.canvas));
-    this.element = make("section", { class: "gd-diagram", tabindex: -1 }, this.extent);
+    this.element = make("section", { class: "gd-diagram", tabindex: 0, "aria-label": "Space-time diagram" }, this.extent);
     this.element.addEventListener("scroll", () => this.drawnTop === this.element.scrollTop || (this.draw(), app.overview.draw()));
     this.extent.addEventListener("click", (event) => {
       const y = event.clientY - this.element.getBoundingClientRect().top;

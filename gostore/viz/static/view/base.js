@@ -19,7 +19,12 @@
 // replica. Changes (a new term, an installed snapshot) are found by comparing with the previous picture, and are
 // highlighted for a while. All text is set with textContent.
 
-const SVG = "http://www.w3.org/2000/svg";
+import { html, put, say, svg } from "../modules/dom.js";
+import { clip, formatSeconds, px, tone } from "../modules/format.js";
+import { ProtocolStage } from "../modules/protocol_stage.js";
+import { StatePanels, toggleLink } from "../modules/state_panels.js";
+import { StepCursor } from "../modules/step_cursor.js";
+
 const BAND = 13; // width of the ring, pixels
 const MESH_MAX = 8; // up to this many nodes, idle links are drawn too
 const PULSES_MAX = 160; // maximum number of pulses in flight
@@ -39,32 +44,11 @@ const CLIENT = "client";
 
 // -- small helpers
 
-function make(space, tag, attributes = {}, ...children) {
-  const node = space ? document.createElementNS(space, tag) : document.createElement(tag);
-  for (const [name, value] of Object.entries(attributes)) node.setAttribute(name, value);
-  node.append(...children);
-  return node;
-}
-const html = (tag, attributes, ...children) => make(null, tag, attributes, ...children);
-const svg = (tag, attributes, ...children) => make(SVG, tag, attributes, ...children);
-
-function put(node, attributes) {
-  for (const [name, value] of Object.entries(attributes)) {
-    const text = String(value);
-    if (node.getAttribute(name) !== text) node.setAttribute(name, text);
-  }
-}
-function say(node, text) {
-  if (node.textContent !== text) node.textContent = text;
-}
 const at = (x, y, radius, turn) => [
   x + radius * Math.sin(2 * Math.PI * turn),
   y - radius * Math.cos(2 * Math.PI * turn),
 ];
 const pairKey = (a, b) => (a < b ? `${a}\n${b}` : `${b}\n${a}`);
-const tone = (index) => (index < 0 ? "var(--gs-call)" : `var(--gs-tone-${index})`); // a colour of TYPE_COLORS
-const clip = (text, length) => (text.length > length ? `${text.slice(0, Math.max(length - 1, 1))}…` : text);
-const px = (number) => number.toFixed(1);
 
 function arcPath(x, y, inner, outer, start, width) {
   if (width > 0.4) {

@@ -13,7 +13,8 @@ function initialize({ model }) {
       element.replaceChildren();
       view = new View(model, element);
       views.push(view);
-      view.start();
+      const stop = view.start();
+      view.onClose = () => (release(), stop());
     }
     view.considerDock();
   };

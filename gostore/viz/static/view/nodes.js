@@ -58,7 +58,7 @@ extend(
       put(parts.group, {
         transform: `translate(${px(x)} ${px(y)})`,
         "data-look": data.look,
-        "aria-label": [data.label, data.state, data.master ? "master" : "", data.role, ...(data.labels ?? []).map((label) => label.join(" "))].filter(Boolean).join(", "),
+        "aria-label": [data.label, data.state, data.master ? "master" : ""].filter(Boolean).join(", "),
         "aria-pressed": this.selected === id,
       });
       parts.group.style.setProperty("--c", data.color);
@@ -73,7 +73,6 @@ extend(
       say(parts.name, data.label);
       say(parts.state, data.state);
       this.placeLabel(node);
-      if (this.protocol) this.drawProtocolState(node);
       const asked = this.asked?.includes(id) ?? false;
       // A holder keeps its place in the preference list when a node before it is down or lacks its copy.
       const rank = asked ? (this.asked === this.tokens?.owners ? this.tokens.ranks : this.asked).indexOf(id) : -1;
@@ -152,7 +151,7 @@ extend(
     // Draw the states that do not fit into their discs, towards the centre. Neighbours in the same state share one
     // label.
     drawStates() {
-      if (this.mode !== "cluster" || this.spokes || this.columns || this.isLabelled()) return;
+      if (this.mode !== "cluster" || this.spokes || this.columns) return;
       if (this.tree) return this.nodes.forEach((node) => node.two || put(node.parts.state, { visibility: "hidden" }));
       const k = this.zoom;
       const nodes = [...this.nodes.values()].sort((a, b) => turnOf(a) - turnOf(b));

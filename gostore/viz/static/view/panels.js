@@ -35,7 +35,7 @@ class Ticker {
   constructor(onPick) {
     this.rows = new Map();
     this.onPick = onPick;
-    this.list = html("ol", { class: "gs-events-list", tabindex: 0, role: "log", "aria-live": "off", "aria-label": "Events, newest first" });
+    this.list = html("ol", { class: "gs-events-list", tabindex: 0, "aria-label": "Events, newest first" });
     this.element = this.list;
   }
 

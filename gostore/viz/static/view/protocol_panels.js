@@ -8,7 +8,7 @@ class ProtocolPanels {
     this.view = view;
     this.motion = { timers: {}, flights: [] };
     this.invariants = html("section", { class: "gs-invariants", "aria-label": "Invariants", hidden: "" });
-    this.logs = html("section", { class: "gs-logs", "aria-label": "Logs", hidden: "" });
+    this.logs = html("section", { class: "gs-logs", "aria-label": "Logs", tabindex: 0, hidden: "" });
     this.buildMessage();
     this.timers = html("div", { class: "gs-timer-list" });
     view.detail.body.prepend(this.timers);
@@ -18,7 +18,13 @@ class ProtocolPanels {
     close.addEventListener("click", () => this.dialog.close());
     this.debugger = html("div", { class: "gs-debugger-body" });
     this.dialog = html("dialog", { class: "gs-debugger", "aria-label": "Debugger" }, close, this.debugger);
-    this.dialog.addEventListener("close", () => this.debugger.replaceChildren());
+    this.dialog.addEventListener("close", () => this.closeDebugger());
+    // A debugger without a kernel is in a frame, and reports its cursor and the key Escape by messages.
+    this.onFrameMessage = ({ source, data }) => {
+      if (source !== this.debugger.firstChild?.contentWindow) return;
+      if (data.escape) this.dialog.close();
+      else this.frameStep = data.step;
+    };
     new ResizeObserver(() => this.drawLogs()).observe(this.logs);
   }
 
@@ -93,6 +99,7 @@ class ProtocolPanels {
     say(this.send, `Send to ${clip(this.receiver() ?? "", 12)}`);
     this.send.disabled = !this.isLive();
     const flight = this.motion.flights.find((one) => one.id === view.stage.selectedFlight);
+    if (!flight && this.message.contains(document.activeElement)) view.clock.step.focus({ preventScroll: true });
     this.message.hidden = !flight;
     put(view.root, { "data-inspecting": flight ? "message" : view.selected === null ? "" : "node" });
     if (flight) {
@@ -137,10 +144,10 @@ class ProtocolPanels {
     const text = JSON.stringify([this.tables, count]);
     if (!this.tables || text === this.logText) return;
     this.logText = text;
-    this.logs.replaceChildren(...this.tables.map(({ name, note, columns, rows }) => {
+    this.logs.replaceChildren(...this.tables.map(({ name, note, columns, rows, conflicts }) => {
       const first = Math.max(0, columns.length - count);
       const grid = html("div", { class: "gs-log-grid", style: `--columns: ${Math.max(columns.length - first, 1)}` });
-      grid.append(html("span", {}), ...(columns.length ? columns.slice(first) : [""]).map((position) => html("small", {}, String(position))));
+      grid.append(html("span", {}), ...(columns.length ? columns.slice(first) : [""]).map((position) => html("small", { "data-conflict": conflicts.includes(position) }, `${conflicts.includes(position) ? "≠ " : ""}${position}`)));
       for (const [node, cells] of rows) grid.append(html("span", {}, node), ...(cells.length ? cells.slice(first) : [null]).map(logCell));
       return html("div", { class: "gs-log-table", "data-log": name }, html("h3", {}, name, " ", html("small", {}, note)), grid);
     }));
@@ -151,6 +158,16 @@ class ProtocolPanels {
     if (!this.view.root.isConnected) return;
     this.debugger.replaceChildren(place ? html("gostore-view", { "data-view": place }) : html("iframe", { srcdoc: page, title: "Debugger", sandbox: "allow-scripts allow-downloads" }));
     if (!this.dialog.open) this.dialog.showModal();
+    this.frameStep = undefined;
+    window.addEventListener("message", this.onFrameMessage);
+  }
+
+  // The view goes to the step at which the debugger was left.
+  closeDebugger() {
+    const step = parseInt(this.debugger.querySelector(".gd")?.dataset.step ?? this.frameStep);
+    window.removeEventListener("message", this.onFrameMessage);
+    this.debugger.replaceChildren();
+    this.view.model.send({ type: "debugged", step: Number.isNaN(step) ? null : step });
   }
 }
 

@@ -13,7 +13,6 @@ extend(
         sight ||= !this.nodes.has(a) || !this.nodes.has(b);
         // A dropped message is animated on the link, but does not count towards its width.
         if (kind !== "drop") this.link(a, b).rates[KINDS.includes(kind) ? kind : "call"] += count;
-        this.woken?.add(to);
         if (this.walking || this.still.matches || document.hidden || !this.width) continue;
         const key = `${a}\n${b}\n${kind}`;
         if (now - (this.sent.get(key) ?? -Infinity) < PULSE_EVERY_MS || this.pulses.length >= PULSES_MAX) continue;
@@ -60,7 +59,7 @@ extend(
     shape(kind, x, y) {
       const pen = this.pen;
       const k = this.zoom;
-      pen.fillStyle = pen.strokeStyle = this.colors[kind] ?? this.tones[this.types.indexOf(kind.slice("type:".length))] ?? this.colors.call;
+      pen.fillStyle = pen.strokeStyle = this.colors[kind] ?? this.colors.call;
       pen.beginPath();
       if (kind === "drop") {
         pen.lineWidth = 2.2 * k;
@@ -78,7 +77,7 @@ extend(
         pen.lineTo(x - 5 * k, y);
         pen.closePath();
       } else if (kind === "copy") pen.rect(x - 3.8 * k, y - 3.8 * k, 7.6 * k, 7.6 * k);
-      else pen.arc(x, y, (this.protocol ? 6 : 4) * k, 0, 2 * Math.PI);
+      else pen.arc(x, y, 4 * k, 0, 2 * Math.PI);
       pen.fill();
       pen.lineWidth = 1;
       pen.strokeStyle = this.paper;

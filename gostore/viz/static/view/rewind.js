@@ -6,6 +6,7 @@
 
 const FILM_S = 300; // seconds of live frames that are kept
 const FILM_MAX = 6000;
+const FILM_NODES_MAX = 300000; // bounds the frames times the nodes, and so the memory
 const STEP_MS = 60; // interval between two playback steps
 const SPEEDS = [1, 0.1];
 const PACES = [0.1, 0.2, 0.5, 1];
@@ -37,9 +38,16 @@ class Film {
     if (line.mark) this.marks.set(line.id, { t: line.t, mark: line.mark, text: line.text, tag: line.tag });
   }
 
+  // Forget what follows the time t, from which another run continues.
+  cutAt(t) {
+    this.frames = this.frames.filter((frame) => frame.t < t);
+    this.marks.clear();
+  }
+
   trim() {
     const first = this.frames.findIndex((frame) => frame.t > this.end - FILM_S);
-    const cut = Math.max(first, this.frames.length - FILM_MAX);
+    const nodes = this.last(this.frames.length, "picture")?.nodes.length ?? 1;
+    const cut = Math.max(first, this.frames.length - Math.min(FILM_MAX, Math.ceil(FILM_NODES_MAX / nodes)));
     if (cut < 50) return;
     // Carry the state at the trim point over into the new first frame.
     const picture = this.last(cut, "picture");
@@ -73,6 +81,7 @@ class TimeBar {
   constructor(film, { show, onLive, recorded }) {
     Object.assign(this, { film, show, onLive, recorded });
     this.t = null; // null: live
+    this.pastS = null; // see StepCursor
     this.speed = this.pace = recorded ? 1 : 0.1; // pace exceeds speed if playback must finish within a time limit
     this.playButton = html("button", { class: "gs-button gs-play", "aria-label": "Play" }, "▶");
     this.speedButton = html("button", { class: "gs-button gs-speed", title: "Playback speed" });
@@ -194,21 +203,23 @@ class TimeBar {
   // Return the position of the slider's thumb, from 0 to 1000.
   place() {
     const { start, end } = this.film;
-    return this.t === null ? 1000 : ((this.t - start) / Math.max(end - start, 0.1)) * 1000;
+    const t = this.t ?? this.pastS;
+    return t === null ? 1000 : ((t - start) / (end - start || 1)) * 1000;
   }
 
   draw() {
     const { start, end } = this.film;
-    const length = Math.max(end - start, 0.1);
-    const t = this.t ?? end;
+    const length = end - start || 1;
+    const t = this.t ?? this.pastS ?? end;
+    const isLive = this.t === null && this.pastS === null;
     if (document.activeElement !== this.range || this.timer || this.t === null) this.range.value = this.place();
-    put(this.range, { "aria-valuetext": this.t === null ? "live" : clockOf(t) });
-    say(this.clock, this.t === null ? "now" : clockOf(t));
+    put(this.range, { "aria-valuetext": isLive ? "live" : clockOf(t) });
+    say(this.clock, isLive ? "now" : clockOf(t));
     say(this.caption, this.t === null ? "" : this.told());
     say(this.playButton, this.timer ? "❚❚" : "▶");
     put(this.playButton, { "aria-label": this.timer ? "Pause playback" : "Replay the latest fault in slow motion" });
     say(this.speedButton, this.pace === 1 ? "1×" : `1/${Math.round(1 / this.pace)} speed`);
-    this.liveButton.disabled = !this.recorded && this.t === null;
+    this.liveButton.disabled = !this.recorded && isLive;
     put(this.element, { "data-live": this.t === null });
     this.onDraw?.();
     const spots = this.spots(start, length);

@@ -42,11 +42,10 @@ extend(
     drawWalls() {
       const layer = this.layers.walls;
       const inner = this.behind;
-      const text = JSON.stringify([this.walls, inner, this.aspect, this.cx, this.cy, this.outer]);
+      const text = JSON.stringify([this.walls, inner, this.cx, this.cy, this.outer]);
       if (text === this.wallText) return;
       this.wallText = text;
       const outer = this.outer + 8 * this.zoom;
-      put(layer, { transform: `translate(${px(this.cx * (1 - this.aspect))} 0) scale(${this.aspect} 1)` });
       layer.replaceChildren(
         ...this.walls.map(([start, width]) => {
           const [a, b] = [start, start + width];
@@ -89,7 +88,7 @@ extend(
       if (id === null) this.tip.hidden = true;
       else {
         const node = this.nodes.get(id);
-        const words = [node.data.label, node.data.state, node.data.role, ...this.timerNames(id)].filter(Boolean).join(" · ");
+        const words = [node.data.label, node.data.state].filter(Boolean).join(" · ");
         this.showTip(node.x, node.y - node.r - 10, words);
       }
     }

@@ -1,12 +1,9 @@
 // -- the stage: the main drawing area, with the ring, links, nodes and pulses
 
 class Stage {
-  constructor(root, onSelect, onMessage) {
+  constructor(root, onSelect) {
     this.root = root;
     this.onSelect = onSelect;
-    this.onMessage = onMessage;
-    this.flights = new Map(); // id of a protocol's message in flight -> its element
-    this.types = []; // a protocol's message types, in the order of their colours
     this.nodes = new Map(); // id -> {data, parts, x, y, r}
     this.links = new Map(); // pair -> {a, b, line, rates, seen}
     this.fixed = []; // edges of a graph, faults of a cluster
@@ -32,9 +29,9 @@ class Stage {
     this.svg.append(textures(this.id));
     // The canvas lies between two SVG layers, so that pulses never cover text.
     this.front = svg("svg", { class: "gs-svg gs-front", role: "presentation" });
-    for (const name of ["ring", "moved", "held", "links", "faults", "walls", "mark", "client", "arrows", "nodes", "flights", "roles"]) {
+    for (const name of ["ring", "moved", "held", "links", "faults", "walls", "mark", "client", "arrows", "nodes", "roles"]) {
       this.layers[name] = svg("g", { class: `gs-${name}` });
-      (["client", "arrows", "nodes", "flights", "roles"].includes(name) ? this.front : this.svg).append(this.layers[name]);
+      (["client", "arrows", "nodes", "roles"].includes(name) ? this.front : this.svg).append(this.layers[name]);
     }
     this.canvas = html("canvas", { class: "gs-canvas", "aria-hidden": "true" });
     this.ringNote = html("div", { class: "gs-ring-note" });
@@ -132,9 +129,6 @@ class Stage {
     // A force layout need not keep its aspect ratio, so it fills the available space.
     let [reachX, reachY] = this.stretch ? [this.width / 2 - 42, this.height / 2 - 42] : [reach, reach];
     this.reach = reach;
-    this.aspect = 1;
-    this.lines = 0;
-    if (this.protocol && count <= LABELLED_MAX) [reachX, reachY] = this.makeRoomForLabels();
     // The clients' box is in the corner, or in the centre of the ring if the names are in columns.
     this.client = this.columns ? { x: this.cx, y: this.cy, r: 38 * k } : { x: 86 * k, y: 26 * k, r: 4 * k };
     const [left, top] = this.columns ? [this.cx - 49 * k, this.cy - 26 * k] : [0, 0];
@@ -155,7 +149,6 @@ class Stage {
     this.drawLinks();
     this.drawMark();
     this.drawWalk();
-    this.drawMotion();
     this.pulses.length = 0;
   }
 
@@ -169,20 +162,12 @@ class Stage {
     };
     this.colors = Object.fromEntries(KINDS.map((kind) => [kind, color(kind)]));
     this.paper = color("paper");
-    const isDark = getComputedStyle(this.root).colorScheme === "dark";
-    this.tones = TYPE_COLORS[isDark ? "dark" : "light"];
-    this.tones.forEach((tone, i) => this.root.style.setProperty(`--gs-tone-${i}`, tone));
     probe.remove();
   }
 
   apply(picture) {
     this.mode = picture.mode;
     this.stretch = picture.stretch === true;
-    this.protocol = Boolean(picture.motion);
-    this.types = (picture.types ?? []).map(([type]) => type);
-    const labels = Math.max(0, ...picture.nodes.map((node) => node.labels?.length ?? 0));
-    const grown = labels > (this.labelsMax ?? 0); // the room for labels never shrinks, so that the nodes keep still
-    if (grown) this.labelsMax = labels;
     const before = [...this.nodes.keys()].join("\n");
     const known = new Set(picture.nodes.map((node) => node.id));
     for (const [id, node] of this.nodes) {
@@ -191,7 +176,7 @@ class Stage {
         this.nodes.delete(id);
       }
     }
-    let moved = grown;
+    let moved = false;
     for (const data of picture.nodes) {
       const node = this.nodes.get(data.id);
       if (node) {
@@ -228,6 +213,12 @@ class Stage {
     put(this.svg, { "aria-label": `${kind} of ${picture.nodes.length} nodes` });
     this.drawMark();
     this.roving();
+  }
+
+  select(id) {
+    this.selected = id;
+    this.drawHeld();
+    for (const node of this.nodes.values()) this.drawNode(node);
   }
 
   setRing(ring, jump = false) {

@@ -71,7 +71,8 @@ extend(
       else this.drawActions();
       // The row has too little room for these errors, which say what to do instead.
       if (error && (what === "write" || what === "rumour")) this.why.report(`Cannot follow this ${what}`, error);
-      if (error && ["request", "step", "drop", "expire", "debug"].includes(what)) this.why.report("Error", error);
+      if (error && ["request", "step", "drop", "expire", "debug", "seek", "link", "encode", "run"].includes(what)) this.why.report("Error", error);
+      if (!error && what === "seek" && this.bar.t !== null) this.bar.live(); // the kernel's picture replaces the preview
     }
 
     drawActions() {

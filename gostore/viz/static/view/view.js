@@ -3,7 +3,7 @@
 const TOLD_MS = 8000;
 const LAYOUTS = ["page", "beside", "lecture"];
 // Keyboard shortcuts that work anywhere in the view: key -> selector of the button that it presses.
-const KEYS = { w: ".gs-ask-why", k: "[data-act=kill]", r: "[data-act=restart]", c: "[data-act=cut]", h: "[data-act=heal]", p: ".gs-play", l: ".gs-to-lecture", s: ".gs-to-scenes", e: ".gs-to-election", t: ".gs-clock-toggle", n: ".gs-clock-step" };
+const KEYS = { w: ".gs-ask-why", k: "[data-act=kill]", r: "[data-act=restart]", c: "[data-act=cut]", h: "[data-act=heal]", p: ".gs-play", l: ".gs-to-lecture", s: ".gs-to-scenes", e: ".gs-to-election", t: ".gs-clock-toggle", n: ".gs-clock-step", b: ".gs-clock-back" };
 const KEY_OF = Object.fromEntries(Object.entries(KEYS).map(([key, selector]) => [selector, key]));
 
 class View {
@@ -19,7 +19,13 @@ class View {
     this.film = new Film();
     this.recorded = model.get("film");
     this.root = html("div", { class: "gs-view", "data-lm-suppress-shortcuts": "true", "data-mode": this.picture.mode || "graph", "data-layout": "page" });
-    this.stage = new Stage(this.root, (id) => this.select(id), (id) => this.protocol.selectMessage(id));
+    const onSelect = (id) => this.select(id);
+    const send = (message) => this.request("working…", message);
+    if (this.picture.motion) {
+      const onLink = (link) => this.protocol.isLive() && send(toggleLink(link));
+      this.stage = new ProtocolStage(this.root, TYPE_COLORS, { onSelect, onLink, onMessage: (id) => this.protocol.selectMessage(id), onDrawn: () => this.state.draw() });
+      this.state = new StatePanels(this.stage, send);
+    } else this.stage = new Stage(this.root, onSelect);
     this.gauges = new Gauges();
     this.ticker = new Ticker((line) => this.select(line.nodes.find((id) => this.stage.nodes.has(id)) ?? null));
     this.detail = new Detail(() => this.select(null));
@@ -36,6 +42,8 @@ class View {
     this.join = html("section", { class: "gs-join", hidden: "" }, html("span", {}, "Join from your own notebook:"), html("code", {}));
     this.clock = new ClockControls((message) => this.model.send(message), this.bar);
     this.bar.element.prepend(this.clock.element);
+    this.steps = new StepCursor(this.bar, send);
+    this.clock.step.before(this.steps.back);
     this.protocol = new ProtocolPanels(this);
     this.walk = new WalkthroughPlayer((walkthrough, index) => this.showWalk(walkthrough, index), (message) => this.model.send(message));
     this.buildHead();
@@ -57,6 +65,11 @@ class View {
       html("section", { class: "gs-events" }, learn(html("h3", {}, "Events"), "events"), this.ticker.element),
     );
     const main = html("div", { class: "gs-main" }, this.stage.element, this.election.element);
+    if (this.state) {
+      main.prepend(this.state.notices, this.state.bar);
+      this.detail.element.after(this.state.chart, this.state.table.element);
+      this.detail.body.append(this.state.links);
+    }
     const tools = html("div", { class: "gs-tools" }, this.ask, this.protocol.tools, this.actions);
     this.frame = html("div", { class: "gs-frame" }, this.head, this.story, main, side, this.legend.element, tools, this.bar.element, this.consensus.element, this.legend.list, this.spoken, this.edge.element, this.protocol.dialog);
     this.root.append(this.frame);
@@ -105,6 +118,7 @@ class View {
     this.toElection = button("to-election", "Consensus", "Switch between the ring and a large view of one consensus group (key e)", () => this.inLecture(() => this.setElection(!this.root.dataset.election)));
     const name = html("div", { class: "gs-title" }, html("div", { class: "gs-title-line" }, this.title, this.status), this.facts);
     this.head = html("header", { class: "gs-head" }, name, this.chips, this.pause, this.beside, this.lecture);
+    if (this.model.get("docking")) this.head.append(button("close-view", "×", "Close the view", () => this.model.send({ type: "close" })));
     this.bar.words.append(html("div", { class: "gs-modes" }, this.toElection, this.toScenes));
     this.storyHead = html("b", {});
     this.storyMore = html("span", {});
@@ -279,8 +293,8 @@ class View {
     this.beats = ((this.beats ?? 0) + 1) % SIGHT_BEATS;
     if (!this.beats && !this.recorded) this.model.send({ type: "sight", view: this.id, seen: true });
     this.leaveIfOrphaned();
-    this.stage.fade();
-    if (!this.picture.clock && this.bar.t === null) this.stage.runTimers();
+    this.stage.fade?.();
+    if (!this.picture.clock && this.bar.t === null) this.stage.runTimers?.();
     this.film.trim();
     this.showStatus();
     if (!this.bar.timer && !this.recorded) this.bar.draw();
@@ -288,15 +302,22 @@ class View {
 
   onMessage(message) {
     this.heard = performance.now();
-    if (message.type === "done") this.onDone(message);
+    if (message.type === "closed") this.onClosed();
+    else if (message.type === "done") this.onDone(message);
     else if (message.type === "debugger") this.protocol.openDebugger(message);
     else if (message.type === "missed") for (const frame of message.frames) this.record(frame);
     else if (message.type === "tick") this.onTick(message);
   }
 
+  // The kernel has closed the view. Its cell shows the last picture.
+  onClosed() {
+    this.setLayout("page");
+    this.onClose?.();
+  }
+
   record(message) {
     const { picture, ring, pulses, lines, motion } = message;
-    this.film.add({ t: message.time_s ?? this.film.end, ...(picture ? { picture, ring, motion: picture.motion } : { pulses: pulses ?? [], lines: lines ?? [], motion }) });
+    if (!this.steps.isPast) this.film.add({ t: message.time_s ?? this.film.end, ...(picture ? { picture, ring, motion: picture.motion } : { pulses: pulses ?? [], lines: lines ?? [], motion }) });
     if (lines?.length && this.bar.t === null) this.ticker.add(lines);
   }
 
@@ -305,7 +326,7 @@ class View {
     if (!this.seen || this.bar.t !== null) return;
     if (message.pulses) this.stage.tick(message.pulses);
     if (message.motion) this.showMotion(message.motion);
-    else if (!this.picture.clock) this.stage.runTimers();
+    else if (!this.picture.clock) this.stage.runTimers?.();
     if (message.lines?.length && this.selected !== null) this.showDetail();
   }
 
@@ -319,8 +340,15 @@ class View {
     const picture = this.model.get("picture");
     if (!picture.nodes) return;
     if (!this.recorded) {
-      for (const line of picture.ticker) this.film.note(line);
-      this.film.add({ t: picture.time_s ?? 0, picture, ring: this.model.get("ring"), motion: picture.motion });
+      const { isNewRun, hasJumped } = this.steps.apply(picture);
+      if (isNewRun) this.film.cutAt(picture.time_s);
+      if (hasJumped) this.ticker.replace([]);
+      if (!this.steps.isPast) {
+        for (const line of picture.ticker) this.film.note(line);
+        // The kernel can go back to the start of a simulation, also if the page has no picture of that.
+        if (picture.cursor && !this.film.frames.length) this.film.add({ t: 0 });
+        this.film.add({ t: picture.time_s ?? 0, picture, ring: this.model.get("ring"), motion: picture.motion });
+      }
       this.scenes.apply(picture);
       this.clock.apply(picture.clock);
       this.pause.hidden = Boolean(picture.clock); // a simulation pauses its time instead of its picture
@@ -335,7 +363,7 @@ class View {
   showWalk(walkthrough, index) {
     put(this.root, { "data-walking": Boolean(walkthrough) });
     if (walkthrough && !this.stage.walking) this.why.hide();
-    this.stage.walk(walkthrough, index);
+    this.stage.walk?.(walkthrough, index);
   }
 
   // Draw the frame that the time bar has selected.
@@ -451,10 +479,10 @@ class View {
 
   select(id) {
     this.toldUntil = 0;
-    this.selected = this.stage.selected = id;
+    this.selected = id;
     this.consensus.mark(id);
-    this.stage.drawHeld();
-    for (const node of this.stage.nodes.values()) this.stage.drawNode(node);
+    this.stage.select(id);
+    this.state?.drawLinks();
     this.drawActions();
     this.showDetail();
     this.protocol.selectNode();

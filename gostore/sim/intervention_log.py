@@ -1,0 +1,48 @@
+"""What has been done to a simulated protocol from outside. With the seed, this determines its run."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple
+
+from gostore.protocol.driver import NodeCounters
+from gostore.sim.scheduler import Scheduler
+
+INTERVENTIONS_MAX: Final = 10_000
+NODES_MAX: Final = 2_000
+"""A larger cluster keeps no log, because counting its steps takes time for each node."""
+
+
+class Intervention(NamedTuple):
+    """A request, a fault, a change of the nodes or links, a dropped message or a forced timeout.
+
+    ``step`` is the number of the nodes' callbacks before it, which orders it among the events of the same instant.
+    """
+
+    time_s: float
+    step: int
+    kind: str
+    arguments: Mapping[str, Any]
+
+
+class InterventionLog:
+    """The interventions in one run, from which :mod:`gostore.sim.rerun` repeats it."""
+
+    def __init__(self, scheduler: Scheduler) -> None:
+        self.entries: list[Intervention] = []
+        self.counters: dict[str, NodeCounters] = {}
+        """The counters of all nodes, including removed ones."""
+        self._scheduler = scheduler
+
+    @property
+    def is_complete(self) -> bool:
+        return len(self.entries) < INTERVENTIONS_MAX and len(self.counters) <= NODES_MAX
+
+    def count_steps(self) -> int:
+        """Return the number of callbacks that the nodes have run."""
+        return sum(counters.callbacks for counters in self.counters.values())
+
+    def add(self, kind: str, arguments: Mapping[str, Any]) -> None:
+        if self.is_complete:
+            step = 0 if kind == "ask" else self.count_steps()  # a request takes effect only after its latency
+            self.entries.append(Intervention(self._scheduler.now, step, kind, arguments))

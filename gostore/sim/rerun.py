@@ -1,0 +1,210 @@
+"""Returns to an earlier step of a simulated protocol by running it again.
+
+Theory of operation. A run is determined by its seed and its interventions (:mod:`gostore.sim.intervention_log`). A
+:class:`Rerun` is a second cluster with the same arguments, to which the interventions are applied at their times. At
+any step it is a complete simulation, so without the remaining interventions it continues as a new run.
+
+Something that is not logged, such as a change to a node's object, would make the two runs differ. A :class:`StepIndex`
+therefore first repeats the whole run, and refuses it unless it ends in the same state.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import math
+from bisect import bisect_right
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, Final
+
+from gostore.core.errors import GoStoreError, NotSupported
+from gostore.protocol.state_outline import fields_in
+from gostore.protocol.values import unpack
+from gostore.sim.intervention_log import INTERVENTIONS_MAX, NODES_MAX, Intervention
+from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.sim.protocol_control import ProtocolControl
+from gostore.testbed.protocol_cluster import PRINTED_MAX
+
+STEPS_MAX: Final = 100_000
+"""Going back repeats the run, which takes some seconds for this many steps."""
+CALLBACKS_MAX: Final = 20 * STEPS_MAX
+_CLUSTER_METHODS: Final = ("add_node", "remove_node")
+_LINK_METHODS: Final = ("fail_link", "restore_link", "add_link")
+
+
+class Rerun(ProtocolControl):
+    """Starts ``cluster``, and applies the interventions while it advances, at most until ``end_s``."""
+
+    def __init__(self, cluster: SimProtocolCluster, interventions: Iterable[Intervention], end_s: float) -> None:
+        super().__init__(cluster)
+        self.end_s = end_s
+        self._pending = deque(interventions)
+        cluster.printed = PRINTED_MAX
+        with _unlogged_failures():
+            cluster.start_sync()
+        self._counted = {name: counters.callbacks for name, counters in cluster.interventions.counters.items()}
+        self.steps = sum(self._counted.values())
+        self._left_at = self._scheduler.count
+
+    @property
+    def was_used(self) -> bool:
+        """Whether other code has advanced the cluster, which then no longer follows the first run."""
+        return self._scheduler.count != self._left_at
+
+    def advance(self, seconds: float, until: Callable[[], bool] | None = None) -> None:
+        self.run_to(min(self.now_s + seconds, self.end_s), until or (lambda: False))
+
+    def run_to_step(self, step: int) -> None:
+        """Stop right after a step, before the interventions that follow it."""
+        self.run_to(self.end_s, lambda: self.steps >= step)
+
+    def run_to(self, time_s: float, is_done: Callable[[], bool]) -> None:
+        """Advance to ``time_s``, or until ``is_done()``, which is called after every callback."""
+        with self.lock, _unlogged_failures():
+            while self._pending and self._pending[0].time_s <= time_s:
+                if not self._approach(self._pending[0], is_done):
+                    return
+                self._apply(self._pending.popleft(), is_done)
+            self._drive(time_s, is_done)
+
+    def _approach(self, intervention: Intervention, is_done: Callable[[], bool]) -> bool:
+        """Advance to the moment of an intervention. Return False if ``is_done()`` came first."""
+        self._drive(math.nextafter(intervention.time_s, -math.inf), is_done)
+        if not is_done():
+            self._scheduler.now = max(self.now_s, intervention.time_s)
+            self._drive(self.now_s, lambda: is_done() or self.steps >= intervention.step)
+        return not is_done()
+
+    def _drive(self, time_s: float, is_done: Callable[[], bool]) -> None:
+        counters = self.cluster.interventions.counters
+
+        def count_and_check() -> bool:
+            loop = self._scheduler.current
+            if loop is not None and (name := loop.host.name) in counters:
+                self.steps += counters[name].callbacks - self._counted.get(name, 0)
+                self._counted[name] = counters[name].callbacks
+            return is_done()
+
+        self._run_scheduler(time_s, CALLBACKS_MAX, count_and_check)
+        self._left_at = self._scheduler.count
+
+    def _apply(self, intervention: Intervention, is_done: Callable[[], bool]) -> None:
+        cluster, (_, _, kind, arguments) = self.cluster, intervention
+        if kind == "drop":
+            with contextlib.suppress(GoStoreError):  # the runs differ, which their comparison reports
+                self.drop(arguments["message"])
+        elif kind == "expire":
+            self._fire(arguments["node"], arguments["timer"])
+        else:
+            logged = len(cluster.interventions.entries)
+            task = cluster.sim.client().spawn(_perform(cluster, kind, dict(arguments)), name=kind)
+            self._drive(self.now_s, lambda: is_done() or task.done() or len(cluster.interventions.entries) > logged)
+
+
+async def _perform(cluster: SimProtocolCluster, kind: str, arguments: dict[str, Any]) -> None:
+    with contextlib.suppress(GoStoreError):  # the caller in the first run got this error
+        if kind == "ask":
+            args = unpack(arguments.pop("args"), cluster.classes)
+            await cluster.ask(arguments.pop("node"), arguments.pop("kind"), *args, **arguments)
+        elif kind in _CLUSTER_METHODS:
+            await getattr(cluster, kind)(arguments.pop("node"), **arguments)
+        elif kind in _LINK_METHODS:
+            await getattr(cluster, kind)(arguments["source"], arguments["target"], **arguments.get("attributes", {}))
+        elif kind == "heal" and arguments:
+            healed = arguments["fault"], arguments["of"]
+            for fault in [one for one in cluster.faults.active if (one.kind, one.arguments) == healed][:1]:
+                await cluster.faults.heal(fault)
+        else:
+            await getattr(cluster.faults, kind)(*arguments.pop("groups", ()), **arguments)
+
+
+class StepIndex:
+    """The steps of a run so far, to which a :class:`Rerun` can return.
+
+    ``duplicate`` creates the second cluster. Raises :class:`NotSupported` if the run is too long or does not repeat.
+    """
+
+    def __init__(self, cluster: SimProtocolCluster, duplicate: Callable[[], SimProtocolCluster]) -> None:
+        self.last = cluster.interventions.count_steps()
+        if not can_rerun(cluster):
+            raise NotSupported(
+                f"going back is limited to {STEPS_MAX:,} steps, {NODES_MAX:,} nodes and {INTERVENTIONS_MAX:,} requests "
+                "and faults; simulate a shorter run with the same seed"
+            )
+        self._duplicate, self._end_s = duplicate, cluster.sim.now
+        self._interventions = list(cluster.interventions.entries)
+        self._times: dict[int, float] = {}
+        repeated = self.repeat()
+        has_objects = cluster._running
+        is_same = _outcome(repeated, has_objects) == _outcome(cluster, has_objects)
+        discard(repeated)
+        if not is_same:
+            raise NotSupported(
+                "this run does not repeat from its seed, requests and faults, for example because a cell has changed "
+                "a node's object; use the debugger to look back"
+            )
+        self.steps = list(self._times)
+        """In ascending order. Some numbers are missing, because a node takes its turn in a round without a stop."""
+
+    def rerun(self) -> Rerun:
+        """Return the run at its first step."""
+        return Rerun(self._duplicate(), self._interventions, self._end_s)
+
+    def repeat(self) -> SimProtocolCluster:
+        """Return a second cluster that has made the whole run."""
+        rerun = self.rerun()
+        log = rerun.cluster.interventions
+
+        def note_step() -> bool:
+            self._times.setdefault(rerun.steps, rerun.now_s)
+            return rerun.steps > self.last or (
+                rerun.steps == self.last and len(log.entries) >= len(self._interventions)
+            )
+
+        rerun.run_to(self._end_s, note_step)
+        return rerun.cluster
+
+    def step_at(self, time_s: float) -> int:
+        """Return the last step up to a time, or else the first."""
+        return self.steps[max(bisect_right(self.steps, time_s, key=self._times.__getitem__) - 1, 0)]
+
+    def step_from(self, step: int, distance: int) -> int | None:
+        """Return the step that is ``distance`` stops after ``step``, or None if that is beyond the last."""
+        index = max(bisect_right(self.steps, step) - 1 + distance, 0)
+        return self.steps[index] if index < len(self.steps) else None
+
+    @property
+    def ends_with_intervention(self) -> bool:
+        """Whether the present differs from the moment after the last step, as it does when a message was dropped."""
+        last_s = self._times[self.last]
+        return any(one.step == self.last or one.time_s > last_s for one in self._interventions[-1:])
+
+
+def can_rerun(cluster: SimProtocolCluster) -> bool:
+    """Return whether a run is within the limits of :class:`StepIndex`. The replay of a recording has no seed."""
+    log = cluster.interventions
+    return type(cluster) is SimProtocolCluster and log.is_complete and log.count_steps() <= STEPS_MAX
+
+
+def discard(cluster: Any) -> None:
+    """Stop a cluster that the user has not created, without reporting its nodes' exceptions again."""
+    _ = cluster.failures
+    cluster.stop_sync()
+
+
+def _outcome(cluster: SimProtocolCluster, has_objects: bool) -> list[Any]:
+    """Return the nodes' statistics, which include the sums of their messages' sizes and delays, and their states."""
+    apps = cluster.running_instances() if has_objects else {}
+    statistics = [counters.statistics() for counters in cluster.interventions.counters.values()]
+    return [statistics, {name: fields_in(app, ()) for name, app in apps.items()}]
+
+
+@contextlib.contextmanager
+def _unlogged_failures() -> Iterator[None]:
+    logger = logging.getLogger("gostore.protocol")
+    was_disabled, logger.disabled = logger.disabled, True
+    try:
+        yield
+    finally:
+        logger.disabled = was_disabled

@@ -1,0 +1,208 @@
+"""Draws a protocol's nodes, links, arrows and key as static SVG, for ``cluster.plot()`` and saved notebooks."""
+
+from __future__ import annotations
+
+import cmath
+import math
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import combinations
+from typing import Any, Final
+from xml.sax.saxutils import escape, quoteattr
+
+from gostore.protocol.values import short
+from gostore.viz.cluster.svg_text import text_at
+from gostore.viz.cluster.view_model import Picture
+from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER, TYPE_COLORS
+
+LEFT_PX, TOP_PX, WIDTH_PX, HEIGHT_PX = 12, 40, 464, 424
+"""The area of the nodes. The key is below it."""
+LINE_PX: Final = 13
+LETTER_PX: Final = 6.4
+LABELLED_MAX: Final = 150
+MESH_MAX: Final = 8
+ARROW_COLORS: Final = (INK, TYPE_COLORS["light"][2], TYPE_COLORS["light"][5])
+
+Node = Mapping[str, Any]
+Segment = tuple[complex, complex]
+
+
+def draw_protocol(picture: Picture, topology: Mapping[str, Any] | None) -> list[str]:
+    """Return the SVG elements. Points are complex numbers, in pixels."""
+    nodes = picture["nodes"]
+    project = _projection(picture)
+    points = {node["id"]: project(complex(node["x"], node["y"])) for node in nodes}
+    radius = _radius(list(points.values()))
+    parts = list(_links(picture, topology, points, radius))
+    for start, width in picture["walls"]:
+        rim = [cmath.rect(1, math.tau * (start + width * part / 24 - 0.25)) for part in range(25)]
+        wall = [project(point) for point in (1.3 * rim[0], *(point / 2 for point in rim), 1.3 * rim[-1])]
+        parts.append(_stroke([wall], DROP, 3, 'stroke-dasharray="12 7"'))
+    for arrows, color in reversed(list(zip(picture["arrows"], ARROW_COLORS, strict=False))):
+        width = max(0.7, min(2.0, radius / 6)) / (2 if len(arrows["pairs"]) > 2 * len(nodes) else 1)
+        parts += _arrows([(points[a], points[b]) for a, b in arrows["pairs"]], radius, color, width)
+    parts += [_disc(node, points[node["id"]], radius) for node in nodes]
+    labels, remark = _labels(picture, points, radius)
+    return [*parts, *labels, *_key(picture, remark)]
+
+
+def _projection(picture: Picture) -> Callable[[complex], complex]:
+    nodes = picture["nodes"]
+    xs, ys = [node["x"] for node in nodes] or [0], [node["y"] for node in nodes] or [0]
+    margin = 12 + 150 / math.sqrt(max(len(nodes), 5))
+    scale_x = (WIDTH_PX - 2 * margin) / (max(xs) - min(xs) or 1e-12)
+    scale_y = (HEIGHT_PX - 2 * margin) / (max(ys) - min(ys) or 1e-12)
+    stretch = 2 if picture["shape"] == "free" else 1
+    scale_x, scale_y = min(scale_x, stretch * scale_y), min(scale_y, stretch * scale_x)
+    middle = complex(max(xs) + min(xs), max(ys) + min(ys)) / 2
+    centre = complex(LEFT_PX + WIDTH_PX / 2, TOP_PX + HEIGHT_PX / 2)
+    return lambda point: centre + complex((point - middle).real * scale_x, (point - middle).imag * scale_y)
+
+
+def _radius(points: Sequence[complex]) -> float:
+    sample = points[:: len(points) // 100 + 1]
+    gaps = sorted(min((abs(a - b) for b in points if b != a), default=math.inf) for a in sample) or [0]
+    return round(max(2.2, min(25 if len(points) <= MESH_MAX else 17, 0.31 * gaps[len(gaps) // 5])), 1)
+
+
+def _path(lines: Iterable[Sequence[complex]]) -> str:
+    return "".join("M" + "L".join(f"{point.real:.1f} {point.imag:.1f}" for point in line) for line in lines)
+
+
+def _stroke(lines: Iterable[Sequence[complex]], color: str, width: float, more: str = "") -> str:
+    path = _path(lines)
+    return path and f'<path d="{path}" fill="none" stroke="{color}" stroke-width="{width:.2g}" {more}/>'
+
+
+def _arrows(segments: Iterable[Segment], radius: float, color: str, width: float) -> list[str]:
+    shafts, heads, size = [], [], 2 + 3.4 * width
+    for start, end in segments:
+        unit = cmath.rect(1, cmath.phase(end - start))
+        tip = end - unit * (radius + 1)
+        shafts.append((start, tip - unit * size))
+        heads.append((tip, tip - unit * size * (1 + 0.42j), tip - unit * size * (1 - 0.42j), tip))
+    return [_stroke(shafts, color, width), f'<path d="{_path(heads)}" fill="{color}"/>'] if heads else []
+
+
+def _links(
+    picture: Picture, topology: Mapping[str, Any] | None, points: Mapping[str, complex], radius: float
+) -> Iterator[str]:
+    links = [link for link in topology["links"] if link[0] in points and link[1] in points] if topology else []
+    working = [(points[a], points[b]) for a, b, has_failed, _ in links if not has_failed]
+    if topology is None:
+        yield _stroke(combinations(points.values(), 2) if len(points) <= MESH_MAX else (), LINE, 1)
+    elif topology["directed"]:
+        yield from _arrows(working, radius, GONE, min(1.0, radius / 8))
+    else:
+        yield _stroke(working, GONE, max(0.15, min(0.8, 6 / math.sqrt(len(working) or 1))))
+    faulty = [link for link in picture["links"] if link["look"] == "slow" or not picture["walls"]]
+    failed = [(points[a], points[b]) for a, b, has_failed, _ in links if has_failed]
+    segments = [*failed, *((points[link["a"]], points[link["b"]]) for link in faulty)]
+    yield _stroke(segments, DROP, 1.5, 'stroke-dasharray="2 4"')
+    crosses = [(a + b) / 2 for a, b in failed]
+    crosses += [0.4 * points[link["a"]] + 0.6 * points[link["b"]] for link in faulty if link["look"] == "blocked"]
+    yield _stroke([(at - arm, at + arm) for at in crosses for arm in (4 + 4j, 4 - 4j)], DROP, 2)
+    for a, b, has_failed, label in links:
+        if label and not has_failed:
+            at = points[a] + (points[b] - points[a]) * (0.62 if topology and topology["directed"] else 0.5)
+            yield text_at(at.real, at.imag + 4, label, size=11, color=MUTED, anchor="middle", halo=True)
+
+
+def _fits(text: str, radius: float) -> bool:
+    return radius >= 8 and len(text) * LETTER_PX <= 2 * radius + 2
+
+
+def _disc(node: Node, at: complex, radius: float) -> str:
+    fill, outline = LINE if node["plain"] else node["color"], f'stroke="{MUTED}" stroke-width="{radius / 20:.2g}"'
+    if node["state"] == "failed":
+        fill, outline = "#f5d7bf", f'stroke="{DROP}" stroke-width="3"'
+    elif node["state"] in ("down", "paused", "cut off"):
+        fill = PAPER if node["state"] == "down" else fill
+        outline = f'stroke="{DROP}" stroke-width="2" stroke-dasharray="3 3"'
+    word = node["role"] if node["state"] in ("online", "stopped") else node["state"]
+    lines = [node["id"], word] if word and radius > 20 else [node["id"]]
+    lines = [line for line in lines if _fits(line, radius)]
+    top, size = at.imag + 9.5 - 6 * len(lines), 11 if radius > 12 else 9
+    texts = (
+        text_at(at.real, top + 12 * row, line, size=size, color=node["ink"], anchor="middle")
+        for row, line in enumerate(lines)
+    )
+    return (
+        f'<g data-node={quoteattr(node["id"])} data-look="{node["look"]}"><title>{escape(node["id"])}</title>'
+        f'<circle cx="{at.real:.1f}" cy="{at.imag:.1f}" r="{radius:g}" fill="{fill}" {outline}/>{"".join(texts)}</g>'
+    )
+
+
+def _labels(picture: Picture, points: Mapping[str, complex], radius: float) -> tuple[list[str], str]:
+    """Return the most detailed labels that do not overlap, and a remark for the key on what they leave out."""
+    labels = {node["id"]: node["labels"] for node in picture["nodes"]}
+    if any(not _fits(name, radius) and not name[1:].replace("_", "").isdecimal() for name in labels):
+        labels = {name: [["", name], *own] for name, own in labels.items()}
+    names = list(dict.fromkeys(name for own in labels.values() for name, _ in own))
+    plans = [(names[:count], False) for count in range(len(names), 0, -1)] + [(names[:1], True)]
+    for shown, is_bare in plans if len(labels) <= LABELLED_MAX else ():
+        texts = {
+            node: [short(value if is_bare else f"{name} {value}".strip(), 26) for name, value in own if name in shown]
+            for node, own in labels.items()
+        }
+        parts, missing = _place_labels(texts, points, radius, is_round=picture["shape"] in ("circle", "ring"))
+        if not missing or (is_bare and 3 * missing < len(labels)):
+            left_out = [*names[len(shown) :], *[f"{missing} of the labels"] * bool(missing)]
+            remark = f"label: {shown[0]}  " if is_bare and any(shown) else ""
+            return parts, remark + _no_room_for(left_out)
+    drawn = [picture["key"]["name"], *(arrows["name"] for arrows in picture["arrows"])]
+    return [], _no_room_for([name for name in names if name and name not in drawn])
+
+
+def _no_room_for(names: Sequence[str]) -> str:
+    return f"no room for {', '.join(names)}" if names else ""
+
+
+def _place_labels(
+    texts: Mapping[str, Sequence[str]], points: Mapping[str, complex], radius: float, *, is_round: bool
+) -> tuple[list[str], int]:
+    """Return the labels that have a free place beside their node, and the number of the others."""
+    taken = [(point, 0.9 * radius * (1 + 1j)) for point in points.values()]  # (centre, half of the diagonal)
+
+    def is_free(at: complex, half: complex) -> bool:
+        is_inside = half.real <= at.real <= 2 * LEFT_PX + WIDTH_PX - half.real
+        is_inside &= at.imag - half.imag >= TOP_PX - 6 and at.imag + half.imag <= TOP_PX + HEIGHT_PX + 4
+        gaps = ((at - other, half + size) for other, size in taken)
+        return is_inside and all(abs(gap.real) >= least.real or abs(gap.imag) >= least.imag for gap, least in gaps)
+
+    parts, missing = [], 0
+    for node, lines in texts.items():
+        if not lines:
+            continue
+        point, half = points[node], complex(max(map(len, lines)) * LETTER_PX + 4, len(lines) * LINE_PX) / 2
+        down = (radius + 2 + half.imag) * (-1j if is_round and point.imag < TOP_PX + HEIGHT_PX / 2 else 1j)
+        aside = math.copysign(radius + 2 + half.real, point.real - LEFT_PX - WIDTH_PX / 2)
+        at = next((point + offset for offset in (down, aside, -aside, -down) if is_free(point + offset, half)), None)
+        if at is None:
+            missing += 1
+            continue
+        taken.append((at, half))
+        for row, line in enumerate(lines):
+            y = at.imag - half.imag + 10 + LINE_PX * row
+            parts.append(text_at(at.real, y, line, size=11, anchor="middle", halo=True))
+    return parts, missing
+
+
+def _key(picture: Picture, remark: str) -> Iterator[str]:
+    key = picture["key"]
+    entries: list[tuple[Sequence[str], str, str]] = [((), key["name"], INK)]  # (swatches, text, its colour)
+    if ramp := key["ramp"]:
+        entries += [((), ramp["low"], INK), (ramp["colors"], ramp["high"], INK)]
+    entries += [([LINE if color == GONE else color], short(text, 14), INK) for text, color, _ in key["swatches"]]
+    entries.append(((), f"and {key['unlisted']} more" if key["unlisted"] else "", MUTED))
+    entries += [((), f"→ {one['name']}", color) for one, color in zip(picture["arrows"], ARROW_COLORS, strict=False)]
+    x, y = 2.0 * LEFT_PX, TOP_PX + HEIGHT_PX + 16
+    for swatches, text, ink in [*entries, ((), short(remark, 70), MUTED)]:
+        indent = 10 * len(swatches) + 4 * bool(swatches)
+        if not text:
+            continue
+        if x + indent + len(text) * LETTER_PX > LEFT_PX + WIDTH_PX:
+            x, y = 2.0 * LEFT_PX, y + LINE_PX + 1
+        for number, color in enumerate(swatches):
+            yield f'<rect x="{x + 10 * number:.1f}" y="{y - 9}" width="10.4" height="10" fill="{color}"/>'
+        yield text_at(x + indent, y, text, size=11, color=ink)
+        x += indent + len(text) * LETTER_PX + 9

@@ -1,0 +1,168 @@
+"""The user's choice of what a protocol's picture shows: the arguments of ``cluster.view`` and ``cluster.plot``.
+
+Each *channel*, such as the colour, has a list of named *selectors*. A selector's value becomes one more field in the
+outline of each node, so the drawing code sees no difference between an attribute, a property and a function.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+
+from gostore.core.errors import BadRequest
+from gostore.protocol.state_outline import Field, fields_in, selected_field
+
+Selector = str | Callable[[Any], Any]
+Encoding = Selector | Sequence[Selector] | Mapping[str, Selector] | bool | None
+"""An attribute's name or a function of a node's object; a list of them; or a dictionary that names them. None is the
+automatic choice, and False draws nothing.
+"""
+Show = Sequence[str] | Callable[[Any], Any] | None
+"""The attributes from which the automatic choice is made, or a function that returns them as a dictionary."""
+
+SELECTORS_MAX: Final = {"color": 1, "label": 8, "edges": 3, "log": 2, "chart": 1, "layout": 1}
+"""The channels, and how many values each can show."""
+LAYOUTS: Final = ("ring", "grid", "spring", "tree")
+
+_MISSING: Final = object()
+
+
+@dataclass(frozen=True)
+class Encodings:
+    """The selectors of each channel that the user has set, by name. ``layout`` is a layout that needs no selector."""
+
+    show: Show = None
+    channels: Mapping[str, Mapping[str, Selector]] = field(default_factory=dict)
+    layout: Any = None
+
+    @classmethod
+    def of(cls, show: Show = None, **channels: Any) -> Encodings:
+        """Validate the arguments of a view or a plot. Raises :class:`BadRequest`."""
+        if isinstance(show, str):
+            show = [show]
+        is_list = isinstance(show, list | tuple) and all(isinstance(name, str) for name in show)
+        if not (show is None or callable(show) or is_list):
+            raise BadRequest(
+                f'show must be a list of attribute names, such as ["term"], or a function, got {show!r:.60}'
+            )
+        return cls(show).updated(channels)
+
+    def updated(self, changes: Mapping[str, Any]) -> Encodings:
+        """Return these encodings with some channels replaced. Raises :class:`BadRequest`."""
+        channels, layout = dict(self.channels), self.layout
+        for channel, given in changes.items():
+            if channel not in SELECTORS_MAX:
+                raise BadRequest(f"the encoding {channel!r} does not exist; use {', '.join(SELECTORS_MAX)}")
+            channels.pop(channel, None)
+            if channel == "layout":
+                layout = None
+            if given is None or (isinstance(given, str) and (channel, given) == ("layout", "auto")):
+                continue
+            if channel == "layout" and _is_whole_layout(given):
+                layout = given
+            else:
+                channels[channel] = _selectors(channel, given)
+        return replace(self, channels=channels, layout=layout)
+
+    def names(self, channel: str) -> list[str] | None:
+        """Return the names of the fields that a channel shows, or None if they are chosen automatically."""
+        return list(self.channels[channel]) if channel in self.channels else None
+
+    @property
+    def needs_objects(self) -> bool:
+        """Whether the outline that a node's process reports is not enough."""
+        return callable(self.show) or any(self.channels.values())
+
+    def read(
+        self, app: Any, nodes: Container[str], graph_data: Mapping[str, Any]
+    ) -> tuple[tuple[Field, ...], dict[str, str]]:
+        """Return the fields of a node's object, and a description of each exception by its selector's name.
+
+        ``graph_data`` holds the node's attributes in the user's graph, which a selector may also name.
+        """
+        fields: dict[str, Field] = {}
+        errors = {}
+        try:
+            fields = {one.path: one for one in fields_in(self._shown_state(app), nodes)}
+        except Exception as error:  # the user's code may raise anything, which must not end the run
+            errors["show"] = f"show: {type(error).__name__}: {error}"
+        for channel, selectors in self.channels.items():
+            for name, selector in selectors.items():
+                try:
+                    value = selector(app) if callable(selector) else _look_up(app, selector, graph_data)
+                    if value is not _MISSING:
+                        fields[name] = selected_field(name, value, nodes, is_log=name in self.channels.get("log", ()))
+                except Exception as error:
+                    errors[name] = f"{channel}: {type(error).__name__}: {error}"
+        return tuple(fields.values()), errors
+
+    def _shown_state(self, app: Any) -> Any:
+        if not callable(self.show):
+            return app
+        shown = self.show(app)
+        return dict(shown) if isinstance(shown, Mapping) else {"role": shown}
+
+
+def refuse_encodings(arguments: Mapping[str, Any]) -> None:
+    """Raise :class:`BadRequest` if an encoding was given for a cluster that runs no protocol."""
+    for name, value in arguments.items():
+        if value is not None:
+            raise BadRequest(f"{name}= selects attributes of your own class, so it needs a cluster with protocol=...")
+
+
+def _is_whole_layout(given: Any) -> bool:
+    """Return whether ``given`` places all nodes at once: a layout's name, a networkx function or its result."""
+    if isinstance(given, str):
+        return given in LAYOUTS
+    function = getattr(given, "func", given)  # of functools.partial
+    return isinstance(given, Mapping) or (
+        callable(given) and getattr(function, "__module__", "").startswith("networkx")
+    )
+
+
+def _selectors(channel: str, given: Any) -> dict[str, Selector]:
+    if given is False:
+        return {}
+    if isinstance(given, Mapping):
+        selectors = {str(name): selector for name, selector in given.items()}
+    else:
+        listed = given if isinstance(given, list | tuple) else [given]
+        selectors = {
+            _name_of(selector, f"{channel}{number or ''}()"): selector for number, selector in enumerate(listed)
+        }
+    selectors = {name: getattr(selector, "fget", selector) for name, selector in selectors.items()}
+    if not all(isinstance(selector, str) or callable(selector) for selector in selectors.values()):
+        raise BadRequest(f"{channel} must be an attribute's name or a function of a node, got {given!r:.60}")
+    if len(selectors) > SELECTORS_MAX[channel]:
+        raise BadRequest(f"{channel} has {len(selectors)} attributes; choose at most {SELECTORS_MAX[channel]}")
+    return selectors
+
+
+def _name_of(selector: Any, anonymous: str) -> str:
+    if isinstance(selector, str):
+        return selector
+    name: str = getattr(getattr(selector, "fget", selector), "__name__", "")
+    return name if name.isidentifier() else anonymous
+
+
+def _look_up(app: Any, path: str, graph_data: Mapping[str, Any]) -> Any:
+    """Follow a dotted path through attributes and dictionaries. The exception of a property propagates."""
+    value = app
+    for part in path.split("."):
+        if isinstance(value, Mapping):
+            value = value.get(part, _MISSING)
+        elif isinstance(getattr(type(value), part, None), property):
+            value = getattr(value, part)
+        else:
+            value = getattr(value, part, _MISSING)
+        if value is _MISSING:
+            return graph_data.get(path, _MISSING)
+    if callable(value):
+        raise TypeError(f"{path} is a method; pass lambda node: node.{path}()")
+    return value
+
+
+def property_names(cls: type) -> list[str]:
+    """Return the names of a class's public properties."""
+    return [name for name in dir(cls) if not name.startswith("_") and isinstance(getattr(cls, name, None), property)]

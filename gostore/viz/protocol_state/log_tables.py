@@ -1,0 +1,103 @@
+"""Aligns the logs of a protocol's nodes in tables, and marks the positions at which they differ."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final
+
+from gostore.viz.cluster.headline import names_of
+from gostore.viz.protocol_state.attribute_choice import NodeChoice, integer_in, label_of
+
+COLUMNS_MAX: Final = 12
+"""The number of log positions that are drawn."""
+ROWS_MAX: Final = 12
+"""The logs of a cluster with more nodes than this are drawn for some nodes only."""
+CELL_COLORS: Final = 7
+
+
+def log_tables(choices: Mapping[str, NodeChoice]) -> list[dict[str, Any]]:
+    """Return one table for each log, with a row for each node that has it."""
+    paths = dict.fromkeys(log.path for choice in choices.values() for log in choice.logs)
+    tables = []
+    for path in paths:
+        logs = {node: log for node, choice in choices.items() for log in choice.logs if log.path == path}
+        commits = {node: choices[node].commit for node in logs if choices[node].logs[0].path == path}
+        counts = {node: integer_in(commit.text) for node, commit in commits.items() if commit is not None}
+        # A counter beyond the end of the list does not count its entries, for example after a compaction.
+        if any(count > (logs[node].cells[-1][0] if logs[node].cells else 0) for node, count in counts.items()):
+            counts = {}
+        counter = next((label_of(commit.path) for commit in commits.values() if commit is not None and counts), "")
+        cells = {node: log.cells for node, log in logs.items()}
+        note = f"filled: position ≤ {counter}" if counter else ""
+        has_gaps = any(log.text[0] == "{" for log in logs.values())
+        tables.append(_table(label_of(path), cells, counts, note, has_gaps=has_gaps))
+    return tables
+
+
+def delivery_table(nodes: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
+    """Return the table of the values that the nodes have passed to ``me.deliver``, if one has delivered several."""
+    cells = {}
+    for node in nodes:
+        recent, count = node.get("delivered", ()), node.get("counters", {}).get("delivered", 0)
+        cells[node["name"]] = [(position, "", text) for position, text in enumerate(recent, count - len(recent) + 1)]
+    is_sequence = any(len(row) > 1 for row in cells.values())
+    return [_table("delivered", cells, {}, "")] if is_sequence and len(cells) <= ROWS_MAX else []
+
+
+def _table(
+    name: str,
+    cells: Mapping[str, Sequence[tuple[int, str, str]]],
+    counts: Mapping[str, int],
+    note: str,
+    *,
+    has_gaps: bool = False,
+) -> dict[str, Any]:
+    """Align the last entries of the nodes' logs by position.
+
+    A cell is ``[term, text, index of its colour, whether it is filled]``, or None where the node has no entry.
+    ``conflicts`` lists the positions at which two nodes, drawn or not, have different entries.
+    """
+    versions: dict[int, dict[tuple[str, str], None]] = {}
+    for row in cells.values():
+        for position, term, text in row:
+            versions.setdefault(position, {})[term, text] = None
+    columns = sorted(versions)[-COLUMNS_MAX:]
+    if columns and columns[-1] - columns[0] < COLUMNS_MAX:  # there is room for the positions that no node has
+        columns = list(range(columns[0], columns[-1] + 1))
+    colors = {position: _cell_colors(entries) for position, entries in versions.items()}
+    rows = []
+    for node in _drawn_nodes(cells):
+        row = cells[node]
+        entries = {
+            position: [term, text, colors[position][term, text], node in counts and position <= counts[node]]
+            for position, term, text in row
+        }
+        # Entries before the first that a node has reported are compacted or too old. In numbered slots, they are gaps.
+        first = row[0][0] if row and not has_gaps else 0
+        unknown = ["", "…", CELL_COLORS, False]
+        rows.append([node, [entries.get(column, unknown if column < first else None) for column in columns]])
+    conflicts = sorted(position for position, entries in versions.items() if len(entries) > 1)
+    notes = [note] if note else []
+    if conflicts:
+        notes.append(f"≠ nodes differ at {names_of(list(map(str, conflicts)), 3)}")
+    if len(cells) > ROWS_MAX:
+        notes.append(f"{ROWS_MAX} of {len(cells)} nodes")
+    return {"name": name, "note": "; ".join(notes), "columns": columns, "rows": rows, "conflicts": conflicts}
+
+
+def _drawn_nodes(cells: Mapping[str, Sequence[tuple[int, str, str]]]) -> list[str]:
+    """Return the nodes that get a row. One node for each distinct log has priority."""
+    distinct = set({tuple(cells[node]): node for node in reversed(list(cells))}.values())
+    drawn = sorted(cells, key=lambda node: node not in distinct)[:ROWS_MAX]
+    return [node for node in cells if node in drawn]
+
+
+def _cell_colors(entries: Iterable[tuple[str, str]]) -> dict[tuple[str, str], int]:
+    """Colour the entries of one position by their terms, or else by their content, but no two of them alike."""
+    colors: dict[tuple[str, str], int] = {}
+    for term, text in entries:
+        wanted = integer_in(term) - 1 if term else zlib.crc32(text.encode(errors="replace"))
+        choices = [(wanted + 3 * shift) % CELL_COLORS for shift in range(CELL_COLORS)]
+        colors[term, text] = next((color for color in choices if color not in colors.values()), choices[0])
+    return colors

@@ -1,0 +1,49 @@
+// Formats and compares the texts that the view shows.
+
+/** Return the colour of a message type, or of a client's request for -1. @param {number} index */
+export function tone(index) {
+  return index < 0 ? "var(--gs-call)" : `var(--gs-tone-${index})`;
+}
+
+/** @param {string} text @param {number} length */
+export function clip(text, length) {
+  return text.length > length ? `${text.slice(0, Math.max(length - 1, 1))}…` : text;
+}
+
+/** @param {number} number */
+export function px(number) {
+  return number.toFixed(1);
+}
+
+/** @param {number} seconds */
+export function formatSeconds(seconds) {
+  if (seconds >= 0.1) return `${seconds.toFixed(2)} s`;
+  return `${(1000 * seconds).toFixed(seconds < 0.001 ? 2 : 1)} ms`;
+}
+
+/** @param {number} number */
+export function formatNumber(number) {
+  return String(Number.isInteger(number) ? number : Number(number.toPrecision(4)));
+}
+
+const natural = new Intl.Collator("en", { numeric: true });
+
+/** Order numbers by value, and after them other texts with n2 before n10. @param {string} a @param {string} b */
+export function compareValues(a, b) {
+  const [x, y] = [a, b].map((text) => (text ? Number(text.replace(/inf$/, "Infinity")) : NaN));
+  if (Number.isNaN(x) !== Number.isNaN(y)) return Number.isNaN(x) ? 1 : -1;
+  return x - y || natural.compare(a, b);
+}
+
+/**
+ * Shorten an attribute's name and value to a number of letters. The value has priority.
+ * @param {import("./types").Label} label
+ * @param {number} letters
+ * @returns {import("./types").Label}
+ */
+export function fitLabel([name, value], letters) {
+  const gap = name ? 1 : 0;
+  const dense = name.length + gap + value.length <= letters ? value : value.replaceAll(", ", ",");
+  const shortName = clip(name, Math.max(letters - dense.length - gap, Math.ceil(letters / 3)));
+  return [shortName, clip(dense, letters - shortName.length - gap)];
+}

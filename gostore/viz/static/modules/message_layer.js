@@ -1,0 +1,166 @@
+// The messages. Those that can be opened are elements. A canvas has the other messages in flight, and the pulses:
+// animations of messages that were too fast to be seen in flight.
+
+/** @import { Flight, Motion, Point } from "./types" */
+import { html, put, svg } from "./dom.js";
+import { clip, px, tone } from "./format.js";
+import { between, distance } from "./geometry.js";
+
+const CLIENTS = { x: 46, y: 20 };
+const NAMED_MAX = 10; // up to this many messages in flight show their type
+const PULSES_MAX = 240;
+const PULSE_MS = 450;
+const FRAME_MS = 40; // without a GPU, each frame costs CPU time
+
+export class MessageLayer {
+  /** @param {Map<string, Point>} nodes @param {(id: string) => void} onOpen */
+  constructor(nodes, onOpen) {
+    this.nodes = nodes;
+    this.onOpen = onOpen;
+    this.radius = this.frame = 0;
+    /** @type {string[]} */
+    this.types = [];
+    /** @type {string[]} */
+    this.tones = [];
+    /** @type {Map<string, SVGGElement>} */
+    this.flights = new Map();
+    /** @type {Motion["dots"]} */
+    this.dots = [];
+    /** @type {{ from: string, to: string, kind: string, startMs: number, lastsMs: number }[]} */
+    this.pulses = [];
+    this.isBlank = true;
+    this.canvas = html("canvas", { class: "gs-canvas", "aria-hidden": true });
+    this.pen = /** @type {CanvasRenderingContext2D} */ (this.canvas.getContext("2d"));
+    this.clients = svg(
+      "g",
+      { class: "gs-client", visibility: "hidden" },
+      svg("rect", { x: CLIENTS.x - 30, y: CLIENTS.y - 12, width: 60, height: 24, rx: 6 }),
+      svg("text", { x: CLIENTS.x, y: CLIENTS.y + 4, "text-anchor": "middle" }, "clients"),
+    );
+    this.element = svg("svg", { class: "gs-svg gs-front gs-flights", role: "group", "aria-label": "Messages" });
+    this.element.append(this.clients);
+  }
+
+  /** @param {number} width @param {number} height @param {number} pixelsPerUnit */
+  resize(width, height, pixelsPerUnit) {
+    put(this.canvas, { width: Math.round(width * pixelsPerUnit), height: Math.round(height * pixelsPerUnit) });
+    this.pen.setTransform(pixelsPerUnit, 0, 0, pixelsPerUnit, 0, 0);
+  }
+
+  get scale() {
+    return Math.max(0.24, Math.min(1, this.radius / 22));
+  }
+
+  /** @param {string} id */
+  pointOf(id) {
+    return this.nodes.get(id) ?? CLIENTS;
+  }
+
+  /** @param {Motion} motion @param {string | null} selected */
+  draw({ flights, dots }, selected) {
+    const known = new Set(flights.map(({ id }) => id));
+    for (const [id, element] of this.flights) {
+      if (known.has(id)) continue;
+      element.remove();
+      this.flights.delete(id);
+    }
+    put(this.element, { "data-named": flights.length <= NAMED_MAX, "data-crowded": dots.length > 0 });
+    put(this.clients, { visibility: flights.some(({ from }) => !from) ? "visible" : "hidden" });
+    /** @param {Flight} flight */
+    const lengthOf = ({ from, to }) => distance(this.pointOf(from), this.pointOf(to));
+    flights.forEach((flight, index) => {
+      const { from, to, type, progress } = flight;
+      // Messages that travel together are drawn side by side. Of a broadcast, only the longest way is named.
+      const earlier = flights.slice(0, index).filter((other) => other.from === from && other.to === to);
+      const lane = earlier.filter((other) => Math.abs(other.progress - progress) < 0.15).length;
+      const broadcast = flights.filter((other) => other.from === from && other.type === type);
+      const named = broadcast.reduce((best, other) => (lengthOf(other) > lengthOf(best) + 1 ? other : best));
+      const element = this.flights.get(flight.id) ?? this.addFlight(flight);
+      this.placeFlight(element, flight, lane);
+      put(element, { "aria-pressed": flight.id === selected, "data-named": named === flight });
+    });
+    this.dots = dots;
+    this.paint();
+  }
+
+  /** @param {SVGGElement} element @param {Flight} flight @param {number} lane */
+  placeFlight(element, flight, lane) {
+    const [from, to] = [this.pointOf(flight.from), this.pointOf(flight.to)];
+    const aside = (6 * this.scale + 14 * lane) * this.scale;
+    let at = between(from, to, this.radius, 0.15 + 0.7 * flight.progress, aside);
+    if (from === to) at = { x: to.x - 1.4 * this.radius - aside, y: to.y };
+    const degrees = (Math.atan2(to.y - from.y, to.x - from.x) * 180) / Math.PI;
+    const color = tone(flight.from ? this.types.indexOf(flight.type) : -1);
+    put(element, { style: `transform: translate(${px(at.x)}px, ${px(at.y)}px); --c: ${color}` });
+    put(element.children[0], { transform: `rotate(${px(degrees)}) scale(${this.scale})` });
+    put(element.children[1], { r: px(14 * this.scale) });
+  }
+
+  /** @param {Flight} flight */
+  addFlight({ id, type, from, to }) {
+    const label = `${type} from ${from || "a client"} to ${to}`;
+    const element = svg(
+      "g",
+      { class: "gs-flight", role: "button", tabindex: 0, "data-type": type, "aria-label": label },
+      svg("path", { d: "M13 0L3.5 6.6A7.5 7.5 0 1 1 3.5-6.6Z" }),
+      svg("circle"),
+      svg("text", { y: -12, "text-anchor": "middle" }, clip(type, 16)),
+    );
+    element.addEventListener("pointerdown", () => this.onOpen(id));
+    element.addEventListener("keydown", (event) => event.key === "Enter" && this.onOpen(id));
+    this.element.append(element);
+    this.flights.set(id, element);
+    return element;
+  }
+
+  /** @param {[from: string, to: string, kind: string][]} pulses @param {number} slowdown */
+  addPulses(pulses, slowdown) {
+    if (document.hidden || matchMedia("(prefers-reduced-motion: reduce)").matches) return;
+    pulses.slice(0, PULSES_MAX - this.pulses.length).forEach(([from, to, kind], index) => {
+      const startMs = performance.now() + ((61.8 * index) % 100); // the messages of one update were not simultaneous
+      if (from !== to) this.pulses.push({ from, to, kind, startMs, lastsMs: slowdown * PULSE_MS });
+    });
+    this.scheduleFrame();
+  }
+
+  scheduleFrame() {
+    if (this.frame || !this.pulses.length) return;
+    this.frame = setTimeout(() => {
+      this.frame = 0;
+      this.paint();
+      this.scheduleFrame();
+    }, FRAME_MS);
+  }
+
+  paint() {
+    const nowMs = performance.now();
+    this.pulses = this.pulses.filter(({ startMs, lastsMs }) => nowMs < startMs + lastsMs);
+    if (!this.isBlank) this.pen.clearRect(0, 0, 1e5, 1e5);
+    this.isBlank = !this.pulses.length && !this.dots.length;
+    for (const [from, to, type, progress] of this.dots) this.paintDot(from, to, `type:${type}`, 0.15 + 0.7 * progress);
+    for (const { from, to, kind, startMs, lastsMs } of this.pulses) {
+      if (nowMs >= startMs) this.paintDot(from, to, kind, (nowMs - startMs) / lastsMs);
+    }
+  }
+
+  /** @param {string} from @param {string} to @param {string} kind @param {number} fraction */
+  paintDot(from, to, kind, fraction) {
+    const { pen } = this;
+    const reached = kind === "drop" ? Math.min(1.6 * fraction, 0.6) : fraction;
+    const { x, y } = between(this.pointOf(from), this.pointOf(to), this.radius, reached, 3 * this.scale);
+    if (kind === "drop") {
+      Object.assign(pen, { strokeStyle: "#d55e00", lineWidth: 2 });
+      pen.stroke(new Path2D(`M${x} ${y}m-5-5l10 10m-10 0l10-10`));
+      return;
+    }
+    pen.fillStyle = this.tones[this.types.findIndex((type) => kind === `type:${type}`)] ?? "gray";
+    pen.beginPath();
+    pen.arc(x, y, 6 * this.scale, 0, 2 * Math.PI);
+    pen.fill();
+  }
+
+  clearPulses() {
+    this.pulses = [];
+    this.paint();
+  }
+}

@@ -1,0 +1,123 @@
+// One node of a protocol: its disc, name, role, labels, timers and unanswered requests.
+
+/** @import { Label, NodeData, Timer } from "./types" */
+/** @import { Arrangement, LabelBox, Plan } from "./arrangement.js" */
+import { LETTER_PX, LINE_PX } from "./arrangement.js";
+import { put, rebuild, svg } from "./dom.js";
+import { clip, fitLabel, px } from "./format.js";
+
+const UNSET = ["None", "[]", "{}", "False"];
+const ROOMY_PX = 19; // a disc of this radius has room for two lines of text, and for three timers around it
+const NAMED_PX = 9.5;
+
+/** Return whether a name is legible within a disc. @param {string} name @param {number} radius */
+function nameFits(name, radius) {
+  return radius >= NAMED_PX && name.length * 6.4 <= 2 * radius + 3;
+}
+
+export class NodeGlyph {
+  /** @param {NodeData} data */
+  constructor(data) {
+    this.data = data;
+    this.x = this.y = this.radius = 0;
+    /** Whether a label is missing or shortened. */
+    this.isIncomplete = false;
+    /** @type {Map<string, string>} */
+    this.drawnValues = new Map();
+    this.disc = svg("circle", { class: "gs-body" });
+    this.timers = svg("g", { class: "gs-timers" });
+    this.texts = svg("g");
+    this.labels = svg("g", { class: "gs-node-labels" });
+    const attributes = { class: "gs-node", role: "button", "data-node": data.id };
+    this.element = svg("g", attributes, this.disc, this.timers, this.texts, this.labels);
+  }
+
+  describe() {
+    const { id, state, role, labels } = this.data;
+    return [id, state, role, ...labels.map((label) => label.join(" "))].filter(Boolean);
+  }
+
+  /** @param {Arrangement} arrangement @param {number} index @param {Label[]} labels */
+  draw({ points, radius, plan, boxes }, index, labels) {
+    const { data } = this;
+    Object.assign(this, points[index], { radius });
+    put(this.element, {
+      transform: `translate(${px(this.x)} ${px(this.y)})`,
+      style: `--c: ${data.color}; --on: ${data.ink}`,
+      "data-look": data.look,
+      "data-state": data.state,
+      "data-role": data.role,
+      "data-plain": data.plain,
+      "aria-label": this.describe().join(", "),
+    });
+    put(this.disc, { r: px(radius) });
+    const isLabelAbove = (boxes[index]?.y ?? Infinity) < this.y;
+    rebuild(this.texts, [data.state, data.role, data.requests, radius, isLabelAbove], () => this.words(isLabelAbove));
+    this.drawLabels(labels, boxes[index], plan);
+  }
+
+  /** @param {boolean} isLabelAbove */
+  words(isLabelAbove) {
+    const { data, radius } = this;
+    const word = ["gone", "paused"].includes(data.look) ? data.state : data.role;
+    const hasWord = word && radius >= ROOMY_PX && word.length * 5.8 < 2 * radius;
+    const parts = [];
+    if (nameFits(data.id, radius)) {
+      const isTight = radius < ROOMY_PX || data.id.length * 9 > 2 * radius - 4;
+      parts.push(svg("text", { class: "gs-name", y: hasWord ? -1 : 4, "data-tight": isTight }, data.id));
+    }
+    if (hasWord) parts.push(svg("text", { class: "gs-state", y: 12 }, word));
+    if (data.state === "failed") {
+      const sign = [svg("path", { d: "M0-9L9 7H-9Z" }), svg("text", { y: 5.5 }, "!")];
+      const transform = `translate(${px(0.9 * radius)} ${px(-0.9 * radius)})`;
+      parts.push(svg("g", { class: "gs-exception", transform }, ...sign));
+    }
+    if (data.requests.length && radius >= NAMED_PX) {
+      const text = `${clip(data.requests[0], 12)}…${data.requests.length > 1 ? ` ×${data.requests.length}` : ""}`;
+      parts.push(svg("text", { class: "gs-requests", y: px(isLabelAbove ? 1.3 * radius + 12 : -1.3 * radius - 4) }, text));
+    }
+    return parts;
+  }
+
+  /** @param {Label[]} labels @param {LabelBox | null} box @param {Plan} plan */
+  drawLabels(labels, box, plan) {
+    const shown = box ? labels.slice(0, plan.lines) : [];
+    const fitted = shown.map(([name, value]) => fitLabel([plan.isBare ? "" : name, value], plan.letters));
+    const isCut = shown.some(([, value]) => box && value.length * LETTER_PX > box.width);
+    this.isIncomplete = shown.length < labels.length || isCut;
+    rebuild(this.labels, [fitted, box, this.x, this.y], () => {
+      if (!box) return [];
+      const x = px(box.x - this.x + box.width * { start: 0, middle: 0.5, end: 1 }[box.anchor]);
+      // Fewer lines than planned stay close to their node.
+      const slack = box.height - shown.length * LINE_PX;
+      const top = box.y - this.y + (box.y > this.y ? 0 : slack / (box.anchor === "middle" ? 1 : 2));
+      return fitted.map(([shortName, shortValue], row) => {
+        const [name, value] = shown[row];
+        const spans = [svg("tspan", {}, shortName && `${shortName} `), svg("tspan", { class: "gs-value" }, shortValue)];
+        const line = svg("text", { x, y: px(top + row * LINE_PX + 11), "text-anchor": box.anchor }, ...spans);
+        line.classList.toggle("gs-changed", (this.drawnValues.get(name) ?? value) !== value);
+        line.classList.toggle("gs-unset", UNSET.includes(value));
+        return line;
+      });
+    });
+    this.drawnValues = new Map(shown);
+  }
+
+  /** Draw each timer as an arc that shrinks. @param {Timer[]} timers @param {number} elapsedS */
+  drawTimers(timers, elapsedS) {
+    const room = this.radius >= ROOMY_PX ? 3 : Number(this.radius >= NAMED_PX);
+    const shown = this.data.look === "gone" ? [] : timers.slice(0, room);
+    rebuild(this.timers, shown.length, () =>
+      shown.map(() => svg("circle", { class: "gs-arc", pathLength: 100, transform: "rotate(-90)" })),
+    );
+    shown.forEach(([name, leftS, fullS], index) => {
+      const percent = Math.max(0, Math.min(100, (100 * (leftS - elapsedS)) / (fullS || 1)));
+      put(this.timers.children[index], {
+        r: px(this.radius * (1.18 + 0.13 * index)),
+        "stroke-width": px(this.radius * (index ? 0.06 : 0.1)),
+        "stroke-dasharray": `${px(percent)} 100`,
+        "data-timer": name,
+      });
+    });
+  }
+}

@@ -1,0 +1,80 @@
+// What the kernel sends for a user's protocol (gostore.viz.protocol_state and gostore.viz.live.protocol_watch).
+
+export type Point = { x: number; y: number };
+export type Box = Point & { width: number; height: number };
+export type Shape = "circle" | "ring" | "map" | "free";
+export type Label = [name: string, value: string];
+export type Timer = [name: string, leftS: number, fullS: number];
+export type Link = [a: string, b: string, hasFailed: boolean, label: string];
+export type Topology = { directed: boolean; links: Link[] };
+export type Message = { type: string; [field: string]: unknown };
+
+export interface NodeData extends Point {
+  id: string;
+  state: string;
+  look: string;
+  role: string;
+  color: string;
+  ink: string;
+  plain: boolean;
+  labels: Label[];
+  /** One for each of the picture's columns. */
+  values: string[];
+  requests: string[];
+}
+
+export interface Flight {
+  id: string;
+  /** Empty for a client's request. */
+  from: string;
+  to: string;
+  type: string;
+  progress: number;
+}
+
+export interface Motion {
+  timers: Record<string, Timer[]>;
+  flights: Flight[];
+  /** Further messages in flight, which cannot be opened. */
+  dots: [from: string, to: string, type: string, progress: number][];
+  undrawn: number;
+}
+
+export interface ColorKey {
+  name: string;
+  ramp: { low: string; high: string; colors: string[] } | null;
+  swatches: [text: string, color: string, count: number][];
+  unlisted: number;
+}
+
+export interface Series {
+  name: string;
+  times: number[];
+  lines: [name: string, values: (number | null)[]][];
+}
+
+export interface Cursor {
+  /** Changes when the view begins to show another run. */
+  run: number;
+  step: number;
+  /** The present step while the view shows an earlier one, and otherwise null. */
+  last: number | null;
+}
+
+export interface Picture {
+  time_s: number;
+  status: string;
+  nodes: NodeData[];
+  shape: Shape;
+  walls: [start: number, width: number][];
+  /** The links with an injected fault. */
+  links: { a: string; b: string; look: string; label: string }[];
+  arrows: { name: string; pairs: [string, string][] }[];
+  types: [type: string, sent: number][];
+  key: ColorKey;
+  columns: string[];
+  chart: Series | null;
+  menu: { channel: string; chosen: string[] | null; options: string[] }[];
+  notices: { kind: string; text: string; actions: [label: string, message: Message][] }[];
+  cursor: Cursor | null;
+}

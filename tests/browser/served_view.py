@@ -1,0 +1,64 @@
+"""Connects a real ``ClusterView`` to its front end in Chromium, which is much faster than through JupyterLab."""
+
+from __future__ import annotations
+
+import json
+from collections import deque
+from pathlib import Path
+from typing import Any
+
+from gostore.viz.assets import script, style
+from gostore.viz.live.controller import TRAITS
+from tests.browser.controls import Controls, set_window
+
+PAGE = """<!doctype html><html lang="en"><meta charset="utf-8"><title>View</title><style>%s</style>
+<body data-jp-theme-light="true" style="margin: 63px auto; width: 900px"><main id="view"></main></html>"""
+"""At 1366 x 768, the view has the size that it has in JupyterLab."""
+
+MOUNT = """
+const [source, state] = [arguments[0], JSON.parse(arguments[1])];
+const [handlers, outbox] = [{}, []];
+const model = {
+  get: (name) => state[name],
+  on: (name, handler) => (handlers[name] = handler),
+  send: (message) => outbox.push(message),
+};
+window.exchange = (updates) => {
+  for (const [name, value] of JSON.parse(updates)) {
+    state[name] = value;
+    handlers[name === "message" ? "msg:custom" : `change:${name}`](value);
+  }
+  return outbox.splice(0);
+};
+return import(URL.createObjectURL(new Blob([source], { type: "text/javascript" })))
+  .then((module) => void module.default.render({ model, el: document.getElementById("view") }));
+"""
+
+
+class ServedView(Controls):
+    """A page that shows ``view``. Messages pass in both directions whenever the test waits for something."""
+
+    def __init__(self, tools: Any, driver: Any, view: Any, folder: Path, name: str = "view") -> None:
+        self.view = view
+        self._updates: deque[tuple[str, Any]] = deque()
+        view.send = lambda message: self._updates.append(("message", message))
+        view.observe(lambda change: self._updates.append((change["name"], change["new"])), list(TRAITS))
+        (page := folder / "view.html").write_text(PAGE % style(), encoding="utf-8")
+        set_window(driver, 1366, 768)
+        driver.get(page.as_uri())
+        traits = {name: getattr(view, name) for name in (*TRAITS, "docking")}
+        driver.execute_script(MOUNT, script(), json.dumps(traits))
+        super().__init__(tools, driver, name, self._set_theme)
+
+    def _set_theme(self, dark: bool) -> None:
+        colors = "--jp-layout-color0: #111; --jp-ui-font-color0: #fff" if dark else ""
+        change = "document.documentElement.style = arguments[0]; document.body.dataset.jpThemeLight = !arguments[0]"
+        self.driver.execute_script(change, colors)
+
+    def exchange(self) -> None:
+        updates = [self._updates.popleft() for _ in range(len(self._updates))]
+        for message in self.driver.execute_script("return exchange(arguments[0])", json.dumps(updates)):
+            self.view.receive(message)
+
+    def wait(self, what: str, condition: Any) -> Any:
+        return super().wait(what, lambda: self.exchange() or condition())
