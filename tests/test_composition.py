@@ -9,6 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from functools import partial
 
+import networkx as nx
 import pytest
 
 import gostore as gs
@@ -206,6 +207,8 @@ class Scenario:
     def start(self, begin, spec):
         if self.has_roles:
             return begin(spec.protocol)
+        if isinstance(self.spec.get("nodes"), nx.Graph):
+            return begin(spec)
         return begin(self.first_nodes, protocol=spec.protocol, others=spec.others, channels=spec.channels)
 
     def run(self, cluster):
@@ -238,6 +241,8 @@ SCENARIOS = {
     "suspended": Scenario(classes=(Suspended, HastySuspended)),
     "steered": Scenario({"timers": {"n1": 1}, "partition": [["n2"], ["n3"]]}),
     "reliable": Scenario({"channels": "reliable"}),
+    "graph": Scenario({"nodes": nx.star_graph([1, 2, 3])}),
+    "rounds": Scenario({"channels": "synchronous"}),
     "clock drift": Scenario({"clock_drift": 0.05, "deadlock": False}),
     "17 nodes": Scenario({"nodes": 17}, 17),
 }
@@ -319,6 +324,8 @@ ENGINES = {
 
 REFUSALS = {("17 nodes", engine): "16" for engine in ENGINES.keys() - {"check", "replay of a recording"}}
 REFUSALS["invariant", "lab"] = "needs peek"
+REFUSALS["rounds", "situations"] = "no example"  # of a restart, since crashed nodes stay down
+REFUSALS["rounds", "turning point of a run"] = "within a round"
 """The only combinations that an engine may refuse, with a word that the error must contain."""
 
 

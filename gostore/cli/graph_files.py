@@ -63,15 +63,23 @@ def _parse(data: bytes, suffix: str, *, is_directed: bool) -> nx.Graph:
         # The Internet Topology Zoo has parallel edges without this declaration, and repeats labels.
         text = re.sub(r"^\s*graph\s*\[", r"\g<0> multigraph 1 ", text, count=1, flags=re.MULTILINE)
         return nx.parse_gml(text.encode("ascii", "xmlcharrefreplace").decode(), label="id")
+    return _parse_edge_list(text, is_directed=is_directed)
+
+
+def _parse_edge_list(text: str, *, is_directed: bool) -> nx.Graph:
+    """Parse lines of two nodes and a weight or a dictionary. A header such as ``source,target,cost`` names numbers."""
     lines = [line for raw in text.splitlines() if (line := raw.partition("#")[0].strip()) and line[0] != "%"]
     delimiter = next((mark for mark in "\t," if all(mark in line.partition("{")[0] for line in lines)), None)
     rows = [line.split(delimiter) for line in lines]
     if incomplete := [row for row in rows if len(row) < 2]:  # networkx would skip these lines
         raise ValueError(f"the line {incomplete[0][0]!r} does not name two nodes")
+    columns = ["weight"]
+    if rows and [end.strip().lower() for end in rows[0][:2]] in (["source", "target"], ["from", "to"]):
+        columns, lines = rows.pop(0)[2:], lines[1:]
     return nx.parse_edgelist(
         lines,
         delimiter=delimiter,
         create_using=nx.MultiDiGraph if is_directed else nx.MultiGraph,
         nodetype=int if all(end.strip().isdecimal() for row in rows for end in row[:2]) else str.strip,
-        data=any("{" in line for line in lines) or [("weight", float)],
+        data=any("{" in line for line in lines) or [(column.strip(), float) for column in columns],
     )

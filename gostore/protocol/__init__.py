@@ -151,5 +151,7 @@ def refuse_store_options(**options: Any) -> None:
     These options apply only to a cluster that runs GoStore's own storage system.
     """
     for name, value in options.items():
+        if value and name in ("graph", "topology"):
+            raise ConfigError(f"{name}: pass the graph in place of the number of nodes, as in gs.simulate(Echo, graph)")
         if value:
             raise ConfigError(f"{name}: a cluster with protocol=... runs only that class and does not have this option")

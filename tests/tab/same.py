@@ -5,6 +5,8 @@ import sys
 from itertools import chain
 from pathlib import Path
 
+import networkx as nx
+
 import gostore as gs
 from gostore.lab import find_labs, grade, read_submission
 from gostore.lab.known_bugs import mistakes_of
@@ -36,6 +38,26 @@ class Turn:
             self.waiting.reply()
 
 
+class Echo:
+    def on_start(self):
+        self.parent, self.missing = None, len(self.me.peers)
+        if self.me.label == 0:
+            self.join(self.me.name)
+
+    def join(self, parent):
+        self.parent = parent
+        for peer in self.me.peers:
+            if peer != parent:
+                self.me.send(peer, "wave")
+
+    def on_message(self, sender, message):
+        if self.parent is None:
+            self.join(sender)
+        self.missing -= 1
+        if not self.missing and self.parent != self.me.name:
+            self.me.send(self.parent, "echo")
+
+
 def marks(lab, submission, only=None):
     found = grade(lab, submission, seeds=1, only=only)
     return [[check.name, check.points, check.seed, check.time_s, check.value, *check.told] for check in found.checks]
@@ -52,6 +74,11 @@ def runs():
         cluster.faults.kill_sync("n2")
         found = cluster.fs.read_sync("/a") == b"a" * 100_000
         yield "store", [found, [str(event) for event in cluster.events]]
+    for channels in ("lossy", "synchronous"):
+        with gs.simulate(Echo, nx.karate_club_graph(), channels=channels) as cluster:
+            cluster.wait_settled_sync()
+            tree = cluster.graph(edges="parent")
+            yield f"echo, {channels}", [cluster.totals_sync()["sent"], nx.is_tree(tree), list(tree.edges)]
     found = gs.explore(Turn, 3, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock")
     yield "search", [str(found), str(gs.replay(found.token, Turn))]
 

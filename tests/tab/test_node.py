@@ -19,6 +19,7 @@ ROOT = Path(__file__).parents[2]
 TOOLS = Path(sys.prefix) / "tab"
 LIBRARIES = (
     "msgpack,xxhash,sortedcontainers,aiohttp,aiohappyeyeballs,aiosignal,attrs,frozenlist,idna,multidict,propcache,yarl"
+    ",networkx"
 )
 LABS = ("03", "07", "08")
 
@@ -53,6 +54,7 @@ def test_a_tab_answers_as_a_computer_does(labs: tuple[str, ...], mistakes: int) 
         "gs.connect needs a local installation, as a browser cannot start processes.",
     ]
     assert tab.keys() == computer.keys()
+    assert tab["echo, lossy"][:2] == tab["echo, synchronous"][:2] == [156, True]
     assert len(tab) > len(labs)
     elsewhere = 0
     for name, found in computer.items():

@@ -33,7 +33,7 @@ from gostore.explore.timing.ticks import Wait
 from gostore.explore.walk import Walk, draws_by_incarnation
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.node import Action, CancelTimer, Core, SetTimer, Write
-from gostore.protocol.rounds import ROUND_TIMER
+from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
 from gostore.protocol.state_observer import Observation
 from gostore.sim import simulate
 from gostore.sim.net import Host
@@ -345,7 +345,8 @@ class Director:
                 self._carrier.deliver(self.names[sender], index, keeps_copy=step.kind == "double")
             case "lose":
                 self._carrier.consumed.add((self.names[sent[0]], sent[1]))
-                if self.found.invariants.reads_messages:  # the loss may be the violation, which needs an event
+                # The loss may be the violation or its turning point, which needs an event.
+                if self.found.invariants.reads_messages or self.found.channels == SYNCHRONOUS:
                     source, target, data = self._carrier.sent[self.names[sent[0]]][sent[1]]
                     cluster.sim.net.dropped("loss", source.index, target.index, data)
             case "timer":

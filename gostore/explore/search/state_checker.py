@@ -102,7 +102,7 @@ class StateChecker:
         violation = violation_of_nodes(rules, invariants, numbers)
         # A node has no lasting view while it is down, or if its state includes global variables.
         views = [rules.nodes.states[number].view for number in numbers]
-        if not rules.peeks and all(view is not None for view in views):
+        if not rules.peeks and not rules.is_restarting(numbers) and all(view is not None for view in views):
             named, middle = list(zip(rules.nodes.names, views, strict=True)), rules.count // 2
             for cache in (self._low, self._high):
                 if len(cache) >= HALVES_MAX:

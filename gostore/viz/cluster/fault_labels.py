@@ -86,6 +86,9 @@ def _full_disk(arguments: Mapping[str, Any]) -> str:
 
 _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "partition": _partition,
+    "fail_link": "the link from {source} to {target} fails".format_map,
+    "restore_link": "the link from {source} to {target} works again".format_map,
+    "add_link": "the link from {source} to {target} is added or changed".format_map,
     "isolate": _isolate,
     "heal": _heal,
     "delay": _delay,

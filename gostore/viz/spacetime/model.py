@@ -12,6 +12,7 @@ fall within the diagram's time range, and as a band on the affected nodes for as
 from __future__ import annotations
 
 import re
+from bisect import bisect_right
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -221,12 +222,22 @@ def space_time(
     bands = bands_of(causality, faults, shown, shown_nodes)
     if marked:  # if mutual exclusion was violated several times, highlight only the violation being explained
         bands = tuple(band for band in bands if band.look != BOTH or band.first <= marked[-1] <= band.last)
+    lines = [(row_of[id(e)], label) for e, label in run.landmarks if id(e) in row_of]
     return SpaceTime(
         title, note, shown_nodes, rows, bands, marked[-1] if marked else None, width_px, marked,
         _pasts(causality, rows), run=run,
         too_late=max((row_of[id(e)] for e in _turning_events(run) if id(e) in row_of), default=None),
-        landmarks=tuple((row_of[id(e)], label) for e, label in run.landmarks if id(e) in row_of),
+        landmarks=(*_round_ends(causality, shown), *lines),
     )  # fmt: skip
+
+
+def _round_ends(causality: Causality, shown: Sequence[Event]) -> list[tuple[int, str]]:
+    """Return the last shown row of each synchronous round, with the label of the line below it."""
+    times = [e.time_s for e in shown]
+    labels: dict[int, str] = {}
+    for end in (e for e in causality.events if e.kind == "round" and e.data["has_ended"]):
+        labels.setdefault(bisect_right(times, end.time_s) - 1, f"end of round {end.data['number']}")
+    return [(row, label) for row, label in labels.items() if 0 <= row < len(shown) - 1]
 
 
 # selecting the events to show
@@ -251,7 +262,7 @@ def _select(
     required = {id(e): e for e in (*run.facts, *turning, *(marked for marked, _ in run.landmarks), *targets)}
 
     # Faults are external and have no causal past. They are added below, with all other faults in the time range.
-    chosen = [e for e in fitting if e.kind != "fault"]
+    chosen = [e for e in fitting if e.kind not in ("fault", "round")]
     shown = chosen[-events_max:]
     if event is not None:
         node_targets = [e for e in targets if e.kind != "fault"]
