@@ -77,7 +77,7 @@ class Subject:
         self.minimizes = False
         """Whether the adversary minimizes every step of a failure, which takes seconds, or only its faults."""
         self.minimized: Any = None
-        """The cluster of the adversary's latest failure, which is always recorded."""
+        """The cluster of the adversary's latest failure. It is recorded, unless it is very long."""
         self.evidence = CheckEvidence()
         """What the searches of the running check have covered."""
         self.withheld: Inconclusive | None = None

@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 
 from gostore.lab.attacks import schedule as actions
 from gostore.lab.attacks.schedule import ActionSchedule, ScheduledAction
-from gostore.lab.checks import Wrong
+from gostore.lab.checks import Inconclusive, Wrong
 
 PROMPT_S: Final = 0.002
 """The latency of the network without faults, with which a failure is compared."""
@@ -42,6 +42,10 @@ class JudgedRun(NamedTuple):
             return None
         *_, (frame, line) = traceback.walk_tb(self.wrong.__traceback__)
         return type(self.wrong), frame.f_code, line, self.wrong.hint
+
+    @property
+    def is_violation(self) -> bool:
+        return self.wrong is not None and not isinstance(self.wrong, Inconclusive)
 
     @property
     def size(self) -> tuple[int, int]:

@@ -19,11 +19,12 @@ from gostore.lab.attacks.systematic_plans import systematic_plans
 from gostore.lab.attacks.target import Target
 from gostore.lab.checks import Draws, Inconclusive, Wrong
 from gostore.lab.errors import GraderError
+from gostore.protocol.topology import NetworkxGraph
 
 if TYPE_CHECKING:
     from gostore.lab.class_under_test import ProtocolSubject
 
-Nodes = int | Mapping[str, Any]
+Nodes = int | Mapping[str, Any] | NetworkxGraph
 
 START_COST: Final = 5
 """The CPU time of starting a node, in callbacks."""
@@ -49,8 +50,14 @@ GRADING_BUDGET: Final = 5_000
 MINIMIZING_BUDGET: Final = 40_000
 """The callbacks that are spent on minimizing a failure when the student opens it: a few seconds."""
 
-REPLAY_GROWTH: Final = 5
-"""A trial run ends when it is this many times as long as the original, because its nodes may never become quiet."""
+LONG_RUN: Final = 5_000
+"""A failure with more callbacks is too long to minimize. Usually, two nodes answer each other until a deadline."""
+
+TRIAL_CALLBACKS: Final = 10_000
+"""The simulator's limit for a trial run, unless the original is somewhat longer; see :meth:`_Case.as_trial`."""
+
+SEARCHES_MAX: Final = 4
+"""The number of searches for a failure that can replace a long one. Each ends at its first long run."""
 
 UNSAVED: Final = (
     "A node crashed at the instant at which it sent a message or a reply. Had it saved everything that this depends "
@@ -98,13 +105,18 @@ class _Case(NamedTuple):
         """Return this case with ``phases`` in place of the phase ``index``."""
         return self._replace(plan=(*self.plan[:index], *phases, *self.plan[index + 1 :]))
 
+    def as_trial(self, original: JudgedRun) -> _Case:
+        """Return this case with a limit on its length, so that trying a variant of a failure is cheap."""
+        limit = max(TRIAL_CALLBACKS, 2 * original.cluster.sim.callbacks if original.cost <= LONG_RUN else 0)
+        return self._replace(options={**self.options, "callbacks_max": limit})
+
 
 def attack(
     protocol: ProtocolSubject, rng: Draws, target: type[Target], nodes: Sequence[Nodes], *, budget: int, **options: Any
 ) -> None:
     """Let the adversary attack the student's class, and raise :class:`~gostore.lab.Wrong` for the first failure.
 
-    Each episode runs on one of ``nodes``, which are numbers of nodes or mappings of roles, smallest first. Random
+    Each episode runs on one of ``nodes``, which are numbers, graphs or mappings of roles, smallest first. Random
     episodes begin until the nodes have run ``budget`` callbacks, so a grade does not depend on the machine. If the
     target has quorums, systematic episodes follow for at most half as many.
 
@@ -121,7 +133,7 @@ def attack(
             raise run.wrong
         if run.symptom is None:
             continue
-        if protocol.minimizes or not run.cluster.failures:
+        if protocol.minimizes or run.wrong is not None:
             run = _diagnose(protocol, target, case, run, allowed)
         if run.wrong is not None:
             raise run.wrong
@@ -230,13 +242,14 @@ def _diagnose(protocol: ProtocolSubject, target: type[Target], case: _Case, run:
     earlier, was_shown = protocol.clusters[:-1], protocol.shown
     protocol.shown = True  # the states of the nodes are computed from a recording
     try:
-        recorded, _ = _run(protocol, target, case)
-        if recorded.symptom == run.symptom:  # a class may depend on more than its inputs
-            case, run = _shrink_plan(protocol, target, case, recorded)
+        if run.cost > LONG_RUN and run.is_violation:
+            case, run = _find_shorter(protocol, target, case, run, budget)
+        if run.cost <= LONG_RUN and (recorded := _run(protocol, target, case)[0]).symptom == run.symptom:
+            run = recorded
+        case, run = _shrink_plan(protocol, target, case, run)
         if has_action(run.schedule, CrashNode):
             target, case, run = _avoid_crashes(protocol, target, case, run, CRASH_FREE_SHARE * budget)
-        bounded = case._replace(options={**case.options, "callbacks_max": REPLAY_GROWTH * run.cluster.sim.callbacks})
-        minimizer = ScheduleMinimizer(run, partial(_replay, protocol, target, bounded))
+        minimizer = ScheduleMinimizer(run, partial(_replay, protocol, target, case.as_trial(run)))
         minimizer.remove_faults(GRADING_BUDGET * protocol.attack_share)
         hint = "" if run.wrong is None else run.wrong.hint or _hint(case.plan, minimizer)
         if protocol.minimizes:
@@ -258,10 +271,9 @@ def _shrink_plan(
     def adopt(simpler: _Case) -> bool:
         nonlocal case, run
         with _ignoring_other_failures():
-            other, _ = _run(protocol, target, simpler)
+            other, _ = _run(protocol, target, simpler.as_trial(run))
             protocol.clusters.pop()
-            is_violation = other.wrong is not None and not isinstance(other.wrong, Inconclusive)
-            if other.symptom == run.symptom or (is_violation and not run.cluster.failures):
+            if other.symptom == run.symptom or (other.is_violation and run.wrong is not None):
                 case, run = simpler, other
         return case is simpler
 
@@ -272,13 +284,27 @@ def _shrink_plan(
     return case, run
 
 
+def _find_shorter(
+    protocol: ProtocolSubject, target: type[Target], case: _Case, run: JudgedRun, budget: float
+) -> tuple[_Case, JudgedRun]:
+    """Return any short violation in place of a long one, if a few more searches find one."""
+    rng, options = Random(case.seed), case.as_trial(run).options
+    for _ in range(SEARCHES_MAX):
+        with _ignoring_other_failures():
+            for found in _random_episodes(protocol, rng, target, [case.nodes], budget / SEARCHES_MAX, options):
+                if found[1].is_violation and found[1].cost <= LONG_RUN:
+                    return found
+    return case, run
+
+
 def _avoid_crashes(
     protocol: ProtocolSubject, target: type[Target], case: _Case, run: JudgedRun, budget: float
 ) -> tuple[type[Target], _Case, JudgedRun]:
     """Return the same failure without crashes, if a short search finds one. A restart may merely have set a timer."""
     crash_free: Any = type(target.__name__, (target,), {"faults": replace(target.faults, max_down=0)})
+    options = case.as_trial(run).options
     with _ignoring_other_failures():
-        for found in _random_episodes(protocol, Random(case.seed), crash_free, [case.nodes], budget, case.options):
+        for found in _random_episodes(protocol, Random(case.seed), crash_free, [case.nodes], budget, options):
             if found[1].symptom == run.symptom:
                 return crash_free, *_shrink_plan(protocol, crash_free, *found)
     return target, case, run
