@@ -8,14 +8,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Hashable
 from contextlib import suppress
 from dataclasses import dataclass, fields
 from itertools import product
 from random import Random
 from typing import Any, Final
 
-from gostore.core.errors import Timeout
+from gostore.core.errors import NotSupported, Timeout
 from gostore.faults.generators import FaultModel, StepwiseFaults
 from gostore.lab.attacks.search import attack
 from gostore.lab.attacks.target import Target
@@ -35,6 +35,7 @@ __all__ = [
     "attack",
     "competing_candidates",
     "crash_after_vote",
+    "crash_in_round",
     "restart_around",
 ]
 
@@ -83,6 +84,22 @@ class SkewedClocks(RemoteProgram):
         ahead_s = self._ahead_s.setdefault(name, self._rng.uniform(0.0, CLOCKS_S))
         wall_s = Clock.of(clock).wall_s
         return super().core(name, peers, clock=lambda: wall_s() + ahead_s, **more)
+
+
+async def crash_in_round(cluster: Any, node: Hashable, reaches: Collection[Hashable] = ()) -> None:
+    """Crash ``node`` so that its messages of the present synchronous round reach exactly the nodes ``reaches``.
+
+    Call it between two rounds: at the start of a simulation, or after ``cluster.wait_rounds()``. Raises
+    :class:`NotSupported` for other channels.
+    """
+    if (rounds := cluster.mail.rounds) is None:
+        raise NotSupported(f"crash_in_round: these channels are {cluster.channels!r}; pass channels='synchronous'")
+    name = cluster.nodes[node].name
+    rounds.last_receivers[name] = {cluster.nodes[receiver].name for receiver in reaches}
+    try:
+        await cluster.faults.kill(name)
+    finally:
+        del rounds.last_receivers[name]
 
 
 async def restart_around(cluster: Any, center: str, others: Collection[str], spared: Collection[str] = ()) -> None:

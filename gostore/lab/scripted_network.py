@@ -10,7 +10,9 @@ from collections import defaultdict, deque
 from collections.abc import Collection, Iterable
 from typing import Any, Final, NamedTuple, cast
 
+from gostore.core.errors import NotSupported
 from gostore.explore.replay.director import ManualNetwork
+from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.sim.net import Host
 from gostore.sim.protocol_process import SimProtocolMessage
 
@@ -51,6 +53,8 @@ class ScriptedNetwork:
     """
 
     def __init__(self, cluster: Any) -> None:
+        if cluster.channels == SYNCHRONOUS:
+            raise NotSupported("synchronous channels cannot hold messages back; use crash_in_round or a search instead")
         self._cluster = cluster
         self._usual = cluster.mail.carrier
         self._manual = cluster.mail.carrier = _TimedNetwork(cluster.sim)

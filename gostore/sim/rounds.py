@@ -35,6 +35,8 @@ class SynchronousChannels:
         """The nodes that have yet to take their turn, with the sender and the data of each of their messages."""
         self._last_arrival_s = self._earliest_end_s = 0.0
         self._is_scheduled = False
+        self.last_receivers: dict[str, set[str]] = {}
+        """The nodes that a crashing node still reaches, if a check chooses them instead of the seed."""
 
     @property
     def is_busy(self) -> bool:
@@ -73,8 +75,9 @@ class SynchronousChannels:
         """Lose a random suffix of the messages that the node on ``source`` has sent to each receiver in this round."""
         self._timers.pop(source, None)
         missed: set[Host] = set()
+        chosen = self.last_receivers.get(source.name)
         for target, data in self._outboxes.pop(source, ()):
-            if target in missed or source.rng.random() < 0.5:
+            if target in missed or (source.rng.random() < 0.5 if chosen is None else target.name not in chosen):
                 missed.add(target)
                 self._net.dropped("loss", source.index, target.index, data)
             else:
