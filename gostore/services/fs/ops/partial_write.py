@@ -1,9 +1,11 @@
 """Partial writes: build a file's new content after a write at an offset, an append or a truncation.
 
 Only the changed chunks are stored again. Old chunks that lie entirely before or after the written range are reused. The
-chunks at its two boundaries are read, and their remaining bytes are stored with the new data. The same applies to a
-partly filled last chunk when a file grows, so a file built by a thousand appends has no more chunks than one written at
-once.
+chunks at its two boundaries are read, and their remaining bytes are stored with the new data.
+
+An append leaves a *tail* of partly filled chunks. One of them is merged with all later ones only when that multiplies
+its size by :data:`MERGE_GROWTH`. The number of times that a byte is stored, and the number of chunks in the tail, are
+therefore logarithmic in the chunk size. A tail that reaches the chunk size becomes one chunk.
 """
 
 from __future__ import annotations
@@ -11,10 +13,16 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Final, Protocol
 
 from gostore.core.errors import TooLarge
 from gostore.services.fs.header import CHUNKS_MAX, Chunk, Content
+
+BLOCK_SIZE_BYTES: Final = 4096
+"""Chunks that fit into this size together are always merged, since a new chunk takes a disk block anyway."""
+
+MERGE_GROWTH: Final = 5
+"""The factor by which a merge must enlarge a chunk. A larger one writes less, but leaves more chunks to read."""
 
 
 class ChunkStore(Protocol):
@@ -58,16 +66,24 @@ async def splice(store: ChunkStore, old: Content | None, offset: int | None, cut
     end = start + store.size
     size = end if cut else max(end, old.size)
     check_size(size, store.chunk_size_bytes)
-    rest = await _rest(store, old, start, old.size if cut else end)
+    has_tail = start == old.size and bool(old.chunks) and store.chunk_size_bytes > BLOCK_SIZE_BYTES
+    if has_tail:
+        rest = await _rest_before_append(store, old)
+    else:
+        rest = await _rest(store, old, start, old.size if cut else end)
     gap = max(start - old.size, 0)
     chunks, tail = store.written()
     if size <= store.chunk_size_bytes:
+        # A file of this size has a checksum, for which all of it is read.
         whole: list[bytes | Chunk] = [*rest.before, rest.left, bytes(gap), *chunks, tail, rest.right, *rest.after]
         data = b"".join([part if isinstance(part, bytes) else await store.fetch(part) for part in whole])
         store.see_whole(data)
-        inline = data if len(data) <= store.inline_size_bytes_max or not data else None
-        stored = () if inline is not None else tuple(await store.keep([data]))
-        return Content(size, hashlib.sha256(data).hexdigest(), inline, stored)
+        checksum = hashlib.sha256(data).hexdigest()
+        if len(data) <= store.inline_size_bytes_max or not data:
+            return Content(size, checksum, data)
+        reused = rest.before if has_tail else []
+        changed = data[sum(chunk.size for chunk in reused) :]
+        return Content(size, checksum, None, (*reused, *await store.keep([changed])))
     front, left = await _fill(store, rest.left, gap)
     if chunks:
         new_chunks = [*await store.keep([left]), *chunks, *await store.keep([tail + rest.right])]
@@ -80,6 +96,21 @@ def check_size(size: int, chunk_size_bytes: int) -> None:
     """Raise ``TooLarge`` if ``size`` exceeds the maximum file size for this chunk size."""
     if size > CHUNKS_MAX * chunk_size_bytes:
         raise TooLarge(f"the file would have {size} bytes; the limit is {CHUNKS_MAX} chunks of {chunk_size_bytes}")
+
+
+async def _rest_before_append(store: ChunkStore, old: Content) -> _RetainedContent:
+    """Return the content ``old`` with the chunks fetched that an append merges with its new bytes."""
+    kept, tail_size = len(old.chunks), 0
+    for index in reversed(range(len(old.chunks))):
+        size = old.chunks[index].size
+        tail_size += size
+        if tail_size >= store.chunk_size_bytes:
+            break
+        merged_size = tail_size + store.size
+        if merged_size <= BLOCK_SIZE_BYTES or merged_size >= min(MERGE_GROWTH * size, store.chunk_size_bytes):
+            kept = index
+    merged = [await store.fetch(chunk) for chunk in old.chunks[kept:]]
+    return _RetainedContent(list(old.chunks[:kept]), b"".join(merged))
 
 
 async def _rest(store: ChunkStore, old: Content, start: int, end: int) -> _RetainedContent:
