@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import shutil
 import sys
+from contextlib import suppress
 from typing import Any, Final
 
 import click
 
 from gostore.cli.common import client, on_cluster, print_json, say, shown_size, table
 from gostore.client.status import health
+from gostore.core.errors import GoStoreError
 
 PASSING_S: Final = 6.0
 """How long a transient problem, such as an election, may last before it is reported, in seconds."""
@@ -41,6 +43,7 @@ def status(at: str) -> None:
             "state": node["state"] + (" (does not answer)" if node["stale"] and node["alive"] else ""),
             "role": ", ".join(node["roles"]),
             "address": node["address"],
+            **({"version": node["version"] or "?"} if wide else {}),
             "leads": len(node["shards"]),
             "holds": len(node["shards_held"]),
             **({"chunks": node["chunks"]} if wide else {}),
@@ -48,7 +51,10 @@ def status(at: str) -> None:
         }
         for node in snapshot["nodes"]
     ]
-    table(rows, title=f"{snapshot['name']}, epoch {snapshot['epoch']}", whole=("node", "state", "address"))
+    table(rows, title=f"{snapshot['name']}, epoch {snapshot['epoch']}", whole=("node", "state", "address", "version"))
+    if not wide:
+        for version in dict.fromkeys(node["version"] for node in snapshot["nodes"] if node["version"]):
+            say(f"version {version}: {', '.join(n['name'] for n in snapshot['nodes'] if n['version'] == version)}")
     for line in (*snapshot["notes"], *snapshot["problems"]):
         say(line)
     print_json(snapshot)
@@ -85,4 +91,12 @@ async def _look(c: Any) -> dict[str, Any]:
         problems += health.losses(await c.fs.lost())
     snapshot["problems"] = list(map(str, problems))
     snapshot["notes"] = health.notes(answers)
+    await asyncio.gather(*(_add_version(c, node) for node in snapshot["nodes"]))
     return snapshot
+
+
+async def _add_version(c: Any, node: dict[str, Any]) -> None:
+    node["version"] = None
+    if not node["stale"]:
+        with suppress(GoStoreError):
+            node["version"] = await c.admin.version(node["name"])

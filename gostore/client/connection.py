@@ -23,7 +23,16 @@ from gostore.comm import Endpoint, Reply
 from gostore.config import CommConfig
 from gostore.core.address import Address
 from gostore.core.env_interfaces import Disk
-from gostore.core.errors import BadRequest, Forgotten, GoStoreError, Timeout, Unavailable, UnknownService, Unreachable
+from gostore.core.errors import (
+    BadRequest,
+    Forgotten,
+    GoStoreError,
+    Timeout,
+    Unavailable,
+    UnknownService,
+    Unreachable,
+    error_from_wire,
+)
 from gostore.core.keyvalue import RequestIds
 from gostore.core.limits import WIDEST, Limits
 from gostore.env import Env, RealClock, real_rng
@@ -333,23 +342,29 @@ class Connection:
             if call.done():
                 return call.result()
             self.shun(node)
-            raise Timeout(f"{node} stopped answering during {function} of {what}, which may be partly done; try again")
+            doubt = f"during {function} of {what}, which may be partly done"
+            if silence.result():
+                raise Timeout(
+                    f"{node} lost contact with a majority of the nodes {doubt}; restart the nodes that are down, or "
+                    "repair the network, and try again"
+                )
+            raise Timeout(f"{node} stopped answering {doubt}; try again")
         finally:
             call.cancel()
             silence.cancel()
             await asyncio.wait([call, silence])
 
-    async def _wait_unresponsive(self, node: str, extra_s: float) -> None:
-        """Ping the node repeatedly. Return when a ping fails or the node reports that it is cut off from the others."""
+    async def _wait_unresponsive(self, node: str, extra_s: float) -> bool:
+        """Ping the node repeatedly. Return False when a ping fails, and True when the node has lost the majority."""
         while True:
             await asyncio.sleep(PING_S)
             try:
                 patient_s = self.endpoint.pace.at_least(PING_PATIENCE_S, PING_HOPS) + extra_s
                 reply = await self.call_node(node, "admin", "ping", timeout_s=patient_s)
             except GoStoreError:
-                return
+                return False
             if reply.value.get("cut_off"):
-                return
+                return True
 
     async def call(
         self,
@@ -443,6 +458,10 @@ class Connection:
         """
         if last is None:
             return Unreachable("no member of the cluster is known")
+        silent = [name for name in self.members if name in self._shunned or not self.is_usable(name)]
+        if len(silent) < len(self.members) <= 2 * len(silent):
+            diagnosis = f"{last.message}; the cluster has lost its majority: no answer from {', '.join(silent)}"
+            last = error_from_wire([last.code, diagnosis, last.definite, last.details])
         if last.definite and not all_definite:
             return Timeout(f"{last.message} (an earlier attempt may have succeeded)")
         return last

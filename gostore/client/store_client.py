@@ -15,11 +15,14 @@ from gostore.client.io_thread import client_thread
 from gostore.client.objects import DbHandle
 from gostore.client.status.unreachable import any_listens, explain_unreachable, may_be_running, not_running_message
 from gostore.comm import Reply
-from gostore.core.errors import Timeout, Unavailable, Unreachable
+from gostore.core.errors import Timeout, Unavailable, UnknownFunction, Unreachable
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 
 CONNECT_TIMEOUT_S = 10.0
 STATUS_TIMEOUT_S = 2.0
+
+UNREPORTED_VERSION = "<=0.2.0"
+"""The version shown for the releases whose nodes cannot report theirs."""
 
 
 class AdminHandle(SyncTwins):
@@ -54,6 +57,15 @@ class AdminHandle(SyncTwins):
         return statuses, [name for name in names if name not in statuses]
 
     statuses_sync = sync_twin(statuses)
+
+    async def version(self, node: str) -> str:
+        """Return the release of GoStore that a node runs."""
+        try:
+            return str((await self._connection().call_node(node, "admin", "version", timeout_s=STATUS_TIMEOUT_S)).value)
+        except UnknownFunction:
+            return UNREPORTED_VERSION
+
+    version_sync = sync_twin(version)
 
     async def statistics(self, node: str) -> dict[str, Any]:
         """Return a node's metrics since its start, grouped by component."""

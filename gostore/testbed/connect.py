@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from gostore.client.cluster_location import Target, parse_seeds, read_connection
@@ -116,14 +117,20 @@ class Client(StoreClient):
         return self.cluster.space_time(event, **options)
 
 
-def connect(address: str | Sequence[str], secret: str, *, cluster: str = "gostore") -> Client:
-    """Connect to a running cluster: ``async with gs.connect("HOST:PORT", secret) as client``.
+def connect(
+    address: str | os.PathLike[str] | Sequence[str], secret: str | None = None, *, cluster: str = "gostore"
+) -> Client:
+    """Connect to a running cluster: ``async with gs.connect(directory) as client``.
 
-    ``address`` is ``HOST:PORT`` with the TCP port of any member. Several addresses, in a list or separated by commas,
-    let the client connect while some members are down. ``secret`` is the cluster's secret and ``cluster`` its name.
+    ``address`` is the cluster's directory, as in ``gs.launch(path=...)``, or ``HOST:PORT`` with the TCP port of any
+    member. Several addresses, in a list or separated by commas, let the client connect while some members are down.
+    Addresses need the cluster's ``secret``, by default from ``GOSTORE_SECRET``, and its name ``cluster``.
     Raises :class:`ConfigError` for invalid arguments; for connection errors, see :meth:`Client.open`.
     """
-    at = address if isinstance(address, str) else ",".join(address)
+    at = os.fspath(address) if isinstance(address, str | os.PathLike) else ",".join(address)
+    if secret is None:
+        target = read_connection(at)
+        return Client(target if cluster == "gostore" else replace(target, cluster=cluster))
     seeds = parse_seeds("address", at)
     if len(secret) < 16:
         raise ConfigError(f"secret: {len(secret)} characters; a cluster's secret has at least 16")

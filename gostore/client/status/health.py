@@ -149,6 +149,8 @@ def _leaders(answers: Mapping[str, Status], about: Status, down: list[str], *, j
     reason = f"{_shards(without)} of {about['shard_count']} {'has' if len(without) == 1 else 'have'} no leader"
     held = [sum(shard in status["shards_held"] for status in answers.values()) for shard in without]
     lost = not joining and min(held) <= about["replicas"] // 2
+    if lost and down:
+        reason += ", because a majority of the replicas is down"
     return [Problem("leaders", reason, _leaderless_remedy(down, lost=lost), passing=True)]
 
 

@@ -14,6 +14,9 @@ from gostore.core.adaptive_timeouts import ADVICE
 
 SCHEMA_VERSION = 2
 
+_ROLE_NAMES = {"candidate": "follower"}
+"""Nodes report the voters that follow the master as candidates, which in Raft would mean that there is an election."""
+
 
 @dataclass(slots=True)
 class NodeFacts:
@@ -103,7 +106,7 @@ def _node(
         "paused": fact.paused,
         "suspect": [other["name"] for other in fresh if fact.name in other["suspect"]],
         "stale": fact.stale,
-        "roles": status.get("roles", []) if fact.alive else [],
+        "roles": [_ROLE_NAMES.get(role, role) for role in status.get("roles", [])] if fact.alive else [],
         "epoch": status.get("epoch", 0),
         "incarnation": status.get("incarnation", 0),
         "address": fact.address,

@@ -5,6 +5,7 @@ The node that receives a request serves it itself.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from itertools import groupby
 from typing import Any, Final, Protocol
@@ -166,6 +167,11 @@ class AdminService(ControlService):
             "pace": self._endpoint.pace.described(),
             "counters": self._counters(),
         }
+
+    @remote
+    async def version(self, call: Call) -> str:
+        """Return the release that this node runs. The status omits it, so that simulated runs do not depend on it."""
+        return str(sys.modules["gostore"].__version__)
 
     def _roles(self, view: View) -> list[str]:
         if view.master == self._env.name:
