@@ -45,6 +45,7 @@ from gostore.core.verdict import EXIT_STATUS
     type=click.IntRange(1, 1024),
     help="Number of db shards; fewer run faster.",
 )
+@click.option("--leases", is_flag=True, help="Add clients that use leases and a lock.")
 @click.option(
     "--jobs", default=1, show_default=True, type=click.IntRange(min=0), help="Number of processes; 0: one per CPU core."
 )
@@ -67,7 +68,7 @@ from gostore.core.verdict import EXIT_STATUS
 @checking_command
 def sim(
     nodes: int, seed: int, seeds: int, seconds: float, profile: str, replication: str, shards: int, jobs: int,
-    tally: Path | None, tries: int, token: str | None, moment: int | None, save: Path | None,
+    tally: Path | None, tries: int, token: str | None, moment: int | None, save: Path | None, leases: bool,
 ) -> None:  # fmt: skip
     """Run deterministic simulations with faults and all checks.
 
@@ -81,8 +82,10 @@ def sim(
         summary = sim_command.replay_run(token, moment, save, say)
     elif moment is not None:
         raise BadRequest("--at requires --replay: it stops the replayed run at that event")
+    elif leases and replication != "raft":
+        raise BadRequest(f"--leases needs --replication raft, not {replication}")
     else:
-        plan = SoakPlan(nodes, seconds, profile, replication, shards)
+        plan = SoakPlan(nodes, seconds, profile, replication, shards, leases)
         summary = sim_command.run_seeds(
             range(seed, seed + seeds), plan, jobs, tally, tries, save, say, hashed=wants_json()
         )

@@ -12,6 +12,9 @@ several if there are more than :data:`NAMED_TOGETHER_MAX`. An interrupted restor
 first drops the containers that the earlier run staged. (It cannot resume them: nodes cache which container a name
 refers to, so a staging name is valid for one run only.) Restored objects get the versions of the new commits.
 
+*Leases* are granted again under their ids, with a full time to live, after the permanent objects have been written.
+A holder that is still alive can renew its lease; the keys of the others expire.
+
 *Files are not covered.* The containers ``fs`` and ``fs.intents`` hold only the file headers, which refer to chunks that
 are stored outside db. Restoring the headers alone would list files that have no content. Copy files with
 ``gostore fs get`` and ``put``.
@@ -22,13 +25,14 @@ from __future__ import annotations
 import asyncio
 import os
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 
-from gostore.client.backup_file import MAGIC, Reader, Writer
+from gostore.client.backup_file import MAGIC, LeasedRows, Reader, Writer
 from gostore.client.connection import PATIENCE_S, TIMEOUT_S, Connection
+from gostore.client.leases import call_leases, grant_lease
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import (
@@ -39,12 +43,14 @@ from gostore.core.errors import (
     Corrupt,
     Forgotten,
     GoStoreError,
+    LeaseExpired,
     NotFound,
     Timeout,
     Unavailable,
     Unreachable,
 )
 from gostore.core.keyvalue import Write
+from gostore.core.lease_records import LEASES, Attachment, is_lease_id
 from gostore.core.limits import WIDEST
 from gostore.core.values import unpack
 from gostore.system.files.durability import replace, sync_directory, sync_file
@@ -210,17 +216,39 @@ class _Backup:
             "indices": [index for _, index in self._where],
             "containers": [[name, chosen[name]["separator"]] for name in names],
         }
+        leases, attached = await self._read_leases()
         with _file_errors(self._target, "written"):
-            writer = Writer(self._draft, facts)
+            writer = Writer(self._draft, facts, leases=bool(leases))
         for number, name in enumerate(names):
+            lease_of = attached.get(chosen[name]["physical"], {})
             async for rows in self._rows(chosen[name]["physical"]):
                 with _file_errors(self._target, "written"):
-                    writer.rows(number, rows)
+                    writer.rows(number, [row for row in rows if row[0] not in lease_of])
+                for key, packed in rows:
+                    if lease_of.get(key) in leases:  # The keys of a lease that has ended are left out.
+                        leases[lease_of[key]].rows.append([number, key, packed])
         with _file_errors(self._target, "written"):
+            for lease in leases.values():
+                if not lease.rows and self._wanted is None:
+                    writer.lease(lease)
+                for batch in _batches(lease.rows, BATCH_OPERATIONS_MAX):
+                    writer.lease(lease._replace(rows=batch))
             writer.finish()
         return {
             "containers": len(names), "objects": writer.objects, "bytes": writer.size_bytes, "shards": len(self._where)
         }  # fmt: skip
+
+    async def _read_leases(self) -> tuple[dict[str, LeasedRows], dict[str, dict[str, str]]]:
+        """Return the live leases by id, without objects, and the lease of each attached key, by container."""
+        records = {key: unpack(packed) async for rows in self._rows(LEASES) for key, packed in rows if is_lease_id(key)}
+        attached: dict[str, dict[str, str]] = {}
+        if records:
+            async for rows in self._pages("backup_attachments"):
+                for name, _ in rows:
+                    lease, container, key = Attachment.parse(name)
+                    attached.setdefault(container, {})[key] = lease
+        live = {key: LeasedRows(key, record["ttl_s"], []) for key, record in records.items() if not record["ended"]}
+        return live, attached
 
     def _choose(self, rows: list[list[Any]]) -> dict[str, Any]:
         """Select the containers (named key-value collections) to back up, and return their catalogue entries by name.
@@ -239,12 +267,15 @@ class _Backup:
         wanted = available if self._wanted is None else self._wanted
         return {name: catalogue[name] for name in wanted if not _STAGED.fullmatch(name)}
 
-    async def _rows(self, physical: str) -> Any:
+    def _rows(self, physical: str) -> AsyncIterator[list[list[Any]]]:
         """Yield the ``[key, packed value]`` rows of one container (a key-value collection) in pages, shard by shard."""
+        return self._pages("backup_rows", physical)
+
+    async def _pages(self, function: str, *args: str) -> AsyncIterator[list[list[Any]]]:
         for shard, (node, _) in enumerate(self._where):
             position: int | None = 0
             while position is not None:
-                rows, position = await self._ask(node, "backup_rows", shard, physical, position)
+                rows, position = await self._ask(node, function, shard, *args, position)
                 if rows:
                     yield rows
 
@@ -281,8 +312,9 @@ async def restore(
             raise NotFound(f"{name} holds no container {missing[0]!r:.100}; it holds {', '.join(separators) or 'none'}")
         with _file_errors(name, "read"):
             file.seek(0)
-            rows = _read_pages(Reader(file, name), name)
-        restored = await _Restore(connection, separators, str(facts["id"]), wanted, replace).run(rows)
+            reader = Reader(file, name)
+        run = _Restore(connection, separators, str(facts["id"]), wanted, replace)
+        restored = await run.run(_read_pages(reader, name), reader.leases)
     return {"path": name, "containers": len(wanted), "objects": restored, "objects_in_file": objects}
 
 
@@ -303,6 +335,9 @@ def _verify(file: BinaryIO, name: str) -> tuple[dict[str, Any], int]:
     for container, rows in reader.rows():
         if not 0 <= container < len(containers) or not all(isinstance(row, list) and len(row) == 2 for row in rows):
             raise Corrupt(f"{name} is not a complete backup: it has rows that belong to no container")
+    for page in reader.leases:
+        if not all(isinstance(row, list) and len(row) == 3 and row[0] in range(len(containers)) for row in page.rows):
+            raise Corrupt(f"{name} is not a complete backup: a lease has rows that belong to no container")
     return facts, reader.objects
 
 
@@ -327,16 +362,16 @@ class _Restore:
         run = f"{connection.env.rng.getrandbits(64):016x}"
         self._staged = {name: f"{STAGED}{identity}.{run}.{number}" for number, name in enumerate(separators)}
 
-    async def run(self, pages: Iterable[tuple[int, list[list[Any]]]]) -> int:
+    async def run(self, pages: Iterable[tuple[int, list[list[Any]]]], leases: Iterable[LeasedRows]) -> int:
         """Restore the requested containers (key-value collections) and return the number of objects written.
 
-        ``pages`` yields ``(container number, [[key, packed value], ...])``.
+        ``pages`` yields ``(container number, [[key, packed value], ...])``. ``leases`` is read after it.
         """
         if self._connection.limits is WIDEST:  # The cluster's limits are not known yet.
             with suppress(GoStoreError):
                 await self._connection.refresh()
         try:
-            return await self._run(pages)
+            return await self._run(pages, leases)
         except GoStoreError as error:
             if error.definite:
                 with suppress(GoStoreError):  # If this fails, the next restore of this backup drops them.
@@ -349,7 +384,7 @@ class _Restore:
             if name in staged:
                 await self._drop(name)
 
-    async def _run(self, pages: Iterable[tuple[int, list[list[Any]]]]) -> int:
+    async def _run(self, pages: Iterable[tuple[int, list[list[Any]]]], leases: Iterable[LeasedRows]) -> int:
         existing = await self._store.containers()
         taken = [name for name in self._wanted if name in existing]
         if taken and not self._replace:
@@ -364,6 +399,8 @@ class _Restore:
             if (name := self._names[container]) in self._wanted:
                 await self._fill(self._staged[name], rows)
                 objects += len(rows)
+        for page in leases:
+            objects += await self._restore_lease(page)
         allowed = self._connection.limits.transaction_operations_max // NAMING_OPERATIONS
         batch_size = max(1, min(NAMED_TOGETHER_MAX, allowed))
         for begin in range(0, len(self._wanted), batch_size):
@@ -398,18 +435,32 @@ class _Restore:
                     raise
                 doubt = doubt or not error.definite
 
+    @property
+    def _operations_max(self) -> int:
+        return min(BATCH_OPERATIONS_MAX, self._connection.limits.transaction_operations_max)
+
     async def _fill(self, staged: str, rows: list[list[Any]]) -> None:
-        batch: list[Write] = []
-        size = 0
-        operations_max = min(BATCH_OPERATIONS_MAX, self._connection.limits.transaction_operations_max)
-        for key, packed in rows:
-            size += len(key) + len(packed)
-            if batch and (size > BATCH_SIZE_BYTES_MAX or len(batch) >= operations_max):
-                await self._commit(batch)
-                batch, size = [], len(key) + len(packed)
-            batch.append(Write("set", staged, key, unpack(packed)))
-        if batch:
-            await self._commit(batch)
+        for batch in _batches(rows, self._operations_max):
+            await self._commit([Write("set", staged, key, unpack(packed)) for key, packed in batch])
+
+    async def _restore_lease(self, page: LeasedRows) -> int:
+        """Grant or renew a lease, write those of its objects that are wanted, and return their number."""
+        rows = [row for row in page.rows if self._names[row[0]] in self._wanted]
+        if not rows and len(self._wanted) < len(self._names):
+            return 0
+        with suppress(Conflict):  # It exists already.
+            await grant_lease(self._connection, page.lease, page.ttl_s)
+        try:
+            for batch in _batches(rows, self._operations_max):
+                await call_leases(self._connection, "lease_renew", page.lease)
+                writes = [
+                    Write("set", self._staged[self._names[number]], key, unpack(packed), lease=page.lease)
+                    for number, key, packed in batch
+                ]
+                await self._commit(writes)
+        except LeaseExpired:
+            return 0  # It has ended meanwhile, and takes its keys with it.
+        return len(rows)
 
     async def _commit(self, batch: list[Write]) -> None:
         """Commit a batch of writes to a container (a key-value collection) that is being restored under a hidden name.
@@ -437,6 +488,21 @@ class _Restore:
 
     async def _call(self, function: str, *args: Any) -> None:
         await self._connection.call("db", function, *args, repeatable=True)
+
+
+def _batches(rows: list[list[Any]], rows_max: int) -> Iterator[list[list[Any]]]:
+    """Split rows that end with a key and a packed value into batches that each fit into a transaction."""
+    batch: list[list[Any]] = []
+    size = 0
+    for row in rows:
+        row_size = len(row[-2]) + len(row[-1])
+        if batch and (size + row_size > BATCH_SIZE_BYTES_MAX or len(batch) >= rows_max):
+            yield batch
+            batch, size = [], 0
+        batch.append(row)
+        size += row_size
+    if batch:
+        yield batch
 
 
 def _refuse_files(names: Iterable[str]) -> None:

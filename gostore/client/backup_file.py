@@ -3,17 +3,29 @@
 The header is followed by any number of records ``["rows", container, [[key, packed value], ...]]``, where ``container``
 is an index into the header's list of containers. The last record is ``["end", records, objects, digest]``: the number
 of preceding records, the number of objects in them, and their digest.
+
+Version 2 adds records ``["lease", id, ttl_s, [[container, key, packed value], ...]]`` after the rows, for the objects
+that expire with a lease. A backup without leases is written as version 1, so that earlier releases can restore it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, BinaryIO, Final
+from typing import Any, BinaryIO, Final, NamedTuple
 
 from gostore.core.record_file import RecordFileReader, RecordFileWriter
 
 MAGIC: Final = b"GSBACKUP"
 FORMAT_VERSION: Final = 1
+LEASES_VERSION: Final = 2
+
+
+class LeasedRows(NamedTuple):
+    """A lease with some of its objects, each as [container index, key, packed value]."""
+
+    lease: str
+    ttl_s: float
+    rows: list[list[Any]]
 
 
 class Writer(RecordFileWriter):
@@ -21,8 +33,10 @@ class Writer(RecordFileWriter):
 
     magic, version = MAGIC, FORMAT_VERSION
 
-    def __init__(self, file: BinaryIO, facts: dict[str, Any]) -> None:
+    def __init__(self, file: BinaryIO, facts: dict[str, Any], *, leases: bool = False) -> None:
         self.objects = 0
+        if leases:
+            self.version = LEASES_VERSION
         super().__init__(file, facts)
 
     def rows(self, container: int, rows: list[list[Any]]) -> None:
@@ -32,6 +46,11 @@ class Writer(RecordFileWriter):
         """
         self._record(["rows", container, rows])
         self.objects += len(rows)
+
+    def lease(self, page: LeasedRows) -> None:
+        """Append a lease with a page of its objects."""
+        self._record(["lease", *page])
+        self.objects += len(page.rows)
 
     def finish(self) -> None:
         """Write the end record, which completes the backup. The caller must sync the file to disk."""
@@ -45,12 +64,15 @@ class Reader(RecordFileReader):
     version.
     """
 
-    magic, version, kind = MAGIC, FORMAT_VERSION, "backup"
+    magic, version, kind = MAGIC, LEASES_VERSION, "backup"
+    older_versions = (FORMAT_VERSION,)
     other_version = "restore it with the release that wrote it"
     damaged = "Do not restore any part of it; use another backup"
 
     def __init__(self, file: BinaryIO, name: str) -> None:
         self.objects = 0
+        self.leases: list[LeasedRows] = []
+        """The leases and their objects; complete when :meth:`rows` has ended."""
         super().__init__(file, name)
 
     def rows(self) -> Iterator[tuple[int, list[list[Any]]]]:
@@ -64,6 +86,9 @@ class Reader(RecordFileReader):
                 case ["rows", int(container), [*rows]]:
                     self.objects += len(rows)
                     yield container, rows
+                case ["lease", str(lease), int(ttl_s) | float(ttl_s), [*rows]]:
+                    self.objects += len(rows)
+                    self.leases.append(LeasedRows(lease, ttl_s, rows))
                 case ["end", *end]:
                     self._check_end(end, [self.objects, digest])
                     return

@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from contextlib import suppress
 from types import TracebackType
 from typing import Any, Final, Self, TypeVar
 
 from gostore.client import backup
 from gostore.client.connection import TIMEOUT_S, Connection
+from gostore.client.leases import Lease, id_of
+from gostore.client.locks import TTL_S, DistributedLock, LeaderElection
+from gostore.client.object_reads import KeyRange, ObjectReader, Step
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.client.watch import Watch
-from gostore.core.keyvalue import SCAN_LIMIT_MAX, CommitResult, Entry, Value, Write
+from gostore.core.errors import BadRequest, Conflict
+from gostore.core.keyvalue import SCAN_LIMIT_MAX, CommitResult, Entry, Path, Value, VersionedValue, Write
 from gostore.core.optimistic_transaction import TRANSACTION_ATTEMPTS_MAX, Transaction, transact
-from gostore.core.sync_wrappers import Runner, SyncTwins, sync_iterator_twin, sync_twin
+from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.core.transaction_blocks import Block
 
 T = TypeVar("T")
@@ -23,11 +29,9 @@ RETRY_PAUSE_S: Final = 0.01
 """The base of the backoff between attempts of a transaction, in seconds. It doubles, with jitter, up to 32 times this.
 """
 
-Step = str | int
 
-
-class TransactionHandle(SyncTwins):
-    """An optimistic transaction: it reads from a snapshot, buffers its writes, and commits them atomically::
+class TransactionHandle(ObjectReader):
+    """An optimistic transaction: it records its reads, buffers its writes, and commits them atomically::
 
         async with db.transaction() as t:
             if await t.get("accounts", "alice", "balance") >= 10:
@@ -38,54 +42,77 @@ class TransactionHandle(SyncTwins):
     were read have changed in the meantime; then nothing was written. :meth:`DbHandle.transact` retries such a
     transaction for you.
 
-    A transaction has at most 1,024 reads and writes, and 4 MiB in total.
+    Reads from different shards may reflect different moments. If so, and data have changed, an exception of the block
+    is replaced by :class:`Conflict`, because it may rest on a state that never existed.
+
+    The methods take the same arguments as those of ``db``, but writes are not awaited. A transaction has at most 1,024
+    reads and writes, and 4 MiB in total; a scan counts as one read per shard.
     """
 
-    def __init__(self, runner: Runner, transaction: Transaction) -> None:
+    def __init__(self, runner: Runner, transaction: Transaction, via: str | None = None) -> None:
         self._runner = runner
         self._transaction = transaction
+        self._via = via
 
-    async def get(self, container: str, key: str, *path: Step, default: Value = None) -> Value:
-        """Read an object, or its nested part at ``path``, in this transaction. Returns ``default`` if there is none.
+    def _check_via(self, via: str | None) -> None:
+        if via not in (None, self._via):
+            raise BadRequest(f"via = {via!r:.60}: choose the node for the whole transaction, when you begin it")
 
-        The transaction's own writes are visible.
-        """
-        return await self._transaction.get(container, key, path, default)
+    async def _read(self, container: str, key: str, path: Path, consistency: str, via: str | None) -> VersionedValue:
+        self._check_via(via)
+        if consistency != "linearizable":
+            raise BadRequest(f"consistency = {consistency!r:.60}: a transaction is always linearizable; use db.get")
+        return await self._transaction.get_versioned(container, key, path)
 
-    get_sync = sync_twin(get)
+    async def _read_range(self, keys: KeyRange, limit: int | None, via: str | None) -> tuple[list[Entry], str | None]:
+        self._check_via(via)
+        container, prefix, start, end = keys
+        return await self._transaction.scan(container, prefix, start=start, end=end, limit=limit), None
 
-    async def exists(self, container: str, key: str) -> bool:
-        """Return whether the object exists, taking this transaction's own writes into account."""
-        return await self._transaction.exists(container, key)
+    def _before_write(self, container: str, key: str, if_version: int | None, via: str | None) -> None:
+        self._check_via(via)
+        if if_version is not None:
+            self._transaction.require_version(container, key, if_version)
 
-    exists_sync = sync_twin(exists)
-
-    async def scan(self, container: str, prefix: str = "", *, limit: int = SCAN_LIMIT_MAX) -> list[tuple[str, Value]]:
-        """Return the first ``limit`` (key, value) pairs with this prefix, sorted by key.
-
-        If another transaction adds or changes a key in this range, the commit raises :class:`Conflict`.
-        """
-        entries = await self._transaction.scan(container, prefix, limit=limit)
-        return [(entry.key, entry.value) for entry in entries]
-
-    scan_sync = sync_twin(scan)
-
-    def set(self, container: str, key: str, value: Value, *path: Step) -> None:
+    def set(
+        self,
+        container: str,
+        key: str,
+        value: Value,
+        *path: Step,
+        lease: Lease | str | None = None,
+        if_version: int | None = None,
+        via: str | None = None,
+    ) -> None:
         """Store an object, or its nested part at ``path``, when this transaction commits.
 
         Missing parents within the object are created.
         """
-        self._transaction.set(container, key, value, path)
+        self._before_write(container, key, if_version, via)
+        self._transaction.set(container, key, value, path, id_of(lease))
 
-    def add(self, container: str, key: str, amount: float, *path: Step) -> None:
+    def add(
+        self,
+        container: str,
+        key: str,
+        amount: float,
+        *path: Step,
+        lease: Lease | str | None = None,
+        if_version: int | None = None,
+        via: str | None = None,
+    ) -> None:
         """Add to a stored number when this transaction commits; a missing number counts as 0.
 
         Transactions that only add never conflict with each other.
         """
-        self._transaction.add(container, key, amount, path)
+        self._before_write(container, key, if_version, via)
+        self._transaction.add(container, key, amount, path, id_of(lease))
 
-    def delete(self, container: str, key: str, *path: Step) -> None:
+    def delete(
+        self, container: str, key: str, *path: Step, if_version: int | None = None, via: str | None = None
+    ) -> None:
         """Delete an object, or a nested part of it, when this transaction commits. It need not exist."""
+        self._before_write(container, key, if_version, via)
         self._transaction.delete(container, key, path)
 
     async def commit(self) -> CommitResult:
@@ -114,7 +141,7 @@ class TransactionHandle(SyncTwins):
         self._runner.run_sync(self._transaction.__aexit__(kind, error, trace))
 
 
-class DbHandle(SyncTwins):
+class DbHandle(ObjectReader):
     """A client handle for a cluster's database, which stores nested objects by key in named containers.
 
     A value consists of None, booleans, numbers, strings, bytes, lists, and dictionaries with string keys. It has at
@@ -164,85 +191,102 @@ class DbHandle(SyncTwins):
 
     # objects
 
-    async def get(
+    async def _read(self, container: str, key: str, path: Path, consistency: str, via: str | None) -> VersionedValue:
+        return await self._store(via).get(container, key, path, consistency=consistency)
+
+    async def _read_range(self, keys: KeyRange, limit: int | None, via: str | None) -> tuple[list[Entry], str | None]:
+        container, prefix, start, end = keys
+        limit = min(limit or SCAN_LIMIT_MAX, SCAN_LIMIT_MAX)
+        page = await self._store(via).scan(container, prefix, start=start, end=end, limit=limit)
+        return list(page.entries), page.next_start
+
+    async def set(
         self,
         container: str,
         key: str,
+        value: Value,
         *path: Step,
-        default: Value = None,
-        consistency: str = "linearizable",
+        lease: Lease | str | None = None,
+        if_version: int | None = None,
         via: str | None = None,
-    ) -> Value:
-        """Return the value of an object or of its part at ``path``, or ``default`` if there is none.
+    ) -> int:
+        """Store an object, or a part of it at ``path``. Returns the new version of the object.
 
-        ``consistency``: ``"linearizable"`` returns the latest value. ``"stale"`` returns the value that the nearest
-        replica has applied; this may be outdated, but works without a majority.
+        With ``lease``, the object is deleted when that lease ends; any later write without it makes the object
+        permanent. With ``if_version``, it raises :class:`PreconditionFailed` unless the object has that version, where
+        0 means absent.
         """
-        result = await self._store(via).get(container, key, path, consistency=consistency)
-        return result.value if result.found else default
-
-    get_sync = sync_twin(get)
-
-    async def set(self, container: str, key: str, value: Value, *path: Step, via: str | None = None) -> int:
-        """Store an object, or a part of it at ``path``. Returns the new version of the object."""
-        return await self._write(Write("set", container, key, value, path), via)
+        return await self._write(Write("set", container, key, value, path, id_of(lease)), if_version, via)
 
     set_sync = sync_twin(set)
 
-    async def add(self, container: str, key: str, amount: float, *path: Step, via: str | None = None) -> int:
-        """Add to a number; a missing one counts as 0. Returns the new version of the object."""
-        return await self._write(Write("add", container, key, amount, path), via)
+    async def add(
+        self,
+        container: str,
+        key: str,
+        amount: float,
+        *path: Step,
+        lease: Lease | str | None = None,
+        if_version: int | None = None,
+        via: str | None = None,
+    ) -> int:
+        """Add to a number; a missing one counts as 0. Returns the new version of the object, not the sum."""
+        return await self._write(Write("add", container, key, amount, path, id_of(lease)), if_version, via)
 
     add_sync = sync_twin(add)
 
-    async def delete(self, container: str, key: str, *path: Step, via: str | None = None) -> int:
+    async def delete(
+        self, container: str, key: str, *path: Step, if_version: int | None = None, via: str | None = None
+    ) -> int:
         """Delete an object, or a part of it. It need not exist. Returns the version of the deletion."""
-        return await self._write(Write("delete", container, key, None, path), via)
+        return await self._write(Write("delete", container, key, None, path), if_version, via)
 
     delete_sync = sync_twin(delete)
 
-    async def _write(self, write: Write, via: str | None) -> int:
-        return (await self._store(via).commit((), [write])).version
+    async def _write(self, write: Write, if_version: int | None, via: str | None) -> int:
+        if if_version is None:
+            return (await self._store(via).commit((), [write])).version
 
-    async def scan(
-        self, container: str, prefix: str = "", *, limit: int | None = None, via: str | None = None
-    ) -> list[tuple[str, Value]]:
-        """Return all (key, value) pairs with this prefix, sorted by key, or the first ``limit`` of them.
+        async def write_if_unchanged(transaction: Transaction) -> int:
+            transaction.require_version(write.container, write.key, if_version)
+            transaction.write(write)
+            return (await transaction.commit()).version
 
-        Large results are read in several pages, which may reflect different moments; use a transaction to read a
-        consistent snapshot.
-        """
-        entries: list[Entry] = []
-        start: str | None = ""
-        while start is not None and (limit is None or len(entries) < limit):
-            page_limit = SCAN_LIMIT_MAX if limit is None else min(limit - len(entries), SCAN_LIMIT_MAX)
-            page = await self._store(via).scan(container, prefix, start=start, limit=page_limit)
-            entries += page.entries
-            start = page.next_start
-        return [(entry.key, entry.value) for entry in entries]
+        return await transact(self._store(via), write_if_unchanged, pause=self._pause)
 
-    scan_sync = sync_twin(scan)
+    # coordination
 
-    async def keys(self, container: str, prefix: str = "", *, via: str | None = None) -> AsyncIterator[str]:
-        """Yield all keys with this prefix in sorted order: ``async for key in db.keys("notes")``."""
-        start: str | None = ""
-        while start is not None:
-            page = await self._store(via).scan(container, prefix, start=start)
-            for entry in page.entries:
-                yield entry.key
-            start = page.next_start
+    def lease(self, ttl_s: float) -> Lease:
+        """Return a new lease with this time to live, for ``await``, ``async with`` or ``with``."""
+        return Lease(self._runner, self._connection, ttl_s)
 
-    keys_sync = sync_iterator_twin(keys)
+    def lease_sync(self, ttl_s: float) -> Lease:
+        """Grant a lease with this time to live; the same as ``await db.lease(ttl_s)``."""
+        return self.lease(ttl_s).grant_sync()
+
+    async def find_lease(self, lease_id: str) -> Lease:
+        """Return the lease with this ``id``, which another client may have granted. Raises :class:`LeaseExpired`."""
+        return await Lease._find(self._runner, self._connection, lease_id)
+
+    find_lease_sync = sync_twin(find_lease)
+
+    def lock(self, name: str, *, ttl_s: float = TTL_S) -> DistributedLock:
+        """Return a contender for the lock with this name: ``async with db.lock("report") as lock``."""
+        return DistributedLock(self, name, ttl_s)
+
+    def election(self, name: str, *, ttl_s: float = TTL_S) -> LeaderElection:
+        """Return a candidate or observer of the leader election with this name."""
+        return LeaderElection(self, name, ttl_s)
 
     # transactions
 
     def transaction(self, *, via: str | None = None) -> TransactionHandle:
         """Begin a transaction, for ``async with`` or ``with``. It is not retried; see :meth:`transact` for retries."""
-        return TransactionHandle(self._runner, Transaction(self._store(via)))
+        return TransactionHandle(self._runner, Transaction(self._store(via)), via)
 
     async def transact(
         self,
-        body: Callable[[TransactionHandle], Awaitable[T]],
+        body: Callable[[TransactionHandle], Awaitable[T] | T],
         *,
         attempts_max: int = TRANSACTION_ATTEMPTS_MAX,
         via: str | None = None,
@@ -252,19 +296,38 @@ class DbHandle(SyncTwins):
         ``body`` may run several times and should therefore have no other side effects. Raises the last
         :class:`Conflict` after ``attempts_max`` attempts, and whatever ``body`` raises.
         """
-        rng = self._connection().env.rng
 
-        async def pause(attempt: int) -> None:
-            await asyncio.sleep(RETRY_PAUSE_S * min(2.0**attempt, 32.0) * rng.uniform(0.5, 1.0))
+        async def attempt(transaction: Transaction) -> T:
+            return await _resolved(body(TransactionHandle(self._runner, transaction, via)))
 
-        return await transact(
-            self._store(via),
-            lambda transaction: body(TransactionHandle(self._runner, transaction)),
-            pause=pause,
-            attempts_max=attempts_max,
-        )
+        return await transact(self._store(via), attempt, pause=self._pause, attempts_max=attempts_max)
 
-    transact_sync = sync_twin(transact)
+    def transact_sync(
+        self,
+        body: Callable[[TransactionHandle], Awaitable[T] | T],
+        *,
+        attempts_max: int = TRANSACTION_ATTEMPTS_MAX,
+        via: str | None = None,
+    ) -> T:
+        """Block until :meth:`transact` is done. A plain function runs in this thread, and reads with ``t.get_sync``."""
+        run = self._runner.run_sync
+        if inspect.iscoroutinefunction(body) or attempts_max < 1:
+            return run(self.transact(body, attempts_max=attempts_max, via=via))
+
+        def attempt() -> T:
+            with self.transaction(via=via) as t:
+                result = run(_resolved(body(t)))
+                run(t._transaction.finish())
+            return result
+
+        for number in range(1, attempts_max):
+            with suppress(Conflict):
+                return attempt()
+            run(self._pause(number))
+        return attempt()
+
+    async def _pause(self, attempt: int) -> None:
+        await asyncio.sleep(RETRY_PAUSE_S * 2.0 ** min(attempt, 5) * self._connection().env.rng.uniform(0.5, 1.0))
 
     async def run(self, block: Block, *, via: str | None = None) -> list[Value]:
         """Run a block, a list of operations with variables, as one transaction at a node, with a single round trip.
@@ -311,7 +374,8 @@ class DbHandle(SyncTwins):
     async def backup(self, path: str | os.PathLike[str], *, containers: Iterable[str] | None = None) -> dict[str, Any]:
         """Write a consistent snapshot of containers (named key-value collections) to a local file.
 
-        By default, all containers are included except those of the file system.
+        By default, all containers are included except those of the file system. Keys keep their leases, which a
+        restore grants again with a full time to live.
 
         Every transaction is included completely or not at all; writers pause for a moment. Returns the statistics path,
         containers, objects, bytes and shards. Raises :class:`NotFound` for an unknown container and
@@ -338,3 +402,9 @@ class DbHandle(SyncTwins):
 
     def __repr__(self) -> str:
         return "<db>"
+
+
+async def _resolved(result: Awaitable[T] | T) -> T:
+    if inspect.isawaitable(result):
+        return await result
+    return result

@@ -475,6 +475,7 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.client.nodes:Life": "gostore.client.nodes:ProcessState",
     "gostore.client.nodes:Lives": "gostore.client.nodes:ProcessControl",
     "gostore.client.nodes:Owner": "gostore.client.nodes:NodeOwner",
+    "gostore.client.objects:Step": "gostore.client.object_reads:Step",
     "gostore.client.parts:Piece": "gostore.client.transfer.range_reads:ReadRange",
     "gostore.client.pool:as_done": "gostore.client.transfer.bounded_tasks:map_as_completed",
     "gostore.client.pool:end_all": "gostore.client.transfer.bounded_tasks:cancel_and_wait",

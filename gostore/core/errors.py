@@ -110,9 +110,9 @@ class NotOwner(GoStoreError):
 
 
 class Fenced(GoStoreError):
-    """The request belongs to an outdated epoch, term or generation.
+    """The request belongs to an outdated epoch, term or generation, or to a former holder of a lock.
 
-    Refresh the view of the membership and try again.
+    Refresh the view of the membership, or acquire the lock, and try again.
     """
 
     code = "fenced"
@@ -148,6 +148,12 @@ class NotFound(GoStoreError):
     code = "not_found"
 
 
+class LeaseExpired(NotFound):
+    """The lease has expired, was revoked, or never existed."""
+
+    code = "lease_expired"
+
+
 class AlreadyExists(GoStoreError):
     """Something with this name exists already."""
 
@@ -179,7 +185,7 @@ class Conflict(GoStoreError):
 
 
 class PreconditionFailed(GoStoreError):
-    """The file does not meet the condition of the request (``if_match`` or ``if_none_match``). Nothing was changed."""
+    """The request's condition (``if_match``, ``if_none_match`` or ``if_version``) is false. Nothing was changed."""
 
     code = "precondition_failed"
 

@@ -19,6 +19,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple, Protocol
 
 from gostore.core.errors import BadRequest
+from gostore.core.lease_records import is_lease_id
 
 Value = Any
 """A storable value: None, bool, int (64 bit), float, str, bytes, a list of values, or a dict from str to values."""
@@ -105,7 +106,7 @@ class Write(NamedTuple):
 
     ``set`` stores ``value`` and creates missing parents, ``delete`` removes what is there, if anything, and ``add``
     adds the number ``value`` to the current number (a missing one counts as 0). Paths are evaluated when the commit is
-    applied, so that two ``add`` never conflict.
+    applied, so that two ``add`` never conflict. ``lease`` is the id of the lease with which the object expires, or "".
     """
 
     operation: Operation
@@ -113,9 +114,13 @@ class Write(NamedTuple):
     key: str
     value: Value = None
     path: Path = ()
+    lease: str = ""
 
     def to_wire(self) -> list[Any]:
-        return [self.operation, self.container, self.key, list(self.path), self.value]
+        wire = [self.operation, self.container, self.key, list(self.path), self.value]
+        if self.lease:
+            wire.append(self.lease)  # A release without leases rejects this form.
+        return wire
 
     @classmethod
     def from_wire(cls, wire: Any) -> Write:
@@ -124,6 +129,8 @@ class Write(NamedTuple):
             operation, container, key, path, value = wire
             if operation in OPERATIONS and isinstance(container, str) and isinstance(key, str):
                 return cls(operation, container, key, value, path_from_wire(path))
+        elif isinstance(wire, (list, tuple)) and len(wire) == 6 and is_lease_id(wire[5]):
+            return cls.from_wire(wire[:5])._replace(lease=wire[5])
         raise BadRequest(
             f"not a write: {wire!r:.200}; expected ['set' | 'delete' | 'add', container, key, path, value]"
         )

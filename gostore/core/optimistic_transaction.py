@@ -10,16 +10,32 @@
 
 A read sees the state of its shard as of the transaction's first read from that shard, plus the transaction's own
 writes. Writes are buffered until :meth:`Transaction.commit`, which raises ``Conflict`` if data that was read has
-changed in the meantime; :func:`transact` then runs the function again. The class needs only a :class:`KeyValue`, so
+changed in the meantime; :func:`transact` then runs the function again. Reads from different shards may therefore be
+inconsistent, so they are also validated before an exception leaves the transaction.
+
+The class needs only a :class:`KeyValue`, so
 services inside a node and remote clients use the same code.
 """
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
 from typing import Any, TypeVar
 
-from gostore.core.errors import BadRequest, Conflict
+from gostore.core.errors import (
+    BadRequest,
+    Conflict,
+    Forgotten,
+    GoStoreError,
+    InternalError,
+    PreconditionFailed,
+    Timeout,
+    TooLarge,
+    Unavailable,
+    Unreachable,
+)
 from gostore.core.keyvalue import (
     SCAN_LIMIT_MAX,
     CommitResult,
@@ -54,9 +70,12 @@ TRANSACTION_ATTEMPTS_MAX = 16
 
 Place = tuple[str, str]
 
+_STORE_FAILURES = (Conflict, Unavailable, Unreachable, Timeout, Forgotten, TooLarge, InternalError)
+"""The errors that say nothing about the values that were read, and so leave a transaction without validation."""
+
 
 class Transaction:
-    """One attempt at a transaction. Use it from one task only, and not after ``commit``."""
+    """One attempt at a transaction. It cannot be used after ``commit`` or ``abort``."""
 
     def __init__(self, store: KeyValue) -> None:
         self._store = store
@@ -68,6 +87,10 @@ class Transaction:
         self._count = 0
         self._size = 0
         self._finished = False
+        self._submitted = False
+        self._conditions: list[PointRead] = []
+        self._one_state = True
+        """Whether all reads saw the same state of one shard, so that they are consistent without validation."""
 
     @property
     def reads(self) -> tuple[Read, ...]:
@@ -87,12 +110,20 @@ class Transaction:
         Raises ``WrongType``, ``NotFound`` (unknown container, i.e. key-value collection) or ``Conflict`` (the snapshot
         is no longer available; retry the transaction).
         """
+        result = await self.get_versioned(container, key, path)
+        return result.value if result.found else default
+
+    async def get_versioned(self, container: str, key: str, path: Sequence[str | int] = ()) -> VersionedValue:
+        """Read like :meth:`get`. The version is that of the object before this transaction's writes."""
         self._check_open()
         accessors = _accessors(path)
         check_path(accessors)
-        root = self._with_writes((container, key), await self._read(container, key))
+        stored = await self._read(container, key)
+        root = self._with_writes((container, key), stored)
         value = root if root is MISSING else get_at(root, accessors)
-        return default if value is MISSING else value
+        if value is MISSING:
+            return replace(stored, value=None, found=False)
+        return replace(stored, value=value, found=True)
 
     async def exists(self, container: str, key: str) -> bool:
         """Return whether the object exists, taking this transaction's own writes into account."""
@@ -100,15 +131,17 @@ class Transaction:
         return self._with_writes((container, key), await self._read(container, key)) is not MISSING
 
     async def scan(
-        self, container: str, prefix: str = "", *, start: str = "", end: str | None = None, limit: int = SCAN_LIMIT_MAX
+        self, container: str, prefix: str = "", *, start: str = "", end: str | None = None, limit: int | None = None
     ) -> list[Entry]:
-        """Return the first ``limit`` objects with ``prefix`` and ``start <= key < end``, including own writes.
+        """Return all objects with ``prefix`` and ``start <= key < end``, or the first ``limit``, with own writes.
 
         Objects written by this transaction have version 0. The commit validates the whole range, so a key that another
         transaction adds to it causes a conflict.
         """
         self._check_open()
         _check_strings(container=container, prefix=prefix, start=start, end="" if end is None else end)
+        if limit is None:
+            limit = sys.maxsize
         if type(limit) is not int:
             raise BadRequest(f"limit: expected an integer, not {kind_of(limit)}")
         start = max(start, prefix)
@@ -122,7 +155,7 @@ class Transaction:
                 container, prefix, start=cursor, end=end, limit=min(limit, SCAN_LIMIT_MAX), snapshot=self._snapshot
             )
             for shard, index in page.snapshot.items():
-                self._snapshot.setdefault(shard, index)
+                self._pin(shard, index)
             for read in page.ranges:
                 before = last.get(read.shard)
                 if before is not None and before.end == read.start:  # merge consecutive pages into one range
@@ -136,13 +169,18 @@ class Transaction:
             cursor = page.next_start
         return entries[:limit]
 
+    def _pin(self, shard: int, index: int) -> None:
+        # The indices differ if the first reads of a shard ran concurrently.
+        if self._snapshot.setdefault(shard, index) != index or len(self._snapshot) > 1:
+            self._one_state = False
+
     async def _read(self, container: str, key: str) -> VersionedValue:
         """Return an object from the transaction's snapshot and add it to the read set. It is fetched only once."""
         _check_strings(container=container, key=key)
         stored = self._seen.get((container, key))
         if stored is None:
             stored = await self._store.get(container, key, snapshot=self._snapshot)
-            self._snapshot.setdefault(stored.shard, stored.index)
+            self._pin(stored.shard, stored.index)
             self._seen[container, key] = stored
             self._reads[PointRead(container, key, stored.version)] = None
         return stored
@@ -181,26 +219,35 @@ class Transaction:
 
     # writing
 
-    def set(self, container: str, key: str, value: Value, path: Sequence[str | int] = ()) -> None:
+    def set(self, container: str, key: str, value: Value, path: Sequence[str | int] = (), lease: str = "") -> None:
         """Store ``value`` under ``key`` at commit, or at a path in the nested value, creating missing parents."""
         limits: Limits = getattr(self._store, "limits", WIDEST)
         size = limits.size_of(value)  # check this first: the steps below take time proportional to the size
         check_value(value)
-        self._write(Write("set", container, key, private_copy(value), _accessors(path)), size)
+        self.write(Write("set", container, key, private_copy(value), _accessors(path), lease), size)
 
     def delete(self, container: str, key: str, path: Sequence[str | int] = ()) -> None:
         """Delete the object ``key`` at commit, or only the part at a path in its nested value. It need not exist."""
-        self._write(Write("delete", container, key, None, _accessors(path)))
+        self.write(Write("delete", container, key, None, _accessors(path)))
 
-    def add(self, container: str, key: str, amount: float, path: Sequence[str | int] = ()) -> None:
+    def add(self, container: str, key: str, amount: float, path: Sequence[str | int] = (), lease: str = "") -> None:
         """Add to the number at a path in an object's nested value, at commit. A missing number counts as 0.
 
         Transactions that only add never conflict.
         """
         check_value(amount)
-        self._write(Write("add", container, key, amount, _accessors(path)))
+        self.write(Write("add", container, key, amount, _accessors(path), lease))
 
-    def _write(self, write: Write, size: int = 1) -> None:
+    def require_version(self, container: str, key: str, version: int) -> None:
+        """Make the commit raise ``PreconditionFailed`` unless the object has this version; 0 means it is absent."""
+        self._check_open()
+        _check_strings(container=container, key=key)
+        if type(version) is not int or version < 0:
+            raise BadRequest(f"if_version = {version!r:.60}: expected a version, or 0 for a key that must not exist")
+        self._conditions.append(PointRead(container, key, version))
+
+    def write(self, write: Write, size: int = 1) -> None:
+        """Buffer a write, without copying its value. ``size`` is a lower bound of that value's size."""
         self._check_open()
         _check_strings(container=write.container, key=write.key)
         check_path(write.path)
@@ -227,10 +274,41 @@ class Transaction:
         A transaction that has only read, and from a single shard, needs no validation: it takes effect at its snapshot.
         """
         self._check_open()
-        self._finished = True
-        if not self._writes and len(self._snapshot) <= 1:
+        self._finished = self._submitted = True
+        for container, key, version in self._conditions:
+            actual = (await self._read(container, key)).version
+            if actual != version:
+                if len(self._reads) > 1:  # The snapshot may be older than the expected version.
+                    await self._validate()
+                raise PreconditionFailed(
+                    f"{container}: {key!r} has version {actual}, not {version} (0 means absent): read it again",
+                    version=actual,
+                )
+        if not self._writes and self._one_state:
             return CommitResult({})
         return await self._store.commit(self.reads, self.writes, timeout_s=timeout_s)
+
+    async def _validate(self) -> None:
+        """Raise ``Conflict`` unless all that was read is still current. Nothing is written."""
+        try:
+            await self._store.commit(self.reads, ())
+        except GoStoreError as error:
+            error.definite = True
+            raise
+
+    async def finish(self, error: BaseException | None = None) -> None:
+        """End the transaction after its body has returned, or has raised ``error``.
+
+        It commits unless the body raised or aborted. In those cases it raises ``Conflict`` if the body may have seen
+        a state that never existed.
+        """
+        if error is None and not self._finished:
+            await self.commit()
+            return
+        self.abort()
+        rests_on_reads = isinstance(error, Exception | None) and not isinstance(error, _STORE_FAILURES)
+        if rests_on_reads and not self._submitted and not self._one_state:
+            await self._validate()
 
     def abort(self) -> None:
         """Abort the transaction and discard its buffered writes."""
@@ -244,11 +322,9 @@ class Transaction:
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, error: Any, trace: Any) -> None:
-        """Commit, or abort after an exception."""
-        if kind is not None:
-            self.abort()
-        elif not self._finished:
-            await self.commit()
+        """Commit, or abort after an exception; see :meth:`finish`."""
+        if error is not None or not self._finished:
+            await self.finish(error)
 
 
 def _check_strings(**arguments: Any) -> None:
@@ -284,13 +360,13 @@ async def transact(
     for attempt in range(1, attempts_max + 1):
         transaction = Transaction(store)
         try:
-            result = await body(transaction)
-            await transaction.commit()
+            async with transaction:
+                result = await body(transaction)
+                await transaction.finish()
         except Conflict:
-            transaction.abort()
             if attempt == attempts_max:
                 raise
             await pause(attempt)
         else:
             return result
-    raise AssertionError("attempts_max is at least 1")
+    raise BadRequest(f"attempts_max must be at least 1, got {attempts_max}")

@@ -15,6 +15,7 @@ from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import CATEGORIES, Event
 from gostore.core.verdict import CheckCoverage
 from gostore.experiments.consistency_workload import Workload
+from gostore.experiments.lease_workload import LeaseWorkload
 from gostore.experiments.run_checks import converge, coverage, judge
 from gostore.faults import Nemesis, Step, draw
 from gostore.sim import SimCluster, simulate
@@ -39,11 +40,14 @@ CLIENT_PROPERTIES: Final = {
 }  # fmt: skip
 """Maps a coverage counter to the property that is checked on what it counts."""
 
+LEASE_PROPERTIES: Final = {"renewals": "lease duration", "lock_acquisitions": "mutual exclusion with fencing"}
+
 
 def coverage_of_runs(counts: Mapping[str, int], events: int, **bounds: Any) -> CheckCoverage:
     """Return what simulated runs have checked, given their coverage counters, number of events and parameters."""
     seen = {name: counts.get(name, 0) for name in CLIENT_PROPERTIES}
     evaluated = [name for counter, name in CLIENT_PROPERTIES.items() if seen[counter]]
+    evaluated += [name for counter, name in LEASE_PROPERTIES.items() if counts.get(counter)]
     return CheckCoverage((*CLUSTER_PROPERTIES, *evaluated), bounds, {"events": events, **seen})
 
 
@@ -52,7 +56,8 @@ class Run:
     """The parameters and results of the simulated run for one seed.
 
     ``violations`` describes each violated property, and ``unknown`` each check that was inconclusive. ``settings``
-    holds the cluster settings that differ from the defaults of these runs.
+    holds the cluster settings that differ from the defaults of these runs, and ``leases=True`` if the run includes
+    :mod:`gostore.experiments.lease_workload`.
     """
 
     seed: int
@@ -89,6 +94,8 @@ class Run:
         command = (
             f"gostore sim --nodes {self.nodes} --seed {self.seed} --seconds {self.seconds:g} --faults {self.profile}"
         )
+        if self.settings.get("leases"):
+            command += " --leases"
         db = self.settings.get("db", {})
         return command + "".join(f" --{name} {db[name]}" for name in ("replication", "shards") if name in db)
 
@@ -131,6 +138,7 @@ class SimulatedRun:
         drawn = draw(random.Random(f"nemesis {seed}"), names, seconds, profile) if schedule is None else list(schedule)
         self.run = Run(seed, nodes, float(seconds), profile, drawn, dict(settings))
         self.indices = array("Q")
+        settings.pop("leases", None)
         settings["db"] = {"snapshot_entries": SNAPSHOT_ENTRIES, **settings.get("db", {})}
         self.cluster = simulate(nodes, seed=seed, hashed=hashed, **settings)
         self._begun = time.perf_counter()
@@ -189,12 +197,15 @@ def _perform(cluster: SimCluster, run: Run, categories: Sequence[str]) -> None:
     rng = random.Random(f"workload {run.seed}")
     workload: Workload | None = None
     nemesis = Nemesis(cluster, run.schedule)
+    leases = LeaseWorkload(cluster.db, random.Random(f"leases {run.seed}")) if run.settings.get("leases") else None
 
     async def main() -> None:
         nonlocal workload
         loop = asyncio.get_running_loop()
         workload = Workload(cluster, rng, loop.time)
         await workload.prepare()
+        if leases is not None:
+            await leases.prepare()
         healed_s = 0.0
 
         async def faults_and_heal() -> None:
@@ -207,8 +218,12 @@ def _perform(cluster: SimCluster, run: Run, categories: Sequence[str]) -> None:
         async with asyncio.TaskGroup() as group:
             group.create_task(faults_and_heal())
             group.create_task(workload.run(run.seconds))
+            if leases is not None:
+                group.create_task(leases.run(run.seconds))
         await cluster.wait_settled(SETTLE_S)
         run.settled_s = loop.time() - healed_s
+        if leases is not None:
+            await leases.finish()
         run.violations.extend(await converge(cluster))
         await workload.read_all()
 
@@ -226,6 +241,9 @@ def _perform(cluster: SimCluster, run: Run, categories: Sequence[str]) -> None:
         run.violations.append(f"liveness: {error.message}")
     judge(cluster, run, workload)
     run.coverage = coverage(cluster, nemesis, workload)
+    if leases is not None:
+        run.violations.extend(leases.violations)
+        run.coverage |= leases.counts
     cluster.stop_sync()
 
 

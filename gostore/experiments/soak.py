@@ -53,7 +53,7 @@ class SoakPlan:
     """The settings that all runs of a ``gostore sim`` soak test share.
 
     ``replication`` is ``raft``, or a teaching mode with weaker guarantees (``primary_backup`` or ``quorum``).
-    ``shards`` is the number of database shards.
+    ``shards`` is the number of database shards. ``leases`` adds the clients of leases and of a lock.
     """
 
     nodes: int = 5
@@ -61,11 +61,18 @@ class SoakPlan:
     profile: str = "full"
     replication: str = "raft"
     shards: int = SHARDS
+    leases: bool = False
 
     @classmethod
     def of(cls, row: dict[str, Any]) -> SoakPlan:
         """Return the settings of the run that a row of a soak test's result file describes."""
-        return cls(row["nodes"], row["seconds"], row["faults"], shards=row.get("shards", SHARDS))
+        return cls(
+            row["nodes"],
+            row["seconds"],
+            row["faults"],
+            shards=row.get("shards", SHARDS),
+            leases=row.get("leases", False),
+        )
 
     @property
     def settings(self) -> dict[str, Any]:
@@ -73,7 +80,10 @@ class SoakPlan:
         db: dict[str, Any] = {} if self.replication == "raft" else {"replication": self.replication}
         if self.shards != SHARDS:
             db["shards"] = self.shards
-        return {"db": db} if db else {}
+        settings: dict[str, Any] = {"db": db} if db else {}
+        if self.leases:
+            settings["leases"] = True
+        return settings
 
     def run(self, seed: int, *, hashed: bool) -> Row:
         return run_one(seed, self, hashed=hashed)
@@ -104,7 +114,7 @@ def run_one(seed: int, plan: SoakPlan, *, hashed: bool = True) -> dict[str, Any]
         run = run_it(True)
     return {
         "commit": commit(), "code": code_hash() if hashed else "", "nodes": plan.nodes, "seconds": plan.seconds,
-        "faults": plan.profile, "shards": plan.shards,
+        "faults": plan.profile, "shards": plan.shards, "leases": plan.leases,
         **run.to_dict(), "wall_s": round(run.wall_s, 3), "settled_s": round(run.settled_s, 3),
         "progress_s": round(run.progress_s, 3),
         "token": "" if run.fine else str(Token.of(run, drawn=True)),
@@ -166,6 +176,7 @@ class Tally:
     def text(self) -> str:
         plan = self.plan
         few = f"{plan.shards} shards, " if plan.shards != SHARDS else ""
+        few += "leases, " if plan.leases else ""
         lines = [
             f"commit {self.commit}: {self.seeds:,} seeds of {plan.nodes} nodes x {plan.seconds:g} s, "
             f"{few}faults {plan.profile}: {len(self.violated)} violated, {len(self.unknown)} inconclusive"

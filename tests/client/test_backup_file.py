@@ -137,7 +137,7 @@ def test_a_record_that_is_missing_or_doubled_is_noticed() -> None:
 
 
 def test_another_version_is_refused_by_name() -> None:
-    for version, age in ((0, "an older"), (2, "a newer")):
+    for version, age in ((0, "an older"), (3, "a newer")):
         data = small_file()
-        with pytest.raises(NotSupported, match=f"format version {version}, {age} one; this release reads version 1"):
+        with pytest.raises(NotSupported, match=f"format version {version}, {age} one; this release reads version 2"):
             read(data[:8] + struct.pack("<H", version) + data[10:])

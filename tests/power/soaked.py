@@ -20,16 +20,16 @@ from gostore.experiments.soak import SoakPlan, read_tally
 ROOT = Path(__file__).resolve().parent.parent.parent
 TALLY = ROOT / ".soak" / "tally.jsonl"
 DOCUMENTS = {
-    SoakPlan(): (
+    SoakPlan(leases=True): (
         "soak.md",
         "Soak test",
         "A soak test simulates the store for many seeds, each with its own workload and random faults, "
         "and checks every run against the [guarantees](../start/concepts.md#what-gostore-guarantees) of durability, "
-        "consistency, integrity, at-most-once calls and no split brain. The faults include power failures of all "
-        "nodes, failed syncs and flipped bits in chunks. It [misses some planted bugs](test-power.md). "
+        "consistency, integrity, at-most-once calls, leases and no split brain. The faults include power failures "
+        "of all nodes, failed syncs and flipped bits in chunks. It [misses some planted bugs](test-power.md). "
         "`make soak` runs it and writes this page.",
     ),
-    SoakPlan(3, 5.0, "disks", shards=2): (
+    SoakPlan(3, 5.0, "disks", shards=2, leases=True): (
         "soak-disks.md",
         "Soak test with lost and copied disks",
         "This [soak test](soak.md) adds faults of whole disks: a node loses its data directory, or a copy "

@@ -33,7 +33,9 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from gostore.core.errors import GoStoreError, NotFound, Unavailable
+from gostore.core.lease_records import ATTACHED
 from gostore.env import Env
+from gostore.services.db.lease_keeper import is_attached
 from gostore.services.db.mvcc import Store, StoredValue
 
 HOLD_S: Final = 1.0
@@ -103,6 +105,9 @@ class Pins:
         if cut not in self._cuts and len(self._cuts) >= CUTS_MAX:
             raise Unavailable(f"{CUTS_MAX} backups run already, or ended less than {IDLE_S:g} s ago: try again later")
         rows = {container: store.columns(container) for container in store.containers()}
+        if ATTACHED in rows:  # A backup has no versions, by which it could tell which attachments are in force.
+            live = [row for row in store.rows(ATTACHED) if is_attached(store, row)]
+            rows[ATTACHED] = [row.key for row in live], [StoredValue(row.version, row.packed) for row in live]
         self._cuts.setdefault(cut, {})[shard] = _Pin(store, store.newest, rows)
         self._touch(cut)
 

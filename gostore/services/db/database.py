@@ -29,11 +29,13 @@ from gostore.core.keyvalue import (
     Write,
     prefix_end,
 )
+from gostore.core.lease_records import Attachment
 from gostore.core.limits import TRANSACTION_SIZE_BYTES_MAX
 from gostore.core.ring_tokens import shard_of
 from gostore.core.values import check_path, check_text, pack
 from gostore.env import Env
 from gostore.services.db.catalogue import NAME, SYSTEM, Catalogue, Container
+from gostore.services.db.lease_requests import LeaseRequests
 from gostore.services.db.replication import gather_tasks
 from gostore.services.db.router import RETRIED, Router
 from gostore.services.db.scan_merge import merge_pages, rows_per_shard
@@ -62,6 +64,10 @@ def describe_shard_mismatch(view: View, shards: int) -> str:
     return f"db.shards = {shards}: this cluster was created with {actual}, which cannot change: set {actual}"
 
 
+def _uses_leases(writes: Sequence[Write]) -> bool:
+    return any(write.lease for write in writes)
+
+
 class Database:
     """The in-process ``KeyValue`` implementation of a node. ``client`` is a name unique to this run of this node."""
 
@@ -71,6 +77,7 @@ class Database:
         self._config = config
         self._requests = RequestIds(client)
         self.catalogue = Catalogue(env, self, router, config, client)
+        self.leases = LeaseRequests(router, config.shards)
 
     def shard_of(self, container: Container, key: str) -> int:
         return shard_of(key, container.separator, self._config.shards)
@@ -286,15 +293,16 @@ class Database:
         request = self._requests.new() if request_id is None else request_id
         deadline_s = self._router.deadline(timeout_s)
 
-        def run(containers: dict[str, Container]) -> Awaitable[CommitResult]:
-            return self._commit_parts(
-                self._parts(all_reads, writes, operands, containers), request, repeated, deadline_s
-            )
+        async def run(containers: dict[str, Container]) -> CommitResult:
+            parts = self._parts(all_reads, writes, operands, containers)
+            if _uses_leases(writes):
+                parts = await self.leases.attach(parts, self._attachments(writes, containers))
+            return await self._commit_parts(parts, request, repeated, deadline_s)
 
         names = [write.container for write in writes] + [read.container for read in all_reads]
         try:
             return await self.catalogue.run_with(names, run)
-        except (NotFound, *RETRIED) as error:
+        except (NotFound, NotSupported, *RETRIED) as error:
             if repeated:
                 # An earlier attempt may have taken effect before the nodes failed or the container was dropped.
                 error.definite = False
@@ -302,6 +310,15 @@ class Database:
         finally:
             if request_id is None:
                 self._requests.settle(request)
+
+    def _attachments(self, writes: Sequence[Write], containers: dict[str, Container]) -> list[tuple[int, Attachment]]:
+        """Return (shard, attachment) for each object whose last write names a lease."""
+        leases = {(containers[write.container], write.key): write.lease for write in writes}
+        return [
+            (self.shard_of(holder, key), Attachment(lease, holder.physical, key))
+            for (holder, key), lease in leases.items()
+            if lease
+        ]
 
     async def commit_all(
         self, wanted: Sequence[Wanted], *, repeated: bool = False
@@ -322,7 +339,7 @@ class Database:
             except GoStoreError as error:
                 answers[position] = error
                 continue
-            if parts is None or len(parts) != 1:
+            if parts is None or len(parts) != 1 or _uses_leases(writes):
                 alone.append(position)
             else:
                 ((shard, *rest),) = parts

@@ -12,8 +12,9 @@ from gostore.comm import Call, Endpoint, Reply, remote, service, wire
 from gostore.comm.wire import ProtocolError
 from gostore.config import NodeConfig
 from gostore.consensus.multi_raft import Compaction, Groups
-from gostore.core.errors import BadRequest, ConfigError, GoStoreError, PolicyError, Unavailable
+from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, PolicyError, Unavailable
 from gostore.core.keyvalue import CommitResult, RequestId, Value, VersionedValue, Write, path_from_wire, read_from_wire
+from gostore.core.lease_records import ATTACHED
 from gostore.core.optimistic_transaction import Transaction, transact
 from gostore.core.policy_slots import PolicySource
 from gostore.core.transaction_blocks import run_block
@@ -22,6 +23,7 @@ from gostore.env import Env
 from gostore.services.db.catalogue import NAME, SYSTEM
 from gostore.services.db.consistent_cut import Pins, take_cut
 from gostore.services.db.database import LINEARIZABLE, Database, Wanted, describe_shard_mismatch
+from gostore.services.db.lease_requests import LeaseSupport
 from gostore.services.db.lessons.primary_backup import PrimaryBackup
 from gostore.services.db.lessons.quorum import QUORUM_FROM, Quorum
 from gostore.services.db.memory_limit import MemoryMonitor, adds_no_data, is_new_additive_write, refusal
@@ -110,6 +112,8 @@ class DbService:
         policy = policy_of(config, env)
         self._all_serve = issubclass(policy, Quorum)
         """Whether the replication policy is leaderless, so that every replica serves reads and writes."""
+        self._is_raft = policy is RaftReplication
+        self._lease_support = LeaseSupport(endpoint, lambda: cls.view)
         self._router = Router(endpoint, self._candidates, self._serve, self._read_confirmation)
         self.database = Database(env, self._router, config.db, f"{env.name}.{endpoint.incarnation}")
         context = ShardContext(
@@ -475,6 +479,35 @@ class DbService:
         """Return the status of every shard in the cluster, as reported by its leader; see :meth:`all_shards`."""
         return await self.all_shards()
 
+    # Remote functions for leases (gostore.client.leases)
+
+    @remote
+    async def supports_leases(self, call: Call) -> None:
+        """Do nothing. A release without leases answers that it has no such function."""
+
+    @remote
+    async def lease_grant(self, call: Call, lease: str, ttl_s: float, request_id: list[Any], repeated: bool) -> None:
+        if not self._is_raft:
+            raise NotSupported("leases need db.replication = 'raft': with other policies they could expire early")
+        await self._lease_support.require()
+        await self.database.leases.grant(lease, ttl_s, RequestId.from_wire(request_id), repeated)
+
+    @remote
+    async def lease_inspect(self, call: Call, lease: str) -> Any:
+        return await self.database.leases.ask("inspect", lease)
+
+    @remote
+    async def lease_renew(self, call: Call, lease: str) -> Any:
+        return await self.database.leases.ask("renew", lease)
+
+    @remote
+    async def lease_revoke(self, call: Call, lease: str, repeated: bool) -> None:
+        await self.database.leases.ask("revoke", lease, repeated)
+
+    @remote
+    async def lease_keys(self, call: Call, lease: str) -> list[Any]:
+        return await self.database.leases.keys(lease)
+
     # Remote functions for backups (gostore.client.backup)
 
     @remote
@@ -503,6 +536,14 @@ class DbService:
         ``container`` is the internal name. The next offset is null after the last page.
         """
         return self._pins.page(cut, shard, container, place)
+
+    @remote
+    async def backup_attachments(self, call: Call, cut: str, shard: int, place: int) -> list[Any]:
+        """Return a page of the attachments of keys to leases, like :meth:`backup_rows`.
+
+        It is a separate function because a release without leases would also return those of overwritten keys.
+        """
+        return self._pins.page(cut, shard, ATTACHED, place)
 
     @remote
     async def backup_end(self, call: Call, cut: str) -> None:

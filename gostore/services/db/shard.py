@@ -25,11 +25,13 @@ from gostore.core.errors import (
     Unavailable,
     error_from_wire,
 )
-from gostore.core.keyvalue import Path, path_from_wire
+from gostore.core.keyvalue import Path, path_from_wire, prefix_end
+from gostore.core.lease_records import ATTACHED
 from gostore.core.packing import pack
 from gostore.env import Env
 from gostore.services.db.consistent_cut import HOLD_S, Gate, Pins
 from gostore.services.db.coordinator import Coordinator
+from gostore.services.db.lease_keeper import LeaseKeeper
 from gostore.services.db.replication import Group, Replication, ShardStatus, gather_tasks
 from gostore.services.db.state_machine import (
     VALUE_SIZE_MAX,
@@ -145,6 +147,7 @@ class Shard:
         tunables = context.groups.tunables
         self.coordinator = Coordinator(context.env, self, context.shards, lambda: tunables.election_timeout_s)
         self.watches = Watches(self)
+        self.leases = LeaseKeeper(context.env, self, context.shards)
         self.replication = context.policy(
             Group(
                 env=context.env,
@@ -224,10 +227,11 @@ class Shard:
 
     def serving(self) -> None:
         self.coordinator.serving()
+        self.leases.serving()
 
     def _count(self, transactions: list[tuple[Outcome, list[Place]]], index: int) -> None:
         """Count the transactions of one log entry in the statistics, each given as (outcome, objects written), and
-        publish their events.
+        publish their events. The leases learn what was written.
         """
         events, object_ids = self._env.events, []
         for outcome, written in transactions:
@@ -238,6 +242,7 @@ class Shard:
                 if events.active:
                     container = display_name(outcome[1])
                     events.publish("conflict", shard=self.number, container=container, key=outcome[2])
+        self.leases.notice(object_ids)
         if object_ids and events.active:
             keys = list(dict.fromkeys(key for _, key in object_ids))[:EVENT_KEYS_MAX]
             container = display_name(object_ids[0][0])
@@ -307,15 +312,20 @@ class Shard:
             case "coordinate", [request, [*parts]] if parts and all(map(_is_part, parts)):
                 return self.coordinator.coordinate(request, parts, deadline_s)
             case ("prepare", [str(), int(), _, _]) | ("decide", [str(), bool()]) | ("drop", [str()]):
-                # Only well-formed commands may enter the log.
-                if not is_well_formed([function, *args]):
-                    raise BadRequest(f"{function!r} of shard {self.number}: wrong types of arguments")
-                return self.propose([function, *args], deadline_s)
+                return self._propose_checked([function, *args], deadline_s)
             case "decision", [transaction] if is_transaction_id(transaction):
                 return self.coordinator.decision(transaction, deadline_s)
+            case (("lease" | "attachments"), [str(), str()]):
+                return self._serve_leases(function, args, deadline_s)
             case (("hold" | "pin" | "confirm" | "release"), [str(cut), *more]):
                 return self._serve_cut(function, cut, more, deadline_s)
         raise self._unknown(function, args)
+
+    def _propose_checked(self, command: list[Any], deadline_s: float) -> Awaitable[Outcome]:
+        # Only well-formed commands may enter the log.
+        if not is_well_formed(command):
+            raise BadRequest(f"{command[0]!r} of shard {self.number}: wrong types of arguments")
+        return self.propose(command, deadline_s)
 
     def _unknown(self, function: str, args: list[Any]) -> BadRequest:
         return BadRequest(f"shard {self.number} has no function {function!r} with {len(args)} arguments of these types")
@@ -480,6 +490,15 @@ class Shard:
                 break
             results.append([rows, more, index])
         return results
+
+    async def _serve_leases(self, function: str, args: list[str], deadline_s: float) -> Any:
+        if function == "lease":
+            action, lease = args
+            return await self.leases.serve(action, lease, deadline_s)
+        lease, start = args
+        end = prefix_end(f"{lease}/")
+        await self._readable(lambda: self.machine.locks.against_range(ATTACHED, start, end) is not None, deadline_s)
+        return self.leases.attachments(lease, start)
 
     def _snapshot_index(self, container: str, at: int | None) -> int:
         if self.machine.is_dropped(container):

@@ -1,0 +1,196 @@
+"""Leases for clients: ``db.lease(ttl_s)``. :mod:`gostore.services.db.lease_keeper` explains their guarantees."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Generator
+from contextlib import suppress
+from typing import Any, Final, Self
+
+from gostore.client.connection import Connection
+from gostore.core.errors import BadRequest, GoStoreError, LeaseExpired, NotSupported, UnknownFunction
+from gostore.core.lease_records import check_lease_id, check_ttl
+from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
+
+RENEWALS_PER_TTL: Final = 4
+"""How often a lease is renewed within its time to live. More renewals survive more lost requests."""
+
+
+async def call_leases(connection: Connection, function: str, *args: Any, **options: Any) -> Any:
+    """Call one of the db service's functions for leases, with retries. Raises ``NotSupported`` at an old node."""
+    try:
+        return (await connection.call("db", function, *args, repeatable=True, **options)).value
+    except UnknownFunction:
+        raise NotSupported(
+            "a node runs a release without leases: finish the rolling upgrade (`gostore status` shows the versions)"
+        ) from None
+
+
+async def grant_lease(connection: Connection, lease: str, ttl_s: float) -> None:
+    """Create the lease with this id. Raises ``Conflict`` if it exists."""
+    request = connection.requests.new()
+    try:
+        await call_leases(connection, "lease_grant", lease, ttl_s, request.to_wire(), tells_repeats=True)
+    finally:
+        connection.requests.settle(request)
+
+
+class Lease(SyncTwins):
+    """A time to live (TTL) for keys: they are deleted when the lease expires or is revoked.
+
+    ``await db.lease(10)`` grants a lease that you renew with :meth:`keep_alive`. ``async with`` or ``with`` also renews
+    it in the background, and revokes it at the end of the block. ``id`` identifies it for other clients.
+
+    A lease lasts for at least ``ttl_s`` seconds after its last successful renewal was sent, and longer if the leader
+    of its shard changes. After its end, the methods raise :class:`LeaseExpired`.
+    """
+
+    def __init__(self, runner: Runner, connection: Callable[[], Connection], ttl_s: float) -> None:
+        check_ttl(ttl_s)
+        self._runner = runner
+        self._connection = connection
+        self.ttl_s = ttl_s
+        self.id = ""
+        self._safe_until_s = 0.0
+        self._leader: str | None = None
+        self._ended = asyncio.Event()
+        self._renewing: asyncio.Task[None] | None = None
+
+    @classmethod
+    async def _find(cls, runner: Runner, connection: Callable[[], Connection], lease_id: str) -> Self:
+        check_lease_id(lease_id)
+        sent_s = asyncio.get_running_loop().time()
+        state = await call_leases(connection(), "lease_inspect", lease_id)
+        lease = cls(runner, connection, state["ttl_s"])
+        lease.id = lease_id
+        lease._safe_until_s = sent_s + state["remaining_s"]
+        return lease
+
+    async def grant(self, *, keep_alive: bool = False) -> Self:
+        """Create the lease, unless that has been done. With ``keep_alive``, renew it in the background from now on.
+
+        Raises :class:`NotSupported` during an upgrade from a release without leases, and without Raft replication.
+        """
+        connection = self._connection()
+        if not self.id:
+            lease_id = f"{connection.env.rng.getrandbits(64):016x}"
+            sent_s = asyncio.get_running_loop().time()
+            await grant_lease(connection, lease_id, self.ttl_s)
+            self.id = lease_id
+            self._safe_until_s = sent_s + self.ttl_s
+        if keep_alive and self._renewing is None:
+            self._renewing = connection.env.tasks.start(self._renew_until_ended(), name="lease")
+        return self
+
+    grant_sync = sync_twin(grant)
+
+    async def keep_alive(self) -> None:
+        """Renew the lease once, for a full ``ttl_s``."""
+        await self._renew(None)
+
+    keep_alive_sync = sync_twin(keep_alive)
+
+    async def stop_renewing(self) -> None:
+        """End the renewal in the background, so that the lease expires as if its holder had failed."""
+        renewing, self._renewing = self._renewing, None
+        if renewing is not None:
+            renewing.cancel()
+
+    stop_renewing_sync = sync_twin(stop_renewing)
+
+    async def remaining(self) -> float:
+        """Return the seconds until the lease expires, according to the leader of its shard."""
+        return float((await self._call("lease_inspect"))["remaining_s"])
+
+    remaining_sync = sync_twin(remaining)
+
+    async def keys(self) -> list[tuple[str, str]]:
+        """Return (container, key) for each key that will be deleted with this lease, sorted."""
+        return [(container, key) for container, key in await self._call("lease_keys")]
+
+    keys_sync = sync_twin(keys)
+
+    async def revoke(self) -> None:
+        """End the lease, and return when its keys are deleted. Its renewal stops even if this fails."""
+        id_of(self)
+        self._end()
+        await self._call("lease_revoke", tells_repeats=True)
+
+    revoke_sync = sync_twin(revoke)
+
+    async def wait_lost(self) -> None:
+        """Wait until the lease may have ended: it was reported so, or no renewal by this object succeeded in time."""
+        id_of(self)
+        loop = asyncio.get_running_loop()
+        while not self._ended.is_set() and loop.time() < self._safe_until_s:
+            with suppress(TimeoutError):
+                async with asyncio.timeout_at(self._safe_until_s):
+                    await self._ended.wait()
+
+    wait_lost_sync = sync_twin(wait_lost)
+
+    async def _call(self, function: str, **options: Any) -> Any:
+        try:
+            return await call_leases(self._connection(), function, id_of(self), **options)
+        except LeaseExpired:
+            self._end()
+            raise
+
+    def _end(self) -> None:
+        self._ended.set()
+        if self._renewing is not None:
+            self._renewing.cancel()
+
+    async def _renew(self, timeout_s: float | None) -> None:
+        sent_s = asyncio.get_running_loop().time()
+        leader, self._leader = self._leader, None  # If it does not answer, the next renewal asks another node.
+        self._leader = (await self._call("lease_renew", timeout_s=timeout_s, first=leader))["leader"]
+        self._safe_until_s = max(self._safe_until_s, sent_s + self.ttl_s)
+
+    async def _renew_until_ended(self) -> None:
+        async def renew() -> None:
+            with suppress(GoStoreError):  # wait_lost reports it if no renewal succeeds in time
+                await self._renew(self.ttl_s)
+
+        interval_s = self.ttl_s / RENEWALS_PER_TTL
+        age_s = asyncio.get_running_loop().time() - (self._safe_until_s - self.ttl_s)
+        await asyncio.sleep(max(interval_s - age_s, 0.0))
+        while not self._ended.is_set():
+            # Renewals overlap, so that one that went to a dead node does not use up the time to live.
+            self._connection().env.tasks.start(renew(), name="lease renewal")
+            await asyncio.sleep(interval_s)
+
+    async def _close(self) -> None:
+        with suppress(GoStoreError):  # Without renewals, the lease ends by itself.
+            await self.revoke()
+
+    def __await__(self) -> Generator[Any, None, Self]:
+        return self.grant().__await__()
+
+    async def __aenter__(self) -> Self:
+        return await self.grant(keep_alive=True)
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is not GeneratorExit:  # A coroutine that is being closed cannot wait.
+            await self._runner.run(self._close())
+
+    def __enter__(self) -> Self:
+        return self.grant_sync(keep_alive=True)
+
+    def __exit__(self, *_: object) -> None:
+        self._runner.run_sync(self._close())
+
+    def __repr__(self) -> str:
+        return f"<lease {self.id or '(not granted)'} of {self.ttl_s:g} s>"
+
+
+def id_of(lease: Lease | str | None) -> str:
+    """Return the id that the argument ``lease=`` names, or "" for None. Raises :class:`BadRequest`."""
+    if lease is None:
+        return ""
+    if not isinstance(lease, Lease):
+        check_lease_id(lease)
+        return lease
+    if not lease.id:
+        raise BadRequest("this lease has not been granted: await it, use it in `with`, or call its grant_sync()")
+    return lease.id

@@ -1,0 +1,262 @@
+"""A distributed lock with fencing tokens, and a leader election, built on leases, transactions and watches.
+
+Both are a queue in the container :data:`CONTAINER` (Hunt et al., "ZooKeeper", USENIX ATC 2010, section 2.4). In one
+transaction, a contender increments the queue's counter and stores a key with that number under its own lease. The
+lowest number holds the lock, and is its fencing token. Each contender watches only its predecessor.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final, NamedTuple, Self
+from urllib.parse import quote
+
+from gostore.client.leases import Lease
+from gostore.core.errors import BadRequest, Compacted, Fenced, GoStoreError, LeaseExpired, NotFound, Timeout
+from gostore.core.keyvalue import Value
+from gostore.core.lease_records import check_ttl
+from gostore.core.sync_wrappers import SyncTwins, sync_iterator_twin, sync_twin
+
+if TYPE_CHECKING:
+    from gostore.client.objects import DbHandle, TransactionHandle
+
+CONTAINER: Final = "gostore.locks"
+
+TTL_S: Final = 10.0
+"""The default time for which a failed holder keeps a lock. A shorter one also takes it from a slow holder sooner."""
+
+JOIN_ATTEMPTS_MAX: Final = 256
+"""The most attempts to join a queue. Contenders that arrive together conflict on its counter."""
+
+LEAVE_TIMEOUT_S: Final = 1.0
+"""How long a contender that gives up tries to leave the queue. Otherwise its key stays until its lease expires."""
+
+
+class ElectedLeader(NamedTuple):
+    """The leader of an election: the ``value`` that it has published, and its fencing ``token``."""
+
+    value: Value
+    token: int
+
+
+class _Contender(SyncTwins):
+    """One participant in the queue of a lock or an election."""
+
+    def __init__(self, db: DbHandle, kind: str, name: str, ttl_s: float) -> None:
+        if not isinstance(name, str) or not name:
+            raise BadRequest(f"name = {name!r:.60}: expected a string that is not empty")
+        check_ttl(ttl_s)
+        self._runner = db._runner
+        self._db = db
+        self._title = f"{kind} {name!r}"
+        self._counter = f"{kind}:{quote(name, safe='')}"
+        self._prefix = f"{self._counter}/"
+        self._ttl_s = ttl_s
+        self.token = 0
+        """The fencing token of the latest acquisition. Every later holder has a greater one."""
+        self.lease: Lease | None = None
+        """The lease of the current acquisition. Keys written with it are deleted when the holder changes."""
+
+    def _key(self, token: int) -> str:
+        return f"{self._prefix}{token:020d}"
+
+    async def _acquire(self, value: Value, timeout_s: float | None) -> int:
+        if timeout_s is not None and not (isinstance(timeout_s, int | float) and timeout_s >= 0):
+            raise BadRequest(f"timeout_s = {timeout_s!r:.60}: expected None, or a number of seconds from 0")
+        if self.lease is not None:
+            raise BadRequest(f"this object already holds or awaits the {self._title}: give each task its own")
+        deadline_s = asyncio.get_running_loop().time() + (math.inf if timeout_s is None else timeout_s)
+        self.lease = lease = self._db.lease(self._ttl_s)
+        try:
+            await lease.grant(keep_alive=True)
+            await self._create_container()
+            token = await self._db.transact(lambda t: self._join(t, value), attempts_max=JOIN_ATTEMPTS_MAX)
+            await self._wait_turn(token, deadline_s)
+            await lease.keep_alive()  # The holder starts with a full time to live.
+        except (Exception, asyncio.CancelledError):
+            await self._give_up()
+            raise
+        self.token = token
+        return token
+
+    async def _create_container(self) -> None:
+        await self._db.create_container(CONTAINER, separator="/")
+
+    async def _join(self, t: TransactionHandle, value: Value) -> int:
+        token: int = await t.get(CONTAINER, self._counter, default=0) + 1
+        t.set(CONTAINER, self._counter, token)
+        t.set(CONTAINER, self._key(token), value, lease=self.lease)
+        return token
+
+    async def _wait_turn(self, token: int, deadline_s: float) -> None:
+        own = self._key(token)
+        while True:
+            queue = [key async for key in self._db.keys(CONTAINER, self._prefix, end=self._key(token + 1))]
+            if own not in queue:
+                raise LeaseExpired(f"the lease expired during the wait for the {self._title}: try again")
+            if queue[0] == own:
+                return
+            left_s = deadline_s - asyncio.get_running_loop().time()
+            if left_s <= 0:
+                raise Timeout(f"the {self._title} is held by another client", definite=True)
+            with suppress(Compacted):  # The queue is read again anyway.
+                async with self._db.watch(CONTAINER, key=queue[-2]) as watch:
+                    if await self._db.exists(CONTAINER, queue[-2]):
+                        await watch.poll(min(left_s, self._ttl_s))
+
+    async def _give_up(self) -> None:
+        lease, self.lease = self.lease, None
+        if lease is not None:
+            with suppress(GoStoreError, TimeoutError):
+                async with asyncio.timeout(LEAVE_TIMEOUT_S):
+                    await lease.revoke()
+
+    def _held_lease(self) -> Lease:
+        if self.lease is None:
+            raise BadRequest(f"this object does not hold the {self._title}")
+        return self.lease
+
+    async def _release(self) -> None:
+        lease = self._held_lease()
+        try:
+            await self.check()
+        except (Exception, asyncio.CancelledError):
+            await self._give_up()
+            raise
+        self.lease = None
+        with suppress(LeaseExpired):  # It was held until the check.
+            await lease.revoke()
+
+    async def check(self, transaction: TransactionHandle | None = None) -> None:
+        """Raise :class:`Fenced` unless this object is still the holder.
+
+        With ``transaction``, that transaction commits only if this is still true then, which fences its writes.
+        """
+        if not await (transaction or self._db).exists(CONTAINER, self._key(self.token)):
+            raise Fenced(f"token {self.token} does not hold the {self._title}: another client may hold it now")
+
+    check_sync = sync_twin(check)
+
+    async def wait_lost(self) -> None:
+        """Wait until another client may have become the holder, because the lease was not renewed in time."""
+        await self._held_lease().wait_lost()
+
+    wait_lost_sync = sync_twin(wait_lost)
+
+    def __repr__(self) -> str:
+        return f"<{self._title}, token {self.token}>"
+
+
+class DistributedLock(_Contender):
+    """A fair, non-reentrant lock for ``async with`` or ``with``, which a failed holder loses after ``ttl_s``.
+
+    A holder that was paused may lose the lock without knowing. Protect writes to the store with :meth:`check`, and
+    give other resources the ``token``, so that they can reject tokens lower than one that they have seen.
+    """
+
+    def __init__(self, db: DbHandle, name: str, ttl_s: float) -> None:
+        super().__init__(db, "lock", name, ttl_s)
+
+    async def acquire(self, timeout_s: float | None = None) -> int:
+        """Wait for the lock, and return its fencing token.
+
+        Raises :class:`Timeout` if others hold it for more than ``timeout_s``; with 0, it does not wait for them.
+        """
+        return await self._acquire(None, timeout_s)
+
+    acquire_sync = sync_twin(acquire)
+
+    async def release(self) -> None:
+        """Release the lock. Raises :class:`Fenced` if it was lost before, so that the work was not exclusive."""
+        try:
+            await self._release()
+        except GoStoreError as error:
+            error.definite = False  # This ends a block whose work has been done.
+            raise
+
+    release_sync = sync_twin(release)
+
+    async def _leave(self, kind: type[BaseException] | None) -> None:
+        if kind is None and self.lease is not None:
+            await self.release()
+        else:
+            await self._give_up()
+
+    async def __aenter__(self) -> Self:
+        await self.acquire()
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is not GeneratorExit:  # A coroutine that is being closed cannot wait.
+            await self._runner.run(self._leave(kind))
+
+    def __enter__(self) -> Self:
+        self.acquire_sync()
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        self._runner.run_sync(self._leave(kind))
+
+
+class LeaderElection(_Contender):
+    """An election among clients. Candidates lead in the order of their arrival, each with a greater fencing token."""
+
+    def __init__(self, db: DbHandle, name: str, ttl_s: float) -> None:
+        super().__init__(db, "election", name, ttl_s)
+
+    async def campaign(self, value: Value, timeout_s: float | None = None) -> int:
+        """Wait until this candidate leads, and return its fencing token. Observers see ``value``, such as its name.
+
+        Raises :class:`Timeout`, and withdraws, if others lead for more than ``timeout_s``.
+        """
+        return await self._acquire(value, timeout_s)
+
+    campaign_sync = sync_twin(campaign)
+
+    async def proclaim(self, value: Value) -> None:
+        """Publish a new value without a new election. Raises :class:`Fenced` if this candidate does not lead."""
+
+        async def replace(t: TransactionHandle) -> None:
+            await self.check(t)
+            t.set(CONTAINER, self._key(self.token), value, lease=self._held_lease())
+
+        await self._db.transact(replace)
+
+    proclaim_sync = sync_twin(proclaim)
+
+    async def resign(self) -> None:
+        """Let the next candidate lead. Call this also after the leadership was lost, before the next campaign."""
+        lease, self.lease = self.lease, None
+        if lease is not None:
+            with suppress(LeaseExpired):
+                await lease.revoke()
+
+    resign_sync = sync_twin(resign)
+
+    async def leader(self) -> ElectedLeader | None:
+        """Return the current leader, or None if there is no candidate."""
+        with suppress(NotFound):  # Nobody has used a lock or an election yet.
+            for key, value in await self._db.scan(CONTAINER, self._prefix, limit=1):
+                return ElectedLeader(value, int(key.removeprefix(self._prefix)))
+        return None
+
+    leader_sync = sync_twin(leader)
+
+    async def observe(self) -> AsyncIterator[ElectedLeader | None]:
+        """Yield the result of :meth:`leader` now and whenever it changes. A slow observer skips to the latest one."""
+        await self._create_container()
+        known = await self.leader()
+        yield known
+        while True:
+            with suppress(Compacted):
+                async with self._db.watch(CONTAINER, prefix=self._prefix) as watch:
+                    while await self.leader() == known:
+                        await anext(watch)
+            if (current := await self.leader()) != known:
+                known = current
+                yield known
+
+    observe_sync = sync_iterator_twin(observe)

@@ -1,0 +1,146 @@
+"""The read methods that ``db`` and its transactions share, so that both have the same signatures and results."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import AsyncIterator
+from typing import NamedTuple
+
+from gostore.core.errors import BadRequest
+from gostore.core.keyvalue import SCAN_LIMIT_MAX, Entry, Path, Value, VersionedValue
+from gostore.core.sync_wrappers import SyncTwins, sync_iterator_twin, sync_twin
+
+Step = str | int
+
+
+class KeyRange(NamedTuple):
+    """The keys of a container that begin with ``prefix`` and satisfy ``start <= key < end``."""
+
+    container: str
+    prefix: str
+    start: str
+    end: str | None
+
+
+class ScanPage(NamedTuple):
+    """One page of a scan: (key, value) ``items``, and the ``next_start`` of the next page, or None after the last."""
+
+    items: list[tuple[str, Value]]
+    next_start: str | None
+
+
+class ObjectReader(SyncTwins, ABC):
+    """Reads objects. In a transaction, every read sees the transaction's own writes, and is validated at its end."""
+
+    @abstractmethod
+    async def _read(self, container: str, key: str, path: Path, consistency: str, via: str | None) -> VersionedValue:
+        """Return an object, or its part at ``path``."""
+
+    @abstractmethod
+    async def _read_range(self, keys: KeyRange, limit: int | None, via: str | None) -> tuple[list[Entry], str | None]:
+        """Return at most ``limit`` entries from the start of a range, and the key at which to continue, if any."""
+
+    async def get(
+        self,
+        container: str,
+        key: str,
+        *path: Step,
+        default: Value = None,
+        consistency: str = "linearizable",
+        via: str | None = None,
+    ) -> Value:
+        """Return the value of an object or of its part at ``path``, or ``default`` if there is none.
+
+        ``consistency``: ``"linearizable"`` returns the latest value. ``"stale"``, which a transaction refuses, returns
+        the value that the nearest replica has applied; this may be outdated, but works without a majority.
+        """
+        result = await self._read(container, key, path, consistency, via)
+        return result.value if result.found else default
+
+    get_sync = sync_twin(get)
+
+    async def get_versioned(
+        self, container: str, key: str, *path: Step, default: Value = None, via: str | None = None
+    ) -> tuple[Value, int]:
+        """Return the result of :meth:`get` and the object's committed version, for ``if_version``; 0 if it is absent.
+
+        The versions of a key increase with every write, but are not consecutive.
+        """
+        result = await self._read(container, key, path, "linearizable", via)
+        return result.value if result.found else default, result.version
+
+    get_versioned_sync = sync_twin(get_versioned)
+
+    async def exists(self, container: str, key: str, *, via: str | None = None) -> bool:
+        """Return whether the object exists."""
+        return (await self._read(container, key, (), "linearizable", via)).found
+
+    exists_sync = sync_twin(exists)
+
+    async def scan(
+        self,
+        container: str,
+        prefix: str = "",
+        *,
+        start: str = "",
+        end: str | None = None,
+        limit: int | None = None,
+        via: str | None = None,
+    ) -> list[tuple[str, Value]]:
+        """Return all (key, value) pairs with this prefix and ``start <= key < end`` in order, or the first ``limit``.
+
+        Outside a transaction, different keys may be read at different moments.
+        """
+        if limit is not None:
+            _check_limit(limit, 0)
+        entries: list[Entry] = []
+        cursor: str | None = _checked_start(start)
+        while cursor is not None and (limit is None or len(entries) < limit):
+            wanted = None if limit is None else limit - len(entries)
+            more, cursor = await self._read_range(KeyRange(container, prefix, cursor, end), wanted, via)
+            entries += more
+        return [(entry.key, entry.value) for entry in entries]
+
+    scan_sync = sync_twin(scan)
+
+    async def scan_page(
+        self,
+        container: str,
+        prefix: str = "",
+        *,
+        start: str = "",
+        end: str | None = None,
+        limit: int = SCAN_LIMIT_MAX,
+        via: str | None = None,
+    ) -> ScanPage:
+        """Return ``(items, next_start)``: ``limit`` pairs of :meth:`scan`, and the next page's ``start`` or None."""
+        _check_limit(limit, 1)
+        items = await self.scan(container, prefix, start=start, end=end, limit=limit + 1, via=via)
+        if len(items) <= limit:
+            return ScanPage(items, None)
+        return ScanPage(items[:limit], items[limit - 1][0] + "\0")
+
+    scan_page_sync = sync_twin(scan_page)
+
+    async def keys(
+        self, container: str, prefix: str = "", *, start: str = "", end: str | None = None, via: str | None = None
+    ) -> AsyncIterator[str]:
+        """Yield the keys of :meth:`scan` in order: ``async for key in db.keys("notes")``."""
+        cursor: str | None = _checked_start(start)
+        while cursor is not None:
+            entries, cursor = await self._read_range(KeyRange(container, prefix, cursor, end), None, via)
+            for entry in entries:
+                yield entry.key
+
+    keys_sync = sync_iterator_twin(keys)
+
+
+def _check_limit(limit: object, least: int) -> None:
+    if type(limit) is not int or limit < least:
+        raise BadRequest(f"limit: expected an integer of at least {least}, not {limit!r:.60}")
+
+
+def _checked_start(start: object) -> str:
+    if not isinstance(start, str):
+        raise BadRequest(f'start: expected a string ("" for the first key), not {start!r:.60}')
+    return start

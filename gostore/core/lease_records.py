@@ -1,0 +1,63 @@
+"""How leases are stored: as ordinary objects in two system containers, so logs and snapshots need no new format.
+
+============  ==========================  ================================  ====================
+container     key                         value                             shard
+============  ==========================  ================================  ====================
+``.leases``   ``ID``                      ``{"ttl_s": ..., "ended": ...}``  that of ``ID``
+``.leases``   ``ID/SHARD``                null: the lease has keys there    that of ``ID``
+``.attached`` ``ID/CONTAINER/KEY``        null: an *attachment*             that of the key
+============  ==========================  ================================  ====================
+
+An attachment is written in the same commit as its key, so both get the same version. The key belongs to the lease for
+as long as these versions are equal. Any later write therefore detaches the key, at no cost to writes without a lease.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final, NamedTuple
+
+from gostore.core.errors import BadRequest, LeaseExpired
+
+LEASES: Final = ".leases"
+ATTACHED: Final = ".attached"
+
+TTL_S_MIN: Final = 0.1
+TTL_S_MAX: Final = 366 * 86_400.0
+
+_ID: Final = re.compile(r"[0-9a-f]{16}")
+
+
+class Attachment(NamedTuple):
+    """The record that a key was written with a lease. ``container`` is the physical name."""
+
+    lease: str
+    container: str
+    key: str
+
+    @property
+    def name(self) -> str:
+        """The key of this record in :data:`ATTACHED`."""
+        return "/".join(self)
+
+    @classmethod
+    def parse(cls, name: str) -> Attachment:
+        return cls(*name.split("/", 2))
+
+
+def is_lease_id(text: object) -> bool:
+    return isinstance(text, str) and _ID.fullmatch(text) is not None
+
+
+def check_lease_id(lease: object) -> None:
+    if not is_lease_id(lease):
+        raise BadRequest(f"lease = {lease!r:.60}: expected the result of `await db.lease(ttl_s)`, or its `id`")
+
+
+def check_ttl(ttl_s: object) -> None:
+    if isinstance(ttl_s, bool) or not isinstance(ttl_s, int | float) or not TTL_S_MIN <= ttl_s <= TTL_S_MAX:
+        raise BadRequest(f"ttl_s = {ttl_s!r:.60}: expected a number of seconds from {TTL_S_MIN} to {TTL_S_MAX:.0f}")
+
+
+def lease_expired(lease: str) -> LeaseExpired:
+    return LeaseExpired(f"the lease {lease} has expired or was revoked: get a new one with db.lease", lease=lease)

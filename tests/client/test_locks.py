@@ -1,0 +1,97 @@
+"""The distributed lock and the leader election."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+import gostore as gs
+from gostore.core.errors import BadRequest, Fenced, Timeout
+from gostore.sim import SimCluster
+
+
+@pytest.fixture
+def cluster() -> Iterator[SimCluster]:
+    with gs.simulate(3, seed=1, db={"shards": 2}) as cluster:
+        cluster.db.create_container_sync("c")
+        yield cluster
+
+
+def test_contenders_take_turns_with_increasing_tokens(cluster: SimCluster) -> None:
+    db, tokens = cluster.db, []
+
+    async def increment() -> None:
+        async with db.lock("counter") as lock:
+            tokens.append(lock.token)
+            await db.set("c", "n", await db.get("c", "n", default=0) + 1)
+
+    async def contend() -> None:
+        await asyncio.gather(*(increment() for _ in range(12)))
+
+    cluster.run(contend())
+    assert db.get_sync("c", "n") == 12
+    assert tokens == list(range(1, 13))
+
+
+def test_a_former_holder_is_fenced(cluster: SimCluster) -> None:
+    db = cluster.db
+    lock = db.lock("a")
+    lock.acquire_sync()
+
+    def lose_the_lock_before_the_commit(t):
+        lock.check_sync(t)
+        lock.lease.revoke_sync()
+        t.set("c", "k", 1)
+
+    with pytest.raises(Fenced):
+        db.transact_sync(lose_the_lock_before_the_commit)
+    assert not db.exists_sync("c", "k")
+    with pytest.raises(Fenced):
+        lock.release_sync()
+    assert lock.acquire_sync() == 2
+
+
+def test_a_contender_that_gives_up_leaves_the_queue(cluster: SimCluster) -> None:
+    db = cluster.db
+    with db.lock("a") as lock, db.lock("a/b"):
+        for timeout_s in (0, 1):
+            with pytest.raises(Timeout) as raised:
+                db.lock("a").acquire_sync(timeout_s)
+            assert raised.value.definite
+        with pytest.raises(TimeoutError):
+            cluster.run(asyncio.wait_for(db.lock("a").acquire(), 1))
+        with pytest.raises(BadRequest):
+            lock.acquire_sync()
+    assert db.lock("a").acquire_sync(0) > lock.token
+
+
+def test_an_observer_follows_the_election(cluster: SimCluster) -> None:
+    first, second, observer = (cluster.db.election("e") for _ in range(3))
+
+    async def scenario() -> None:
+        leaders = observer.observe()
+        assert await anext(leaders) is None
+        await first.campaign("ada")
+        waiting = asyncio.create_task(second.campaign("bob"))
+        assert await anext(leaders) == ("ada", 1)
+        await first.proclaim("ada again")
+        assert await anext(leaders) == ("ada again", 1)
+        following, _ = await asyncio.gather(anext(leaders), first.resign())
+        assert following == ("bob", await waiting)
+        with pytest.raises(Fenced):
+            await first.proclaim("late")
+        await leaders.aclose()
+
+    cluster.run(scenario())
+
+
+@pytest.mark.processes
+def test_a_second_client_joins_by_directory_and_loses_its_lock_when_it_leaves(tmp_path: Path) -> None:
+    with gs.launch(1, path=tmp_path, db={"shards": 2}) as cluster:
+        with gs.connect(tmp_path) as client:
+            assert client.db.lock("a", ttl_s=3).acquire_sync() == 1
+            assert client.admin.version_sync("n1") == gs.__version__
+        assert cluster.db.lock("a").acquire_sync(60) == 2
