@@ -28,7 +28,9 @@ class ClusterArguments(NamedTuple):
     channels: str
 
 
-def cluster_arguments(what: Any, nodes: Any, protocol: Any, others: Any, channels: str | None) -> ClusterArguments:
+def cluster_arguments(
+    what: Any, nodes: Any, protocol: Any, others: Any, channels: str | None, byzantine: Any = None
+) -> ClusterArguments:
     """Normalize the ways to describe a cluster. ``what`` is the first positional argument.
 
     It is the nodes, a protocol, a mapping of roles or a specification, whose fields the other arguments replace.
@@ -45,7 +47,7 @@ def cluster_arguments(what: Any, nodes: Any, protocol: Any, others: Any, channel
     if _is_protocol(nodes):
         raise ConfigError(f"nodes = {nodes!r:.100}: expected a number of nodes or a list of names; {_EXAMPLE}")
     if _is_specification(protocol):
-        return _from_specification(protocol, nodes=nodes, others=others, channels=channels)
+        return _from_specification(protocol, nodes=nodes, others=others, channels=channels, byzantine=byzantine)
     if isinstance(nodes, Mapping):
         if protocol is not None:
             raise ConfigError("protocol: the roles already name the class of every node; leave it out")
@@ -58,9 +60,17 @@ def cluster_arguments(what: Any, nodes: Any, protocol: Any, others: Any, channel
         raise ConfigError(f"nodes = {nodes!r:.100}: the roles already give the number of nodes; leave it out")
     elif isinstance(nodes, list | tuple):
         nodes = _checked_names(nodes, protocol)
-    return ClusterArguments(
-        from_numpy_scalar(nodes), protocol, others, DEFAULT_CHANNELS if channels is None else channels
-    )
+    nodes = from_numpy_scalar(nodes)
+    channels = DEFAULT_CHANNELS if channels is None else channels
+    return _with_byzantine(ClusterArguments(nodes, protocol, others, channels), byzantine)
+
+
+def _with_byzantine(given: ClusterArguments, byzantine: Any) -> ClusterArguments:
+    if byzantine is None:
+        return given
+    from gostore.protocol.byzantine import with_byzantine  # a cluster of the store does not load it
+
+    return given._replace(others=with_byzantine(given.protocol, given.nodes, given.others, byzantine, given.channels))
 
 
 def _is_network(nodes: Any) -> bool:
@@ -82,10 +92,10 @@ def _from_specification(spec: Any, **given: Any) -> ClusterArguments:
     if spec.protocol is None:
         raise ConfigError("the specification has no protocol; add your class with spec.replace(protocol=...)")
     if not (roles := roles_in(spec.protocol)) or _is_network(spec.nodes):
-        return cluster_arguments(None, spec.nodes, spec.protocol, spec.others, spec.channels)
+        return cluster_arguments(None, spec.nodes, spec.protocol, spec.others, spec.channels, spec.byzantine)
     if spec.names != node_names(roles):
         raise ConfigError(f"nodes = {spec.nodes!r:.100}: a cluster's roles name its nodes; change the roles' counts")
-    return ClusterArguments(None, spec.protocol, spec.others, spec.channels)
+    return cluster_arguments(None, None, spec.protocol, spec.others, spec.channels, spec.byzantine)
 
 
 def _checked_names(names: list[Any] | tuple[Any, ...], protocol: Any) -> tuple[str, ...]:

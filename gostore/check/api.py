@@ -9,9 +9,9 @@ from typing import Any, Final
 from gostore.check.custom_model import is_custom_model
 from gostore.check.deliveries import Delivered, is_delivery_check
 from gostore.check.delivery_answers import check_deliveries
-from gostore.check.history import History, failures_of, validate_depth
+from gostore.check.history import History, Outcome, failures_of, validate_depth
 from gostore.check.history_answers import check_history, prepare_history
-from gostore.check.inconclusive_reasons import why_nodes_failed, why_nothing_completed
+from gostore.check.inconclusive_reasons import byzantine_nodes_of, why_nodes_failed, why_nothing_completed
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.linearizability.search import STEPS_MAX
 from gostore.check.predicates import (
@@ -25,6 +25,7 @@ from gostore.check.predicates import (
     satisfies,
 )
 from gostore.check.property_names import describe_property
+from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.result import CheckResult, inconclusive
 from gostore.check.specification import Specification, specification_of
 from gostore.check.user_properties import Replied, as_calls, delivered, replied
@@ -159,12 +160,23 @@ def _check_observations(source: Any, run: Any, spec: Specification, strict: bool
             raise BadRequest(f"{spec.check_name!r} is a check of deliveries, which a history lacks; {remedy}")
         return check_deliveries(run.deliveries, run, spec)
     validate_depth(source, spec.initial)
+    source = _without_byzantine_replies(source, byzantine_nodes_of(run))
     if isinstance(spec.check, Replied):
         return replace(_check_function(as_calls(source, spec.kinds), spec), properties=(spec.check_name,))
     history = prepare_history(source, spec.check, spec.kinds)
     return check_history(
         history, spec.check, spec.consistency, strict=strict, steps_max=steps_max, initial=spec.initial
     )
+
+
+def _without_byzantine_replies(history: History, byzantine: Sequence[str]) -> History:
+    """Give each request to a Byzantine node an unknown outcome: whatever the reply was, it may have taken effect."""
+    if not byzantine or history.model != REQUESTS:
+        return history
+    operations = (
+        replace(one, outcome=Outcome.INFO, result=None) if one.argument["node"] in byzantine else one for one in history
+    )
+    return history.derive(history.model, operations)
 
 
 def _check_function(history: History, spec: Specification) -> CheckResult:

@@ -9,12 +9,22 @@ argument of the request. A delivery belongs to a request if the delivered value 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, is_dataclass
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 
-from gostore.check.deliveries import CAUSAL_ORDER, FIFO, RELIABLE_BROADCAST, Delivery, DeliveryViolation, consensus
+from gostore.check import byzantine_broadcast
+from gostore.check.deliveries import (
+    BYZANTINE_BROADCAST,
+    CAUSAL_ORDER,
+    FIFO,
+    RELIABLE_BROADCAST,
+    Delivery,
+    DeliveryViolation,
+    agreement,
+    consensus,
+)
 from gostore.check.models import FrozenValue, freeze, show_value
 
 _HOW: Final = "send each value in a request of its own, as in ask('n1', 'broadcast', value)"
@@ -50,34 +60,46 @@ class BroadcastRun:
     deliveries: Sequence[Delivery]
     submissions: Sequence[Submission] = ()
     restarts: Sequence[Restart] = ()
+    byzantine: Collection[str] = ()
+    """The Byzantine nodes. A delivery without a request may come from them, and their requests have no order."""
 
     def violation(self, check: str) -> DeliveryViolation | None:
         """Return a violation of the safety part of the property ``check``, or None."""
         if check in (FIFO, CAUSAL_ORDER):
             return self._out_of_order(is_causal=check == CAUSAL_ORDER)
+        if check == BYZANTINE_BROADCAST:
+            return None if self.doubt(check) else byzantine_broadcast.safety_violation(self)
         if check == RELIABLE_BROADCAST:
             return self._invented("integrity", "broadcast") or self._duplicate()
         return consensus(self.deliveries) or self._invented("validity", "proposed") or self._second_decision()
 
     def doubt(self, check: str) -> str:
         """Return why the property ``check`` cannot be evaluated on all deliveries, or ""."""
+        if check == BYZANTINE_BROADCAST:
+            counts = Counter(sent.node for sent in self.submissions if sent.node not in self.byzantine)
+            for node, count in counts.most_common(1):
+                if count > 1:
+                    return f"{check!r} allows one broadcast per node, but {node} has more; use {RELIABLE_BROADCAST!r}"
         if check not in (FIFO, CAUSAL_ORDER, RELIABLE_BROADCAST):
             return ""
-        if not self.submissions:
+        if not self.submissions and not (self.byzantine and check == RELIABLE_BROADCAST):
             return (
                 f"{check!r} needs to know which node has broadcast each value, but no request has an argument; {_HOW}"
             )
         for delivery, origins in zip(self.deliveries, self._origins, strict=True):
-            if len(origins) != 1:
+            if len(origins) > 1 or not (origins or self.byzantine):
                 count = "several requests" if origins else "no request"
                 return f"the delivered value {show_value(delivery.value)} is in {count}; {_HOW}, and make them distinct"
         return ""
 
-    def missing(self, correct: Collection[str]) -> DeliveryViolation | None:
+    def missing(self, correct: Collection[str], check: str = RELIABLE_BROADCAST) -> DeliveryViolation | None:
         """Return a violation of the validity or agreement of reliable broadcast, for a run that has finished.
 
         ``correct`` names the nodes that have never crashed.
         """
+        correct = [node for node in correct if node not in self.byzantine]
+        if check == BYZANTINE_BROADCAST:
+            return None if self.doubt(check) else byzantine_broadcast.missing_delivery(self, correct)
         first: dict[int, Delivery] = {}
         delivered: dict[str, set[int]] = defaultdict(set)
         for delivery, origins in zip(self.deliveries, self._origins, strict=True):
@@ -93,7 +115,8 @@ class BroadcastRun:
             if lacking is not None and sent.node in correct and sent.has_arrived:
                 text = f"validity is violated: {sent.node} broadcast {value} and did not crash, but did not deliver it"
                 return DeliveryViolation(text, None, _operations(sent), repairable=True)
-        return None
+        # A Byzantine node's values need no request, so the correct nodes must agree on the values themselves.
+        return agreement([one for one in self.deliveries if one.node in correct], correct) if self.byzantine else None
 
     def ordered_pairs(self, check: str) -> int:
         """Return the number of pairs of broadcasts that ``fifo`` or ``causal`` orders directly, the later delivered."""
@@ -144,7 +167,7 @@ class BroadcastRun:
             while later and later[-1][0] < sent.position:
                 _, delivery, earlier = later.pop()
                 own.setdefault(earlier, delivery)
-            predecessors[number] = own
+            predecessors[number] = {} if sent.node in self.byzantine else own
             if number in self._delivered or (sent.acknowledged and number not in ambiguous):
                 pending[sent.node] = {number: None}
         return predecessors
@@ -166,14 +189,14 @@ class BroadcastRun:
 
     def _invented(self, rule: str, verb: str) -> DeliveryViolation | None:
         for delivery, origins in zip(self.deliveries, self._origins, strict=True):
-            if self.submissions and not origins:
+            if self.submissions and not origins and not self.byzantine:
                 text = (
                     f"{rule} is violated: {delivery.node} delivered {show_value(delivery.value)}, which nobody {verb}"
                 )
                 return DeliveryViolation(text, delivery.time_s, (delivery,))
         return None
 
-    def _incarnations(self) -> Iterator[tuple[str, int]]:
+    def incarnations(self) -> Iterator[tuple[str, int]]:
         """Yield the node of each delivery, with the number of its restarts until then."""
         restarts: Counter[str] = Counter()
         later = sorted(self.restarts, key=lambda restart: -restart.position)
@@ -183,9 +206,10 @@ class BroadcastRun:
             yield delivery.node, restarts[delivery.node]
 
     def _duplicate(self) -> DeliveryViolation | None:
-        earlier: dict[tuple[tuple[str, int], tuple[int, ...]], list[Delivery]] = defaultdict(list)
-        for delivery, incarnation, origins in zip(self.deliveries, self._incarnations(), self._origins, strict=True):
-            same = earlier[incarnation, tuple(origins)]
+        earlier: dict[tuple[tuple[str, int], Hashable], list[Delivery]] = defaultdict(list)
+        for delivery, incarnation, origins in zip(self.deliveries, self.incarnations(), self._origins, strict=True):
+            # A Byzantine node may broadcast a value that contains a correct node's.
+            same = earlier[incarnation, freeze(delivery.value) if self.byzantine else tuple(origins)]
             same.append(delivery)
             if len(same) > len(origins) > 0:
                 times = "twice" if len(same) == 2 else "more often than it was broadcast"
@@ -195,12 +219,19 @@ class BroadcastRun:
 
     def _second_decision(self) -> DeliveryViolation | None:
         decided: dict[tuple[str, int], Delivery] = {}
-        for delivery, incarnation in zip(self.deliveries, self._incarnations(), strict=True):
+        for delivery, incarnation in zip(self.deliveries, self.incarnations(), strict=True):
             if incarnation in decided:
                 text = f"integrity is violated: {delivery.node} decided {show_value(delivery.value)} twice"
                 return DeliveryViolation(text, delivery.time_s, (decided[incarnation], delivery))
             decided[incarnation] = delivery
         return None
+
+
+def unchecked_part(check: str, byzantine: Collection[str]) -> str:
+    """Return a clause on the part of a property that Byzantine nodes make undecidable, or ""."""
+    if byzantine and check in (RELIABLE_BROADCAST, "consensus"):
+        return "a value without a request was accepted, since a Byzantine node may have sent it"
+    return ""
 
 
 def _operations(sent: Submission) -> tuple[Any, ...]:

@@ -36,6 +36,8 @@ class DeliveryViolation:
     about: tuple[Delivery, ...] = ()
     repairable: bool = False
     """Whether a delivery is only missing, so that the violation is not final until the run has finished."""
+    rule: str = ""
+    """The violated part of ``byzantine-broadcast``, such as "totality"."""
 
 
 def by_node(deliveries: Iterable[Delivery]) -> dict[str, list[Delivery]]:
@@ -180,8 +182,12 @@ CHECKS: Final[dict[str, Callable[[Sequence[Delivery]], DeliveryViolation | None]
 FIFO: Final = "fifo"
 CAUSAL_ORDER: Final = "causal"
 RELIABLE_BROADCAST: Final = "reliable-broadcast"
+BYZANTINE_BROADCAST: Final = "byzantine-broadcast"
 
-BROADCAST_CHECKS: Final = (FIFO, CAUSAL_ORDER, RELIABLE_BROADCAST, "consensus")
+RELIABLE_CHECKS: Final = (RELIABLE_BROADCAST, BYZANTINE_BROADCAST)
+"""The checks that require every correct node to deliver a correct node's broadcast."""
+
+BROADCAST_CHECKS: Final = (FIFO, CAUSAL_ORDER, *RELIABLE_CHECKS, "consensus")
 """The checks that also need the requests; see :mod:`gostore.check.broadcasts`."""
 
 DELIVERY_CHECKS: Final = tuple(dict.fromkeys((*BROADCAST_CHECKS, *CHECKS)))

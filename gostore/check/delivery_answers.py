@@ -6,21 +6,22 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Any
 
-from gostore.check.broadcasts import BroadcastRun
+from gostore.check.broadcasts import BroadcastRun, unchecked_part
 from gostore.check.consistency.hierarchy import CAUSAL
 from gostore.check.deliveries import (
     BROADCAST_CHECKS,
+    BYZANTINE_BROADCAST,
     CAUSAL_ORDER,
     CHECKS,
     DELIVERY_CHECKS,
     FIFO,
-    RELIABLE_BROADCAST,
+    RELIABLE_CHECKS,
     Delivered,
     DeliveryViolation,
     agreement,
     is_delivery_check,
 )
-from gostore.check.inconclusive_reasons import correct_nodes, why_unfinished
+from gostore.check.inconclusive_reasons import byzantine_nodes_of, correct_nodes, why_unfinished
 from gostore.check.result import CheckResult, inconclusive
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest
@@ -41,11 +42,12 @@ def check_deliveries(given: Iterable[Any], run: Any, spec: Specification, *, end
 
 def _evaluate(given: Iterable[Any], run: Any, spec: Specification, *, ended: bool) -> CheckResult:
     name = spec.check_name
-    deliveries = list(given)
+    byzantine = byzantine_nodes_of(run)
+    deliveries = [delivery for delivery in given if delivery.node not in byzantine]
     seen = {"deliveries": len(deliveries), "delivering_nodes": len({delivery.node for delivery in deliveries})}
     if forgotten := getattr(given, "forgotten", 0):
         return inconclusive(f"the oldest {forgotten:,} deliveries were dropped; check a shorter run", seen)
-    if spec.check in BROADCAST_CHECKS and (deliveries or (run is not None and name == RELIABLE_BROADCAST)):
+    if spec.check in BROADCAST_CHECKS and (deliveries or (run is not None and name in RELIABLE_CHECKS)):
         return _check_broadcasts(deliveries, run, spec, seen, ended=ended)
     if not deliveries:
         hint = f"; for the consistency model, pass consistency={CAUSAL!r}" if name == CAUSAL_ORDER else ""
@@ -69,20 +71,24 @@ def _check_broadcasts(
 ) -> CheckResult:
     """Check a property that also depends on the requests that the nodes have received."""
     name = spec.check_name
-    broadcasts = BroadcastRun(deliveries, *(() if run is None else run.submissions(spec.kinds)))
+    if run is None and name == BYZANTINE_BROADCAST:
+        return inconclusive(f"{name!r} needs cluster.deliveries, not a plain list", seen)
+    submissions, restarts = ((), ()) if run is None else run.submissions(spec.kinds)
+    broadcasts = BroadcastRun(deliveries, submissions, restarts, byzantine_nodes_of(run))
+    unchecked = unchecked_part(name, broadcasts.byzantine)
     seen["requests"] = len(broadcasts.submissions)
     if (violation := broadcasts.violation(name)) is not None:
         return _answer(name, violation, seen)
     if doubt := broadcasts.doubt(name):
         return inconclusive(doubt if run is not None else f"{name!r} needs cluster.deliveries, not a plain list", seen)
-    if name == RELIABLE_BROADCAST:
+    if name in RELIABLE_CHECKS:
         correct = [node for node in correct_nodes(run, ()) if node not in run.late_nodes]
-        violation = broadcasts.missing(correct)
+        violation = broadcasts.missing(correct, name)
         if violation is not None and not ended and (unfinished := why_unfinished(run)):
             return inconclusive(f"{violation.text} yet, but {unfinished}; let the run continue", seen)
         if violation is None and not any(delivery.node in correct for delivery in deliveries):
             return inconclusive("no node that has never crashed delivered anything", seen)
-        return _answer(name, violation, seen)
+        return _answer(name, violation, seen, unchecked)
     if name in (FIFO, CAUSAL_ORDER):
         seen["ordered_pairs"] = broadcasts.ordered_pairs(name)
         return _answer(
@@ -94,7 +100,10 @@ def _check_broadcasts(
             else "no delivered value had to follow another, so the order of delivery was not tested",
         )
     return _answer(
-        name, None, seen, "" if broadcasts.submissions else "validity was not checked, as no request proposed a value"
+        name,
+        None,
+        seen,
+        unchecked if broadcasts.submissions else "validity was not checked, as no request proposed a value",
     )
 
 

@@ -78,12 +78,22 @@ def history_coverage(history: History, result: HistoryResult, strict: bool, step
     return CheckCoverage((name,) if seen["completed"] else (), {"steps_max": steps_max}, seen)
 
 
+def byzantine_nodes_of(run: Any) -> tuple[str, ...]:
+    """Return the Byzantine nodes of a cluster. Only that of a protocol can have any."""
+    if not hasattr(run, "programs"):
+        return ()
+    from gostore.protocol.byzantine import byzantine_nodes  # checking a history file loads no compiler
+
+    return byzantine_nodes(run.programs())
+
+
 def correct_nodes(run: Any, deliveries: Iterable[Delivery]) -> list[str]:
-    """Return the nodes of a protocol cluster that must deliver every value: those that have not crashed or left.
+    """Return the nodes of a protocol cluster that must deliver every value: the honest ones that are still up.
 
     A node that restarted or joined during the run was absent for a part of it. It counts only if it delivered anything.
     """
     exempt = run.late_nodes - {delivery.node for delivery in deliveries}
+    exempt |= set(byzantine_nodes_of(run))
     return [name for name in run.nodes if name not in exempt and run.process_state(name) not in ("killed", "crashed")]
 
 

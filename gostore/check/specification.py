@@ -21,6 +21,7 @@ from gostore.check.predicates import Invariant, Predicate, functions_in, name_of
 from gostore.check.user_properties import Replied
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
+from gostore.protocol import NodePrograms, prepare_nodes
 from gostore.protocol.graph_conversion import keyed_by_name, resolve_nodes
 from gostore.protocol.roles import node_names, role_of, roles_in, with_protocol
 from gostore.protocol.topology import NetworkxGraph, Topology
@@ -65,6 +66,8 @@ class Specification:
 
     * ``protocol`` is the class that the nodes run, and ``others`` maps single nodes to other classes. A lab leaves
       ``protocol`` out, and supplies the student's class with :meth:`replace`.
+    * ``byzantine`` maps each Byzantine node to its behaviour: a class, ``"silent"`` (it sends nothing) or ``"twins"``
+      (two honest copies, which share out the peers and take requests in turn). ``check`` covers the other nodes.
     * ``nodes`` is the number of nodes, which are then called ``n1``, ``n2``, ..., or a list of their names.
       It may be a networkx graph, whose labels can then stand for names in the other fields.
     * A mapping of roles as ``protocol`` gives both: ``{"server": gs.role(Server, 3), "client": Client}``. A lab writes
@@ -104,6 +107,7 @@ class Specification:
     nodes: int | Sequence[str] | NetworkxGraph = DEFAULT_NODES
     _: KW_ONLY
     others: Mapping[str, Any] | None = None
+    byzantine: Mapping[Any, Any] | None = None
     channels: str = "lossy"
     ask: Mapping[str, Sequence[Any]] | None = None
     timers: int | Mapping[str, int] = DEFAULT_TIMERS
@@ -282,6 +286,11 @@ class Specification:
         return {role: tuple(name for name in names if role_of(name, (role,))) for role in roles_in(self.protocol)}
 
     @property
+    def byzantine_behaviours(self) -> dict[str, str]:
+        """The name of each Byzantine node's behaviour, such as ``twins``."""
+        return {str(node): str(getattr(how, "__name__", how)) for node, how in (self.byzantine or {}).items()}
+
+    @property
     def timer_budget(self) -> int:
         """The number of timer expiries that all nodes together may have."""
         if isinstance(self.timers, Mapping):
@@ -416,6 +425,13 @@ class Specification:
     def message_invariants(self) -> tuple[Invariant, ...]:
         """The invariants that read the messages in flight."""
         return tuple(filter(reads_messages, self.invariants))
+
+    def prepare(self, names: Sequence[str], channels: str) -> NodePrograms:
+        """Compile the classes that the nodes ``names`` run. Raises :class:`ConfigError` and ``PolicyError``."""
+        from gostore.protocol.byzantine import with_byzantine  # checking a history file loads no compiler
+
+        others = with_byzantine(self.protocol, names, self.others, self.byzantine, channels)
+        return prepare_nodes(self.protocol, others, channels, names)
 
     def without(self, *functions: str) -> Self:
         """Return a copy without the named functions of the nodes, and without ``peek`` if no other one is left."""

@@ -34,6 +34,7 @@ _STANDARD_TERMS: Final = {
     "causal": "causal order",
     "once": "at-most-once delivery",
     "reliable-broadcast": "reliable broadcast",
+    "byzantine-broadcast": "Byzantine reliable broadcast",
     **{model: f"linearizability of the {model}" for model in ("register", "queue", "set", "log", "counter")},
     "key_value": "linearizability of the key-value store",
     "transactions": "serializability",

@@ -49,6 +49,7 @@ def explore(
     timers: int | Mapping[str, int] = DEFAULT_TIMERS,
     crashes: int = 0,
     others: Mapping[str, Any] | None = None,
+    byzantine: Mapping[Any, Any] | None = None,
     channels: str = "lossy",
     symmetric: str | Collection[str | Collection[str]] | None = None,
     partition: Sequence[Sequence[str]] | None = None,
@@ -90,7 +91,8 @@ def explore(
     ``(sender, receiver, value)``.
 
     Messages can be lost, reordered and duplicated. ``timers`` and ``crashes`` bound the number of timer expiries and
-    crashes, summed over all nodes; executions with fewer are tried first. ``others`` and ``channels`` have the
+    crashes, summed over all nodes; executions with fewer are tried first. ``others``, ``byzantine`` and
+    ``channels`` have the
     same meaning as for :func:`gostore.simulate`. With ``channels="synchronous"``, crashed nodes stay down.
 
     By default time is not measured: the timers of different nodes expire in any order, and a result that depends on
@@ -129,7 +131,8 @@ def explore(
         from gostore.explore.run import search
 
         return search(
-            protocol, nodes, others=others, channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
+            protocol, nodes, others=others, byzantine=byzantine,
+            channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
             initial=initial, kinds=kinds, always=always, peek=peek, symmetric=symmetric, sometimes=sometimes,
             eventually=eventually, partition=partition, prune=prune, consistency=consistency, clock_drift=clock_drift,
             clock_resolution_s=clock_resolution_s, clock_ticks=clock_ticks, deadlock=deadlock, start=start, mode=mode,

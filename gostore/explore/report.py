@@ -158,6 +158,7 @@ def describe_bounds(spec: Specification, budget: Budget, *, uses_timers: bool) -
         bounds.append(plural(budget.timers, "timeout") + (f" ({by_node})" if by_node else ""))
     if budget.crashes:
         bounds.append(f"{budget.crashes} crash{'es' * (budget.crashes > 1)}")
+    bounds += [f"the Byzantine node {node} ({how})" for node, how in spec.byzantine_behaviours.items()]
     if spec.sides:
         bounds.append(f"the partition {' | '.join(map(' '.join, spec.sides))}")
     if spec.prune is not None:
@@ -180,6 +181,8 @@ def bounds_of(spec: Specification, budget: Budget) -> dict[str, Any]:
     }
     if (topology := topology_in(spec.names)) is not None:
         bounds["edges"] = len(list(topology.edges()))
+    if spec.byzantine:
+        bounds["byzantine"] = spec.byzantine_behaviours
     if spec.sides:
         bounds["partition"] = [list(side) for side in spec.sides]
     if spec.prune is not None:

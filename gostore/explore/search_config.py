@@ -29,7 +29,7 @@ from gostore.explore.model.steering import Steering
 from gostore.explore.model.transitions import NodeTransitions, TrackedStateParts
 from gostore.explore.timing.choice import timing_for
 from gostore.programs.program import Program
-from gostore.protocol import prepare_nodes
+from gostore.protocol.byzantine import byzantine_nodes
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import topology_in
@@ -82,6 +82,11 @@ class Setup:
         return self.spec.channels
 
     @property
+    def byzantine(self) -> tuple[str, ...]:
+        """The names of the Byzantine nodes."""
+        return byzantine_nodes(dict(zip(self.names, self.programs, strict=True)))
+
+    @property
     def check(self) -> Check | None:
         return cast(Check | None, self.spec.check)
 
@@ -132,6 +137,13 @@ class Setup:
         else:
             monitor = make_monitor(check, asks, names, initial=spec.initial, kinds=spec.kinds, observed=observed)
         monitor.classes = self.classes
+        monitor.byzantine = self.byzantine
+        for ask in asks.values() if monitor.judges_requests else ():
+            if names[ask.node] in monitor.byzantine and (spec.kinds or {}).get(ask.kind, ask.kind) is not None:
+                raise ConfigError(
+                    f"ask: {names[ask.node]} is Byzantine, so its reply to {ask.kind!r} cannot be checked; send the "
+                    f"request to a correct node, or exclude it with kinds={{{ask.kind!r}: None}}"
+                )
         if monitor.judges_requests and not spec.deadlock:
             monitor.judges_end = False
         return monitor
@@ -163,7 +175,7 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
         raise ConfigError(
             f"nodes must be between 1 and {NODES_MAX}, got {len(names)}; the number of states grows quickly"
         )
-    program, overrides, _ = prepare_nodes(spec.protocol, spec.others, spec.channels, names)
+    program, overrides, _ = spec.prepare(names, spec.channels)
     requests = parse_client_requests(spec.ask, names)
     if spec.symmetric_groups and start is not None:
         raise ConfigError(

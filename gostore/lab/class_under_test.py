@@ -354,6 +354,7 @@ class ProtocolSubject(Subject):
             graph=topology_in(spec.names),
             channels=spec.channels,
             others=spec.others,
+            byzantine=spec.byzantine,
         )
 
     def on_one_cpu(self) -> contextlib.AbstractContextManager[None]:

@@ -116,6 +116,10 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
             )
         return list(self._roles.names)
 
+    def programs(self) -> dict[str, Runnable]:
+        """Return the user's protocol code that each node runs, by node name."""
+        return {name: self._program_of(name) for name in self.nodes}
+
     def _program_of(self, name: str) -> Runnable:
         return self._others_run.get(name) or (self._roles.program_of(name) if self._roles else self._program)
 

@@ -20,8 +20,10 @@ def completed_by_replay(spec: Specification, replayed: Specification) -> Specifi
     ``replayed`` with the classes of ``spec``.
     """
     if spec.protocol is None:
-        spec = spec.replace(protocol=replayed.protocol, others=replayed.others)
-    return spec if spec.has_property else replayed.replace(protocol=spec.protocol, others=spec.others)
+        spec = spec.replace(protocol=replayed.protocol, others=replayed.others, byzantine=replayed.byzantine)
+    if spec.has_property:
+        return spec
+    return replayed.replace(protocol=spec.protocol, others=spec.others, byzantine=spec.byzantine)
 
 
 def with_token(spec: Specification, token: Token) -> Specification:

@@ -504,6 +504,7 @@ def play(
     timers: int | Mapping[str, int] | None = None,
     crashes: int | None = None,
     others: Mapping[str, Any] | None = None,
+    byzantine: Mapping[Any, Any] | None = None,
     partition: Sequence[Sequence[str]] | None = None,
     prune: Callable[[Any], object] | None = None,
     channels: str | None = None,
@@ -535,7 +536,8 @@ def play(
     is_recording = isinstance(protocol, Recording | RecordingReplay | str | PathLike)
     spec = specification_of(
         nodes if is_recording else protocol, nodes=None if is_recording else nodes, ask=ask, check=check, kinds=kinds,
-        always=always, peek=peek, others=others, channels=channels, sometimes=sometimes, eventually=eventually,
+        always=always, peek=peek, others=others, byzantine=byzantine,
+        channels=channels, sometimes=sometimes, eventually=eventually,
         consistency=consistency, initial=initial, partition=partition, prune=prune,
         timers=timers if isinstance(timers, Mapping) else None, clock_drift=clock_drift, deadlock=deadlock,
     )  # fmt: skip

@@ -162,7 +162,7 @@ def situations_of(clusters: Any, check: Any = None) -> Situations:
         counts += facts.found
         possible |= dict.fromkeys(facts.possible(run.channels))
     report = Situations({situation: counts[situation] for situation in SITUATIONS if situation in possible}, len(runs))
-    if not hasattr(runs[0], "programs"):  # its nodes ran as real processes
+    if not hasattr(runs[0], "drivers"):  # its nodes ran as real processes
         return report
     try:
         return replace(report, _config=setup_for(_scenario_of(runs[0], spec)))

@@ -35,6 +35,9 @@ from gostore.usercode.runtime.virtual_time import Clock
 
 _KIND: Final = "protocol"
 
+BYZANTINE: Final = "__byzantine__"
+"""The global name that marks the source of a Byzantine node; see :mod:`gostore.protocol.byzantine`."""
+
 
 def is_node_module(name: object) -> bool:
     """Return whether ``name`` is that of a module into which a node loads the source of its class."""
@@ -159,6 +162,8 @@ class Program:
         outside.note = core.note
         names = self._code.latest
         core.classes = NodeClasses(partial(self._node_classes, names, outside.modules))
+        if BYZANTINE in names:
+            core.is_byzantine = True
         if ROLE in names:
             assign_role(core, names[ROLE])
         return core

@@ -283,7 +283,8 @@ class Me:
 
     def deliver(self, value: Any) -> None:
         """Deliver a value to the application, as a broadcast protocol does. The checks inspect these deliveries."""
-        self._core.do_later(Deliver(pack(value, self._core.classes)))
+        if not self._core.is_byzantine:
+            self._core.do_later(Deliver(pack(value, self._core.classes)))
 
     def __dir__(self) -> list[str]:
         return [name for name in vars(type(self)) if not name.startswith("_")]
@@ -341,6 +342,9 @@ class Core:
 
     saves_repeat: bool = True
     """Whether a replay of the run saves the same bytes. This is false for external programs."""
+
+    is_byzantine: bool = False
+    """Whether the node is Byzantine. No property covers its deliveries, so they are discarded."""
 
     classes: ClassTable = NO_CLASSES
     """The classes of the typed values that this node sends and receives."""

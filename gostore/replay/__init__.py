@@ -31,12 +31,14 @@ def replay(token: str | Token, protocol: None = None, *, anyway: bool = ...) -> 
 @overload
 def replay(
     token: str, protocol: Any, *, check: Any = ..., always: Any = ..., others: Mapping[str, Any] | None = ...,
+    byzantine: Mapping[Any, Any] | None = ...,
     initial: Any = ..., kinds: Mapping[str, str | None] | None = ..., peek: str | None = ...,
     sometimes: Any = ..., eventually: Any = ..., consistency: str | None = ...,
 ) -> CounterexampleReplay: ...  # fmt: skip
 @overload
 def replay(
     token: Recording | os.PathLike[str], protocol: Any, *, check: Any = ..., always: Any = ...,
+    byzantine: Mapping[Any, Any] | None = ...,
     others: Mapping[str, Any] | None = ..., initial: Any = ..., kinds: Mapping[str, str | None] | None = ...,
     peek: str | None = ..., sometimes: Any = ..., eventually: Any = ..., consistency: str | None = ...,
 ) -> RecordingReplay: ...  # fmt: skip
@@ -48,6 +50,7 @@ def replay(
     check: Any = None,
     always: Any = None,
     others: Mapping[str, Any] | None = None,
+    byzantine: Mapping[Any, Any] | None = None,
     initial: Any = FROM_HISTORY,
     kinds: Mapping[str, str | None] | None = None,
     peek: str | None = None,
@@ -71,14 +74,16 @@ def replay(
     diverges.
 
     A token from :func:`gostore.explore` stores the specification of its search, but no code. Pass the class too, as in
-    ``gs.replay(found.token, Turn)``, and also ``others``, the invariant and your own model if the search had them. The
+    ``gs.replay(found.token, Turn)``, and also ``others``, ``byzantine``,
+    the invariant and your own model if the search had them. The
     replay asks for a missing one by name.
 
     Raises :class:`BadRequest` for an invalid token. It is also raised for a token from another Python version, whose
     traces differ, unless ``anyway`` is set. Other mismatches, such as another commit, are listed in ``differences``.
     """
     spec = specification_of(
-        protocol, others=others, check=check, initial=initial, kinds=kinds, always=always, peek=peek,
+        protocol, others=others, byzantine=byzantine,
+        check=check, initial=initial, kinds=kinds, always=always, peek=peek,
         sometimes=sometimes, eventually=eventually, consistency=consistency,
     )  # fmt: skip
     kind = replay_token.kind_of(token) if isinstance(token, str) else None
@@ -95,7 +100,7 @@ def replay(
     if protocol is not None:
         raise BadRequest("this token is from `gostore sim`, which runs no class of yours; call just gs.replay(token)")
     if initial is not FROM_HISTORY or any(
-        value is not None for value in (check, always, others, kinds, sometimes, eventually, consistency)
+        value is not None for value in (check, always, others, byzantine, kinds, sometimes, eventually, consistency)
     ):
         raise BadRequest(
             "this token is from `gostore sim`, whose runs have their own checks: call just gs.replay(token)"

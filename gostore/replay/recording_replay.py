@@ -23,7 +23,7 @@ from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint
 from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.replay.result import ReplayResult
-from gostore.protocol import auxiliary_programs, prepare_nodes
+from gostore.protocol import auxiliary_programs
 from gostore.protocol.class_loading import Runnable
 from gostore.recordings.recording import RecordedStep, Recording, as_recording
 from gostore.replay.divergence import explain_divergence
@@ -219,7 +219,7 @@ def replay_recording(recording: Recording | str | os.PathLike[str], protocol: An
             f"a recording needs the class that its nodes ran: gs.replay(recording, {loaded.protocol}). "
             "Its source code is in recording.sources"
         )
-    program, overrides, _ = prepare_nodes(spec.protocol, spec.others, loaded.channels, loaded.nodes)
+    program, overrides, _ = spec.prepare(loaded.nodes, loaded.channels)
     if unknown := [node for node in overrides if node not in loaded.nodes]:
         raise BadRequest(f"others: the recording has no node {unknown[0]!r}; it has {', '.join(loaded.nodes)}")
     used = dict.fromkeys(loaded.nodes, program) | auxiliary_programs(program) | overrides

@@ -50,6 +50,7 @@ def simulate(
 @overload
 def simulate(
     what: ProtocolArgument | Specification, /, nodes: NodesArgument | None = ..., *,
+    byzantine: Mapping[Any, type | Role | str] | None = ...,
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
     seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
@@ -59,6 +60,7 @@ def simulate(
 def simulate(
     what: NodesArgument | None = ..., /, *, nodes: NodesArgument | None = ...,
     protocol: ProtocolArgument | Specification,
+    byzantine: Mapping[Any, type | Role | str] | None = ...,
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
     seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
@@ -67,6 +69,7 @@ def simulate(
 @overload
 def simulate(
     *, nodes: Mapping[str, type | Role],
+    byzantine: Mapping[Any, type | Role | str] | None = ...,
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
     seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
@@ -80,6 +83,7 @@ def simulate(
     seed: int | str = 0,
     protocol: ProtocolArgument | Specification | None = None,
     others: Mapping[str, type | Role] | None = None,
+    byzantine: Mapping[Any, type | Role | str] | None = None,
     channels: str | None = None,
     name: str = "gostore",
     placement: type | None = None,
@@ -102,6 +106,7 @@ def simulate(
     ``async with``, ``with`` or ``start_sync()``. Time is virtual. ``seed`` and your calls determine everything that
     happens, so every run is reproducible.
 
+    ``byzantine``: a class, ``"silent"`` or ``"twins"`` for each Byzantine node; see :class:`~gostore.Specification`.
     ``what``, ``nodes``, ``protocol``, ``others``, ``channels``, ``placement``, ``policies``, ``services``, ``settings``
     and ``timeout_s`` have the same meaning as in :func:`gostore.launch.launch`.
 
@@ -133,7 +138,7 @@ def simulate(
     from gostore.sim.base import SimOptions
 
     refuse_misspelled(simulate, settings)
-    given, protocol, others, channels = cluster_arguments(what, nodes, protocol, others, channels)
+    given, protocol, others, channels = cluster_arguments(what, nodes, protocol, others, channels, byzantine)
     count, seed = DEFAULT_NODES if given is None else given, from_numpy_scalar(seed)
     options = SimOptions(
         seed, name, net, processor, trace_sink, timeout_s, virtual_s_max, callbacks_max, latency, hashed, service_time

@@ -6,8 +6,8 @@ import copy
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
-from gostore.check.broadcasts import BroadcastRun, Restart, Submission
-from gostore.check.deliveries import CAUSAL_ORDER, FIFO, RELIABLE_BROADCAST
+from gostore.check.broadcasts import BroadcastRun, Restart, Submission, unchecked_part
+from gostore.check.deliveries import CAUSAL_ORDER, FIFO, RELIABLE_CHECKS
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.monitors import DeliveredValue, DeliveryMonitor, PlannedRequest, Rejection
 from gostore.explore.model.observations import Observations
@@ -44,7 +44,7 @@ class BroadcastMonitor(DeliveryMonitor):
         self.asks = {number: ask for number, ask in asks.items() if ask.args and ask.kind not in (kinds or ())}
         """The requests that are broadcasts or proposals."""
         self.first = ((),) * len(names)
-        self.judges_end = self.judges_only_at_end = self.judges_crash_stop = check == RELIABLE_BROADCAST
+        self.judges_end = self.judges_only_at_end = self.judges_crash_stop = check in RELIABLE_CHECKS
         self._stopped: tuple[int, ...] = ()
         """The nodes that have crashed for ever."""
         self._is_ordered = check in (FIFO, CAUSAL_ORDER)
@@ -95,7 +95,7 @@ class BroadcastMonitor(DeliveryMonitor):
                     restarts.append(Restart(name, len(deliveries)))
                 else:
                     submissions.append(Submission(name, self.asks[what].args, len(deliveries), kind == "replied"))
-        return BroadcastRun(deliveries, submissions, restarts)
+        return BroadcastRun(deliveries, submissions, restarts, self.byzantine)
 
     def _judged_logs(self, known: Logs) -> Logs | Rejection:
         if known not in self._violations:
@@ -113,7 +113,7 @@ class BroadcastMonitor(DeliveryMonitor):
             correct = [
                 name for node, name in enumerate(self._names) if node not in self._stopped and _CRASH not in known[node]
             ]
-            violation = self._run(known).missing(correct)
+            violation = self._run(known).missing(correct, self.name)
             self._missing[known] = violation.text if violation else ""
         return self._missing.get(known, "")
 
@@ -123,6 +123,9 @@ class BroadcastMonitor(DeliveryMonitor):
         return monitor
 
     def scope(self) -> str:
+        return ", and ".join(filter(None, [unchecked_part(self.name, self.byzantine), self._scope_of_search()]))
+
+    def _scope_of_search(self) -> str:
         if self.judges_end:
             return "missing deliveries were checked only in executions that lose no message between running nodes"
         if self.observed.related:

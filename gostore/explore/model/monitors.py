@@ -71,6 +71,8 @@ class PropertyMonitor:
     """Whether the property is about replies rather than deliveries."""
     operations: Mapping[int, Operation] = {}
     """The requests as operations of the model, by number, without those that ``kinds`` omits."""
+    byzantine: tuple[str, ...] = ()
+    """The names of the Byzantine nodes, which the property does not cover."""
     classes: ClassTable = NO_CLASSES
     """The user's classes of typed values, in which a model or a check receives replies and deliveries."""
 
@@ -463,7 +465,8 @@ class AgreementMonitor(DeliveryMonitor):
         if len(sets) > 1 and all(len(values) == 1 for values in sets):
             return []
         names = enumerate(self._names)
-        return [name for node, name in names if node not in self.observed.learners and name not in self.late_nodes]
+        excused = (*self.late_nodes, *self.byzantine)
+        return [name for node, name in names if node not in self.observed.learners and name not in excused]
 
     def _open_difference(self, ends: Collection[DeliveryState]) -> str:
         """Describe a difference between delivering nodes that none of the final states ``ends`` resolves; else ""."""

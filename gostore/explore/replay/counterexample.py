@@ -23,7 +23,6 @@ from gostore.explore.replay.result import ReplayResult
 from gostore.explore.search_config import Setup
 from gostore.explore.token_properties import describe_missing
 from gostore.lazy_views import load_view
-from gostore.protocol import prepare_nodes
 from gostore.viz.spacetime.violation import events_of
 
 SEEDS_MAX: Final = 32
@@ -199,14 +198,18 @@ def replay(token: str, protocol: Any, **fields: Any) -> CounterexampleReplay:
     if given.protocol is None:
         raise BadRequest("this token is from gs.explore and needs the class: gs.replay(token, Turn)")
     parsed = Token.parse(token)
-    program, overrides, _ = prepare_nodes(given.protocol, given.others, parsed.channels, parsed.names)
+    program, overrides, _ = given.prepare(parsed.names, parsed.channels)
     if unknown := [node for node in overrides if node not in parsed.names]:
         raise BadRequest(f"others: the token has no node {unknown[0]!r}; it has {', '.join(parsed.names)}")
     used = tuple(overrides.get(name, program) for name in parsed.names)
     for name, node_program in zip(parsed.names, used, strict=True):
         if hash_of(node_program) != parsed.classes[name]:
             in_others = name not in overrides and hash_of(program) in parsed.classes.values()
-            advice = f"Pass its class as others={{{name!r}: ...}}" if in_others else "Search again with gs.explore"
+            advice = (
+                f"Pass its class as others={{{name!r}: ...}} or byzantine="
+                if in_others
+                else "Search again with gs.explore"
+            )
             raise BadRequest(
                 f"the token was made for another {node_program.name} on {name}, so its steps do not apply. {advice}"
             )

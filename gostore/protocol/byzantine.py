@@ -1,0 +1,119 @@
+"""Turns the option ``byzantine=`` into the classes of those nodes.
+
+A statement at the end of a class's source marks it as Byzantine. The mark thereby reaches real processes, recordings
+and the hash in a counterexample's token, and every checker can ask a node's program for it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final, Unpack
+
+from gostore.core.errors import ConfigError
+from gostore.core.policy_slots import PolicySource
+from gostore.protocol import names_of, prepare_nodes
+from gostore.protocol.class_loading import BYZANTINE, Program, Runnable, StartArguments, prepared
+from gostore.protocol.graph_conversion import keyed_by_name
+from gostore.protocol.node import Core
+from gostore.usercode.module_bundle import insert_before_bundle
+
+_MARK: Final = f"{BYZANTINE} = True"
+
+_EXPECTED: Final = "a class, 'silent' or 'twins' for each node, as in {'n1': 'twins'}"
+
+_SILENT: Final = """class Silent:
+    __relays_calls__ = True  # otherwise, the node would answer a call with a refusal
+
+    def on_message(self, sender, message):
+        pass
+
+    def on_request(self, request):
+        request.reply()  # so that the client can go on
+"""
+
+# The draw is in the source, because the model checker reads there how a class uses its random numbers.
+_TWINS: Final = """
+from gostore.protocol.twins import Twins as _Twins
+
+class {name}Twins(_Twins):
+    honest = {name}
+
+    def draw_side(self):
+        return self.me.random.randrange(2)
+"""
+
+
+def is_byzantine(program: Any) -> bool:
+    """Return whether ``program`` is the prepared class of a Byzantine node."""
+    source = getattr(program, "source", None)
+    return isinstance(source, PolicySource) and f"\n{_MARK}\n" in source.source
+
+
+def byzantine_nodes(programs: Mapping[str, Runnable]) -> tuple[str, ...]:
+    """Return the names of the Byzantine nodes, given the prepared class of each node."""
+    distinct = {id(program): program for program in programs.values()}
+    marked = {key for key, program in distinct.items() if is_byzantine(program)}
+    return tuple(name for name, program in programs.items() if id(program) in marked)
+
+
+def with_byzantine(protocol: Any, nodes: int | Sequence[str] | None, others: Any, byzantine: Any, channels: str) -> Any:
+    """Return the option ``others`` with a marked class for each node of the option ``byzantine``.
+
+    Twins are copies of the class that the node would otherwise run. Raises :class:`ConfigError` and ``PolicyError``.
+    """
+    if byzantine is None:
+        return others
+    if not isinstance(byzantine, Mapping):
+        raise ConfigError(f"byzantine = {byzantine!r:.100}: expected {_EXPECTED}")
+    if protocol is None:
+        raise ConfigError("byzantine: only the nodes of a protocol can be Byzantine; pass its class first")
+    names = nodes if isinstance(nodes, Sequence) else None
+    others = dict(keyed_by_name(others, names) or {})
+    # A replay passes the classes of its run as ``others``, and those are marked already.
+    faulty = {node: how for node, how in keyed_by_name(byzantine, names).items() if not is_byzantine(others.get(node))}
+    for node, how in faulty.items():
+        if how == "silent":
+            others[node] = Program(PolicySource("Silent", _SILENT))
+        elif how is not None and not isinstance(how, str | bool):
+            others[node] = how
+        elif how != "twins":
+            raise ConfigError(f"byzantine[{node!r}] = {how!r:.100}: expected {_EXPECTED}")
+    program, overrides, roles = prepare_nodes(protocol, others, channels, names)
+    existing = roles.names if roles else nodes and names_of(program, nodes)
+    for node, how in faulty.items():
+        if existing and node not in existing:
+            raise ConfigError(f"byzantine: node {node!r} does not exist; existing nodes: {', '.join(existing):.500}")
+        own = overrides.get(node, program)
+        others[node] = _marked(_twins_of(own) if how == "twins" else own)
+    return others
+
+
+def _twins_of(honest: Runnable) -> Program:
+    if not isinstance(honest, Program):
+        raise ConfigError(f"byzantine: {honest.name} runs in another process, so it has no twins; give a class instead")
+    source = _extended(honest.source, _TWINS.format(name=honest.name))
+    return honest.with_source(replace(source, name=f"{honest.name}Twins"))
+
+
+def _marked(program: Runnable) -> Runnable:
+    if hasattr(program, "command"):
+        raise ConfigError(f"byzantine: {program.name} is an external program; give a class, or use others=")
+    source = _extended(program.source, _MARK)
+    return prepared(program.with_source(source)) if isinstance(program, Program) else _MarkedProgram(program, source)
+
+
+def _extended(source: PolicySource, statement: str) -> PolicySource:
+    return replace(source, source=insert_before_bundle(source.source, statement))
+
+
+class _MarkedProgram:
+    """Marks a program that creates its cores itself, as a lab's attacker does."""
+
+    def __init__(self, program: Runnable, source: PolicySource) -> None:
+        self._program = program
+        self.name = program.name
+        self.source = source
+
+    def core(self, name: str, peers: tuple[str, ...], **start: Unpack[StartArguments]) -> Core:
+        return self._program.core(name, peers, **start)

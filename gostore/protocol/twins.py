@@ -1,0 +1,209 @@
+"""A Byzantine node that consists of two honest copies of a protocol under one name.
+
+The method is that of Bano and others, "Twins: BFT Systems Made Robust" (OPODIS 2021). Each peer exchanges messages with
+only one of the copies, and clients' requests go to the copies in turn. The node therefore equivocates and votes twice,
+with messages that are all well-formed. A random draw assigns the peers, so the model checker tries every assignment.
+
+The copies have separate attributes, timers and saved values. They share the node's global variables.
+"""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Hashable, Iterable
+from dataclasses import dataclass
+from typing import Any, ClassVar, Final, NoReturn
+
+from gostore.protocol.node import Me, Request
+from gostore.protocol.tasks import AWAITABLE_TYPES
+
+SIDES: Final = (0, 1)
+
+_LONG_S: Final = 1e6
+
+
+@dataclass(eq=False)
+class TwinRequest:
+    """A client's request to one copy. Its answer is discarded, because no client can trust a Byzantine node."""
+
+    number: int
+    kind: str
+    args: tuple[Any, ...]
+    answered: bool = False
+
+    def reply(self, value: Any = None) -> None:
+        self.answered = True
+
+    fail = reply
+
+
+class Twins:
+    """The base of the class that :mod:`gostore.protocol.byzantine` appends to the honest class's source.
+
+    That class defines ``honest`` and ``draw_side``.
+    """
+
+    honest: ClassVar[Any]
+    draw_side: ClassVar[Any]
+
+    def __init__(self, me: Me, **parameters: Any) -> None:
+        self.me = me
+        self.sides: dict[str, int] = {}
+        self.next_side = 0
+        for peer in (*me.peers, *me.predecessors):
+            self.side_of(peer)
+        self.copies = [self._create(side, copy.deepcopy(parameters)) for side in SIDES]
+
+    def _create(self, side: int, parameters: dict[str, Any]) -> Any:
+        twin = self.honest.__new__(self.honest)
+        # On an honest node, a mutable class attribute is private state, so the copies must not share it either.
+        for name in dir(self.honest) if hasattr(twin, "__dict__") else ():
+            if not name.startswith("__") and isinstance(value := getattr(self.honest, name), list | dict | set):
+                setattr(twin, name, copy.deepcopy(value))
+        if self.honest.__init__ is object.__init__:
+            twin.me = TwinMe(self, side)
+        else:
+            twin.__init__(TwinMe(self, side), **parameters)
+        return twin
+
+    def side_of(self, peer: str) -> int:
+        """Return the copy with which a peer exchanges messages."""
+        if peer not in self.sides:
+            self.sides[peer] = self.draw_side()
+        return self.sides[peer]
+
+    def _route(self, sender: str, message: Any) -> tuple[int, Any]:
+        """Return the copy that receives a message, and its content. A copy's message to itself carries its side."""
+        if sender == self.me.name:
+            return message["twin"], message["message"]
+        return self.side_of(sender), message
+
+    def inbox_of(self, side: int, inbox: list[tuple[str, Any]]) -> list[tuple[str, Any]]:
+        """Return those messages of a synchronous round that one copy receives."""
+        routed = ((sender, *self._route(sender, message)) for sender, message in inbox)
+        return [(sender, message) for sender, receiver, message in routed if receiver == side]
+
+    def _run(self, side: int, callback: str, *arguments: Any) -> Any:
+        function = getattr(self.copies[side], callback, None)
+        result = function and function(*arguments)
+        if not isinstance(result, AWAITABLE_TYPES):
+            return result
+        self.me._core.scheduler().spawn(callback, result, None)  # one event may start a task in each copy
+        return None
+
+    def on_start(self) -> None:
+        for side in SIDES:
+            self._run(side, "on_start")
+
+    def on_request(self, request: Request) -> None:
+        side = self.next_side
+        self.next_side = 1 - side
+        request.reply()
+        self._run(side, "on_request", TwinRequest(request.number, request.kind, request.args))
+
+    def on_message(self, sender: str, message: Any) -> None:
+        side, content = self._route(sender, message)
+        self._run(side, "on_message", sender, content)
+
+    def on_timer(self, name: tuple[int, Hashable]) -> None:
+        self._run(name[0], "on_timer", name[1])
+
+    def on_link(self, peer: str, is_up: bool) -> None:
+        for side in SIDES:
+            self._run(side, "on_link", peer, is_up)
+
+    def _on_call(self, sender: str, message: Any) -> Any:
+        side, content = self._route(sender, message)
+        return self.copies[side].on_call(sender, content)
+
+    def _on_round(self, inbox: list[tuple[str, Any]]) -> bool:
+        wishes = [self._run(side, "on_round", self.inbox_of(side, inbox)) for side in SIDES]
+        return any(wishes)
+
+    def __init_subclass__(cls) -> None:
+        # The mere presence of these two callbacks changes what a node does.
+        for name, callback in {"on_call": cls._on_call, "on_round": cls._on_round}.items():
+            if hasattr(cls.honest, name):
+                setattr(cls, name, callback)
+
+
+class TwinMe:
+    """The ``me`` of one copy. Its messages to the other copy's peers are lost."""
+
+    def __init__(self, node: Twins, side: int) -> None:
+        self._node = node
+        self._side = side
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("_"):  # copying probes for special methods before ``_node`` exists
+            raise AttributeError(name)
+        return getattr(self._node.me, name)
+
+    def __repr__(self) -> str:
+        return f"<{self.name}, twin {self._side}>"
+
+    def _reaches(self, to: str) -> bool:
+        return to == self.name or self._node.side_of(to) == self._side
+
+    def _addressed(self, to: str, message: Any) -> Any:
+        return {"twin": self._side, "message": message} if to == self.name else message
+
+    def send(self, to: str, message: Any) -> None:
+        if self._reaches(to):
+            self._node.me.send(to, self._addressed(to, message))
+
+    async def call(self, to: str, message: Any, timeout_s: float | None = None) -> Any:
+        if not self._reaches(to):
+            await self._time_out(timeout_s)
+        return await self._node.me.call(to, self._addressed(to, message), timeout_s)
+
+    async def quorum(
+        self,
+        message: Any,
+        count: int | None = None,
+        timeout_s: float | None = None,
+        *,
+        nodes: Iterable[str] | None = None,
+    ) -> dict[str, Any]:
+        called = sorted({self.name, *self.peers} if nodes is None else {*nodes})
+        needed = len(called) // 2 + 1 if count is None else count
+        replies = {}
+        if self.name in called:
+            own = self._node.copies[self._side].on_call(self.name, copy.deepcopy(message))
+            replies[self.name] = await own if isinstance(own, AWAITABLE_TYPES) else own
+        peers = [node for node in called if node != self.name and self._reaches(node)]
+        if peers:
+            reachable = min(max(needed - len(replies), 1), len(peers))
+            replies |= await self._node.me.quorum(message, reachable, timeout_s, nodes=peers)
+        if len(replies) < needed:
+            await self._time_out(timeout_s)
+        return replies
+
+    async def _time_out(self, timeout_s: float | None) -> NoReturn:
+        """Wait as a caller does whose messages are lost: until the timeout, or for ever."""
+        while timeout_s is None:
+            await self._node.me.sleep(_LONG_S)
+        await self._node.me.sleep(timeout_s)
+        raise TimeoutError(f"no reply within {timeout_s} s")
+
+    async def round(self) -> list[tuple[str, Any]]:
+        inbox = await self._node.me.round()
+        return self._node.inbox_of(self._side, inbox)
+
+    def timer(self, name: Hashable, seconds: float) -> None:
+        self._node.me.timer((self._side, name), seconds)
+
+    def cancel(self, name: Hashable) -> None:
+        self._node.me.cancel((self._side, name))
+
+    def save(self, value: Any) -> None:
+        values = self._saved_values()
+        values[self._side] = value
+        self._node.me.save(values)
+
+    @property
+    def saved(self) -> Any:
+        return self._saved_values()[self._side]
+
+    def _saved_values(self) -> list[Any]:
+        return self._node.me.saved or [None for _ in SIDES]
