@@ -24,6 +24,12 @@ if TYPE_CHECKING:
     from gostore.launch.protocol_cluster import ProtocolProcesses
     from gostore.launch.protocol_node import ProtocolNode, Take
 
+Fields = tuple[int, int, float, str, bytes]
+"""A message's number, timestamp, send time, label and value."""
+
+TIMER_S_MIN: Final = 0.001
+"""The shortest timer. The handle that uvloop returns for a shorter one cannot tell when it is due."""
+
 CALL_TIMEOUT_S: Final = 1.0
 
 IDLE_S: Final = 0.05
@@ -37,11 +43,11 @@ class NodeRounds:
     """One node's side of the rounds. Each phase may be repeated, and returns whether the node has completed it."""
 
     def __init__(self, node: ProtocolNode) -> None:
-        self.outbox: list[tuple[str, tuple[Any, ...]]] = []
+        self.outbox: list[tuple[str, Fields]] = []
         self.inbox: list[Take] = []
         self.turns = 0
         self._node = node
-        self._closed: list[tuple[str, tuple[Any, ...]]] | None = None
+        self._closed: list[tuple[str, Fields]] | None = None
         """The messages of the round that is ending, as far as they have not been passed to the channels."""
         self._deferred: list[Callable[[], None]] = []
 
@@ -60,7 +66,7 @@ class NodeRounds:
             if not timer.cancelled():  # by the turn for which it has waited
                 function(name)
 
-        timer = loop.call_later(seconds, self.between_rounds, expire)
+        timer = loop.call_later(max(seconds, TIMER_S_MIN), self.between_rounds, expire)
         return timer
 
     def between_rounds(self, callback: Callable[[], None]) -> None:

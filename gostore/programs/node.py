@@ -133,9 +133,9 @@ class ProgramCore(Core):
     def timer(self, name: Hashable) -> list[Action]:
         return self._event("on_timer", lambda: self._expire(name))
 
-    def meet(self, peers: tuple[str, ...]) -> None:
-        super().meet(peers)
+    def meet(self, peers: tuple[str, ...]) -> list[Action]:
         self.known.update(peers)
+        return super().meet(peers)
 
     def end(self) -> None:
         """Kill the node's external program, because the node was killed."""

@@ -45,7 +45,7 @@ class GraphNodes(dict[str, Any]):
 def with_graph(nodes: Mapping[str, Any], names: Collection[str]) -> Mapping[str, Any]:
     """Return ``nodes`` as :class:`GraphNodes` if ``names`` belong to a graph, and otherwise unchanged."""
     topology = topology_in(names)
-    return nodes if topology is None else GraphNodes(nodes, topology)
+    return nodes if topology is None or isinstance(nodes, GraphNodes) else GraphNodes(nodes, topology)
 
 
 def state_graph(topology: Topology, objects: Mapping[str, Any]) -> nx.Graph:

@@ -12,6 +12,7 @@ from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search_config import Setup
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
+from gostore.protocol.state_graph import with_graph
 from gostore.protocol.values import unpack
 
 if TYPE_CHECKING:
@@ -35,6 +36,7 @@ class RecordedInvariant:
         probed = Specification(always=spec.always, peek=spec.peek, sometimes=spec.sometimes, eventually=spec.eventually)
         self._config = Setup(tuple(programs), tuple(programs.values()), (), probed)
         self._copies: NodeTransitions | None = None
+        self._peers: dict[str, tuple[str, ...]] = {}
         self._replies: dict[str, tuple[int, Any]] = {}
         """Maps a node to its reply to ``peek``, and the number of the step after which it gave that reply."""
 
@@ -42,14 +44,17 @@ class RecordedInvariant:
         """Return the violation in the present state of ``cluster``, or "". Exceptions of the invariant propagate."""
         if cluster.membership.starting:
             return ""
-        nodes = cluster.running_instances()
+        nodes: Mapping[str, Any] = cluster.running_instances()
         if self._config.peek is not None:
             drivers = cluster.drivers()
             nodes = {name: self._reply(name, drivers[name], cluster.latest_step[name]) for name in nodes}
+        nodes = with_graph(nodes, cluster.nodes)  # the specification has the links with which the run began
         self._checks.observe(nodes)
         return self._checks.invariant(nodes, future=set(cluster.played.nodes) - cluster.begun.keys())
 
     def _reply(self, name: str, driver: Driver, step: int) -> Any:
+        if self._peers.get(name) is not driver.core.given_peers:  # a copy keeps the peers with which it started
+            self._peers[name], self._copies = driver.core.given_peers, None
         if name not in self._replies or self._replies[name][0] != step:
             self._replies[name] = step, self._config.settled(lambda: self._ask_copy(name, driver))
         return self._replies[name][1]

@@ -7,6 +7,8 @@ import gostore as gs
 from tests.graphs.algorithms import AwaitingFloodSet, Echo, FloodSet, Routing, in_lock_step
 from tests.graphs.test_simulation import assert_shortest_paths
 
+pytestmark = pytest.mark.processes
+
 
 class ImportCheckingEcho(Echo):
     def on_request(self, request):
@@ -59,3 +61,23 @@ def test_rounds_continue_after_a_crash(cls):
         assert cluster.delivered("n2") == cluster.delivered("n3") == ["n1"]
         assert cluster.totals_sync()["rounds"] == 20
     assert gs.replay(cluster.recording_sync(), spec).outcome == "holds"
+
+
+class Calling:
+    async def on_start(self):
+        replies = await self.me.quorum("label", len(self.me.peers) + 1)
+        await self.me.sleep(0)
+        self.labels = sorted(replies.values())
+
+    async def on_call(self, sender, message):
+        await self.me.round()
+        self.me.save(sender)
+        return self.me.label
+
+
+@pytest.mark.parametrize("start", [gs.simulate, gs.launch])
+def test_calls_saves_and_timers_work_in_rounds(start):
+    with start(Calling, nx.path_graph(3), channels="synchronous") as cluster:
+        cluster.wait_settled_sync()
+        assert dict(cluster.graph().nodes(data="labels")) == {0: [0, 1], 1: [0, 1, 2], 2: [1, 2]}
+        assert cluster.rounds == 2

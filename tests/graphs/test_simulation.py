@@ -217,3 +217,12 @@ def test_an_invariant_sees_the_present_graph():
         cluster.faults.kill_sync(3)
         with pytest.raises(AssertionError, match="is_connected"):
             cluster.fail_link_sync(2, 3)
+
+
+def test_a_replayed_invariant_sees_the_changed_graph():
+    with gs.simulate(Inspector, nx.path_graph(3)) as cluster:
+        cluster.add_link_sync(0, 2)
+        cluster.wait_settled_sync()
+    spec = gs.Specification(Inspector, always=lambda nodes: nx.is_tree(nodes.graph()))
+    peeking = spec.replace(peek="look", always=lambda nodes: len(nodes[0]["peers"]) == 1)
+    assert [gs.replay(cluster.recording_sync(), one).outcome for one in (spec, peeking)] == ["violated"] * 2

@@ -6,7 +6,7 @@ model-check a class run the program with many random message orders instead.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
@@ -50,10 +50,7 @@ class ProgramSubject(ProtocolSubject):
         """Return a stub in place of the sandbox process, which an external program does not have."""
         return SimpleNamespace(missing=())
 
-    def simulate(
-        self, nodes: int | Sequence[str] | Mapping[str, Any], draws: Draws | int, *, clocks_differ: bool = False,
-        **options: Any,
-    ) -> Any:  # fmt: skip
+    def simulate(self, nodes: Any, draws: Draws | int, *, clocks_differ: bool = False, **options: Any) -> Any:
         """Create a simulated cluster.
 
         ``clocks_differ`` is ignored, because a program does not read its node's clock.
