@@ -1,7 +1,9 @@
 """Parameter sweeps: run a function for every combination of settings and seeds, and collect the results in a table.
 
-- :mod:`gostore.experiments.sweeps.run` plans a sweep and gathers its rows.
-- :mod:`gostore.experiments.sweeps.fingerprint` fingerprints the code that produces a row.
+- :mod:`gostore.experiments.sweeps.run` runs a sweep and gathers its rows.
+- :mod:`gostore.experiments.sweeps.plan` serializes and hashes the function with its settings.
+- :mod:`gostore.experiments.sweeps.external_inputs` records the files and environment variables that a row reads.
+- :mod:`gostore.experiments.sweeps.reuse` decides which stored rows are still valid.
 - :mod:`gostore.experiments.sweeps.results_file` stores finished rows in a file.
 - :mod:`gostore.experiments.sweeps.worker` computes rows in worker processes.
 - :mod:`gostore.experiments.sweeps.dask_backend` distributes them over a dask cluster.

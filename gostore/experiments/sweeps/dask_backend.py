@@ -19,11 +19,12 @@ import queue
 import threading
 import time
 import weakref
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Collection, Generator, Iterator, Sequence
 from functools import partial
 from typing import Any, Final
 
 from gostore.core.errors import GoStoreError, NotSupported
+from gostore.experiments.sweeps.external_inputs import Inputs, states_of
 from gostore.experiments.sweeps.worker import Job, Outcome, load_job_runner
 from gostore.system.extras import how_to_install
 from gostore.system.process_pool import LostJob, Worker
@@ -49,21 +50,23 @@ _mine = threading.local()
 class _ThreadWorker:
     """The worker process of one dask thread. It is stopped when the thread ends or turns to another sweep."""
 
-    def __init__(self, parcel: PickledFunction) -> None:
-        self.parcel = parcel
+    def __init__(self, parcel: PickledFunction, sweep: object) -> None:
+        self.sweep = sweep
         self.worker: Worker[Job, Outcome] = Worker(partial(load_job_runner, parcel))
         weakref.finalize(self, self.worker.stop)
 
 
 def compute_batch(
-    parcel: PickledFunction, jobs: Sequence[Job], timeout_s: float | None
+    parcel: PickledFunction, jobs: Sequence[Job], timeout_s: float | None, call: str = ""
 ) -> list[tuple[Job, Outcome | LostJob]]:
     """Compute a batch of jobs in a thread of a dask worker, and return each job with its outcome.
 
-    The thread keeps its worker process for the next batch of the same sweep.
+    The thread keeps its worker process for the next batch of the same ``call`` of a sweep. Files may change between
+    calls.
     """
-    if not hasattr(_mine, "current") or _mine.current.parcel != parcel:
-        _mine.current = _ThreadWorker(parcel)
+    sweep = parcel, call
+    if not hasattr(_mine, "current") or _mine.current.sweep != sweep:
+        _mine.current = _ThreadWorker(parcel, sweep)
     outcomes: list[tuple[Job, Outcome | LostJob]] = []
     while len(outcomes) < len(jobs):
         outcomes += _mine.current.worker.run(jobs[len(outcomes) :], timeout_s)
@@ -104,6 +107,12 @@ def run_on_dask(
         batches = again
 
 
+def states_on_dask(client: Any, names: Collection[str]) -> Inputs:
+    """Return the states of external inputs on the cluster's workers, without those on which the workers differ."""
+    first, *others = list(client.run(states_of, names).values()) or [{}]
+    return {name: state for name, state in first.items() if all(other[name] == state for other in others)}
+
+
 def _provide(parcel: PickledFunction) -> PickledFunction:
     """Return ``parcel``. As a dask task, this sends the function once and lets dask restore it on any worker."""
     return parcel
@@ -119,7 +128,7 @@ def _run_round(
     try:
         shared = client.submit(_provide, parcel, pure=False)
         for number, batch in enumerate(batches):
-            future = client.submit(compute_batch, shared, batch, timeout_s, pure=False)
+            future = client.submit(compute_batch, shared, batch, timeout_s, f"call of {shared.key}", pure=False)
             numbers[future] = number
             future.add_done_callback(done.put)
         workers_seen = time.monotonic()

@@ -6,21 +6,22 @@ for each combination, so their results can be compared pairwise.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import inspect
 import itertools
-import math
 import re
+import sys
 import warnings
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import msgpack
 
-from gostore.compat import released_name
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.core.replay_token import TokenKind
@@ -28,16 +29,21 @@ from gostore.core.user_arguments import from_numpy_scalar
 from gostore.experiments.code_version import commit
 from gostore.experiments.resumable import Row
 from gostore.experiments.sweeps.columns import NODE_FAILURES
-from gostore.experiments.sweeps.fingerprint import source_of
+from gostore.experiments.sweeps.dask_backend import run_on_dask, states_on_dask
+from gostore.experiments.sweeps.external_inputs import states_of
+from gostore.experiments.sweeps.fingerprint import ReleasedFingerprints
+from gostore.experiments.sweeps.plan import Plan, PlannedRow
 from gostore.experiments.sweeps.progress import Progress
-from gostore.experiments.sweeps.results_file import VERSION, Key, Records, key_of, python_of
-from gostore.experiments.sweeps.worker import Job, Outcome, load_job_runner, seed_everything
+from gostore.experiments.sweeps.results_file import VERSION, Records, python_of
+from gostore.experiments.sweeps.reuse import Reuse
+from gostore.experiments.sweeps.settings import count_combinations, decode, is_name, size_of
+from gostore.experiments.sweeps.worker import Job, Outcome, finish, load_job_runner, seed_everything
 from gostore.system.extras import how_to_install
 from gostore.system.process_pool import LostJob, Pool
 from gostore.system.procfs import processors
-from gostore.usercode.capture.fingerprint import FORMER_DIGITS, CodeFingerprint
-from gostore.usercode.capture.pickled_function import PickledFunction, pack_function, pickle_by_value
-from gostore.usercode.module_origin import is_own
+from gostore.system.progress_line import is_notebook
+from gostore.usercode.capture.pickled_function import PickledFunction
+from gostore.usercode.capture.value_identity import DIGITS
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -76,13 +82,15 @@ def sweep(
 
         table = gs.sweep(measure, nodes=[3, 5, 7], loss=[0.0, 0.1], seeds=20)
 
-    Each call produces one row. The function returns a single value (the column ``value``) or a dictionary of
-    JSON-serializable values (one column each). A value may be a list of many measurements from the run, which
+    Each call produces one row, from a fresh copy of the function and its variables. The function may be ``async``. It
+    returns one JSON-serializable value (the column ``value``) or named ones (a column each): a dictionary, named tuple,
+    dataclass, Series or DataFrame. A value may be a list of many measurements from the run, which
     ``gs.plot`` and ``gs.compare`` treat as its samples. A setting given as a list, tuple, range or array is varied; any
     other value is constant. To pass a list as a constant, write ``[[1, 2]]``.
 
     - ``seeds``: the number of seeds, counting from 1, or the seeds themselves.
-    - ``file``: a file that stores every finished row, so that a repeated call runs only the missing ones.
+    - ``file``: a file that stores every finished row, so that a repeated call runs only the missing and outdated ones.
+      ``table.attrs["reused"]`` counts the others, and ``table.attrs["recomputed"]`` the outdated ones by reason.
     - ``jobs``: the number of processes, by default one per CPU.
     - ``client``: a ``dask.distributed.Client`` whose workers run the calls instead.
     - ``timeout_s``: the time limit for one row.
@@ -96,21 +104,22 @@ def sweep(
     column ``interrupted``. Raises :class:`BadRequest` or :class:`ConfigError` for invalid arguments.
     """
     pandas = _pandas()
-    plan = _Plan(function, settings, _seeds(from_numpy_scalar(seeds)))
+    plan = _plan(function, settings, _seeds(from_numpy_scalar(seeds)))
     jobs = from_numpy_scalar(jobs)
     if jobs is not None and (not isinstance(jobs, int) or jobs < 1):
         raise ConfigError(f"jobs = {jobs!r}: expected a number of processes, 1 or more")
     with Records(file) as records:
-        records.take_over(plan.keys, plan.whole, plan.sources)
+        reuse = Reuse(plan, records.rows.values(), states_of if client is None else partial(states_on_dask, client))
+        if records.rows:
+            print(f"{Path(str(file)).name}: {reuse}", file=sys.stdout if is_notebook() else sys.stderr)
         already_interrupted = any(not table.attrs["complete"] for tables in _collected for table in tables)
-        todo = [job for job in plan.jobs() if plan.keys[job.number] not in records.rows and not already_interrupted]
+        missing = [number for number in range(len(plan.rows)) if number not in reuse.rows]
+        todo = [] if already_interrupted else list(map(plan.job, missing))
         outcomes = _outcomes(plan.parcel, todo + _doubles(todo), jobs, client, timeout_s)
         bar = Progress(len(plan.keys), len(plan.keys) - len(todo), shown=progress)
-        lost, second_results, interrupted = _gather(plan, records, outcomes, bar, allow_failures=allow_failures)
-        rows = [row for key in plan.keys if (row := records.rows.get(key) or lost.get(key)) is not None]
-        unseeded = _differences(
-            second_results, {number: records.rows.get(plan.keys[number]) for number in second_results}
-        )
+        computed, second_results, interrupted = _gather(plan, records, outcomes, bar, allow_failures=allow_failures)
+    rows = [row for _, row in sorted((reuse.rows | computed).items())]
+    unseeded = _differences(second_results, computed)
     if interrupted or (already_interrupted and len(rows) < len(plan.keys)):
         interrupted = True
         warnings.warn(
@@ -134,6 +143,8 @@ def sweep(
     if interrupted and "interrupted" not in table.columns:
         table["interrupted"] = f"after {len(rows)} of {len(plan.keys)} rows"
     table.attrs.update(complete=len(rows) == len(plan.keys), unseeded=unseeded)
+    if file is not None:
+        table.attrs.update(reused=len(reuse.rows), recomputed=dict(reuse.reasons))
     for tables in _collected:
         tables.append(table)
     return table
@@ -155,101 +166,70 @@ def collect_tables(tables: list[Any]) -> Iterator[None]:
         _collected.remove(tables)
 
 
-class _Plan:
-    """The plan of a parameter sweep: one row (function call) per combination of settings and seed.
-
-    ``keys`` holds the row IDs in order.
-    """
-
-    def __init__(self, function: Callable[..., Any], settings: Mapping[str, Any], seeds: Sequence[int]) -> None:
-        columns = _columns(settings)
-        _check_arguments(function, settings)
-        rows = len(seeds) * math.prod(map(len, columns.values()))
-        if rows > ROWS_MAX:
-            raise BadRequest(f"the sweep has {rows:,} rows; the limit is {ROWS_MAX:,}")
-        combinations = [dict(zip(columns, values, strict=True)) for values in itertools.product(*columns.values())]
-        self.whole = source_of(function, *filter(_is_code, settings.values()))
-        self.name = str(getattr(function, "__qualname__", type(function).__name__))
-        self.parcel = pack_function(function, self.whole.used, self.whole.cells)
-        self._packed = [pickle_by_value(combination, "a setting") for combination in combinations]
-        self._labels = [{name: _label(value) for name, value in combination.items()} for combination in combinations]
-        self._rows = [(index, seed) for index in range(len(combinations)) for seed in seeds]
-        sources = _sources(function, combinations)
-        self.sources = [sources[index] for index, _ in self._rows]
-        """The code fingerprint of each row, so that changing one class in the settings invalidates only its own rows.
-        """
-        self.keys = [
-            key_of(self._labels[index], seed, source.digest)
-            for (index, seed), source in zip(self._rows, self.sources, strict=True)
-        ]
-        if len({key[:2] for key in self.keys}) < len(self.keys):
-            raise BadRequest(
-                "two settings of this sweep are the same, or have the same name; give each value once. If a function "
-                "makes the classes, sweep its arguments, and call it in the function that is swept"
-            )
-
-    def jobs(self) -> list[Job]:
-        return [Job(number, self._packed[index], seed) for number, (index, seed) in enumerate(self._rows)]
-
-    def check_names(self, values: Mapping[str, Any]) -> None:
-        """Raise :class:`BadRequest` if a name in the swept function's result clashes with a column of the table."""
-        taken = {*self._labels[0], "seed", *RESERVED, NODE_FAILURES}
-        if clash := next((name for name in values if name in taken), ""):
-            raise BadRequest(f"the function returns {clash!r}, which is already the name of a column; rename it")
-
-    def row(self, number: int, outcome: Outcome) -> Row:
-        index, seed = self._rows[number]
-        settings, source = self._labels[index], self.sources[number].digest
-        return {
-            "settings": settings, "seed": seed, "source": source, "values": outcome["values"],
-            "error": outcome["error"], "token": _token(self.name, settings, seed, source),
-            "version": _version(), "cpu_s": outcome["cpu_s"], "text": self.sources[number].text,
-            **({"failures": outcome["failures"]} if "failures" in outcome else {}),
-        }  # fmt: skip
+def _plan(function: Callable[..., Any], settings: Mapping[str, Any], seeds: Sequence[int]) -> Plan:
+    """Validate the arguments of a sweep, and return its plan."""
+    if taken := [name for name in settings if name in RESERVED]:
+        raise ConfigError(f"{taken[0]}: every table has a column of this name; call the setting something else")
+    rows = len(seeds) * count_combinations(settings)
+    _check_arguments(function, settings)
+    if rows > ROWS_MAX:
+        raise BadRequest(f"the sweep has {rows:,} rows; the limit is {ROWS_MAX:,}. Use fewer values or seeds")
+    return Plan(function, settings, seeds)
 
 
-def _sources(function: Callable[..., Any], combinations: Iterable[Mapping[str, Any]]) -> list[CodeFingerprint]:
-    """Return a code fingerprint per combination of settings, covering ``function`` and any code in the settings."""
-    cache: dict[tuple[int, ...], CodeFingerprint] = {}
-    codes = [list(filter(_is_code, combination.values())) for combination in combinations]
-    for code in codes:
-        if (key := tuple(map(id, code))) not in cache:
-            cache[key] = source_of(function, *code)
-    return [cache[tuple(map(id, code))] for code in codes]
+def _check_names(plan: Plan, values: Mapping[str, Any]) -> None:
+    """Raise :class:`BadRequest` if a name in the swept function's result clashes with a column of the table."""
+    taken = {*plan.settings, "seed", *RESERVED, NODE_FAILURES}
+    if clash := next((name for name in values if name in taken), ""):
+        raise BadRequest(f"the function returns {clash!r}, which is already the name of a column; rename it")
+
+
+def _row(plan: Plan, number: int, outcome: Outcome) -> Row:
+    planned = plan.rows[number]
+    return {
+        "settings": planned.labels,
+        "seed": planned.seed,
+        "source": planned.variant.source,
+        **outcome,
+        "inputs": outcome.get("inputs", {}) | planned.variant.unknown_inputs,
+        "token": _token(plan.name, planned),
+        "version": _version(),
+        "text": plan.portable_source(planned.variant),
+    }
 
 
 def _gather(
-    plan: _Plan,
+    plan: Plan,
     records: Records,
     outcomes: Generator[tuple[Job, Outcome | LostJob]],
     bar: Progress,
     *,
     allow_failures: bool,
-) -> tuple[dict[Key, Row], dict[int, Outcome], bool]:
+) -> tuple[dict[int, Row], dict[int, Outcome], bool]:
     """Record the outcomes of a sweep's jobs as they arrive, and advance the progress bar.
 
-    Returns the rows whose worker process died or timed out (not saved, because a retry may succeed), the second results
-    of rows that were run twice, and whether the user interrupted the sweep.
+    Returns the rows by number, the second results of rows that were run twice, and whether the user interrupted the
+    sweep. A row whose worker process died or timed out is not saved, because a retry may succeed.
     """
-    lost: dict[Key, Row] = {}
+    rows: dict[int, Row] = {}
     second_results: dict[int, Outcome] = {}
     with bar:
         try:
             for job, result in outcomes:
                 outcome = _without_values(result) if isinstance(result, LostJob) else result
-                plan.check_names(outcome["values"])
+                _check_names(plan, outcome["values"])
                 if job.number < 0:
                     second_results[-1 - job.number] = outcome
-                elif isinstance(result, LostJob):
-                    lost[plan.keys[job.number]] = plan.row(job.number, outcome)
                 else:
-                    records.add([plan.row(job.number, outcome)])
+                    rows[job.number] = _row(plan, job.number, outcome)
+                    if not isinstance(result, LostJob):
+                        records.add([rows[job.number]])
                 bar.step(failed=bool(_error_of(outcome, allow_failures=allow_failures)))
         except KeyboardInterrupt:
-            return lost, second_results, True
+            return rows, second_results, True
         finally:
             outcomes.close()
-    return lost, second_results, False
+    return rows, second_results, False
 
 
 def _without_values(lost: LostJob) -> Outcome:
@@ -260,24 +240,45 @@ def rerun(function: Callable[..., Any], row: Any, **settings: Any) -> Any:
     """Repeat the call of one sweep row in this process, and return its result or raise its exception.
 
     ``row`` is the row (``table.loc[3]``) or its ``token`` column, a string that identifies the call. ``settings``
-    supplies the values that the token holds only by name, such as classes. Raises :class:`BadRequest` if one of these
-    is missing or the token is invalid. Warns if the function has changed since the row was computed.
+    supplies the values that the token holds only by name: classes and functions, and in another process also objects
+    such as graphs. As in the sweep, a copy of the function and its variables is called; imported modules are not
+    copied. For an ``async`` function, await the result where an event loop is running, as in a notebook.
+
+    Raises :class:`BadRequest` if a setting is missing or the token is invalid. Warns if the function has changed since
+    the row was computed.
     """
-    text = row if isinstance(row, str) else row["token"]
-    name, labels, seed, source = parse_token(str(text))
-    unknown = {key: value for key, value in labels.items() if _is_name(value)}
-    arguments = {**labels, **settings}
-    missing = [key for key in unknown if key not in settings]
-    if missing:
-        raise BadRequest(
-            f"the token stores only the name of this setting, not its value; {missing[0]} was {unknown[missing[0]]}: "
-            f"give it again, as {missing[0]}=..."
-        )
-    now = source_of(function, *filter(_is_code, arguments.values()))
-    if source not in (now.digest, now.digest[:FORMER_DIGITS], now.elsewhere):
+    name, labels, seed, source, encodings = _read_token(str(row if isinstance(row, str) else row["token"]))
+    decoded = {key: decode(key, labels.get(key), how) for key, how in encodings.items() if key not in settings}
+    arguments = labels | decoded | settings
+    plan = Plan(function, {key: [value] for key, value in arguments.items()}, [seed])
+    values = list(arguments.values())
+    is_released = len(source) < DIGITS and ReleasedFingerprints(function, values).matches(values, source)
+    if source != plan.rows[0].variant.source and not is_released:
         warnings.warn(f"{name} has changed since this row was made: the result may differ", stacklevel=2)
-    seed_everything(seed)
-    return function(seed=seed, **arguments)
+
+    async def await_result() -> Any:
+        with _call_copy(plan) as coroutine:
+            return await coroutine
+
+    is_in_loop = asyncio._get_running_loop() is not None
+    if is_in_loop and inspect.iscoroutinefunction(function):
+        return await_result()
+    with _call_copy(plan) as result:
+        return result if is_in_loop else finish(result)
+
+
+@contextlib.contextmanager
+def _call_copy(plan: Plan) -> Iterator[Any]:
+    """Call a copy of the function for a plan's only row. Within the block, ``__main__`` is that of the copy."""
+    main, job = sys.modules["__main__"], plan.job(0)
+    try:
+        function, arguments = job.load(plan.parcel)
+        if hasattr(main, "__file__"):  # the source of a script's classes is found through it
+            sys.modules["__main__"].__file__ = main.__file__
+        seed_everything(job.seed)
+        yield function(seed=job.seed, **arguments)
+    finally:
+        sys.modules["__main__"] = main
 
 
 def _pandas() -> Any:
@@ -305,23 +306,22 @@ def _seeds_in(text: str) -> Iterable[int]:
     return [seed for first, last in ranges for seed in range(first, last + 1)]
 
 
-def _seeds(seeds: int | str | Iterable[int]) -> list[int]:
-    if isinstance(seeds, int) and not isinstance(seeds, bool):
-        if seeds > ROWS_MAX:
-            raise ConfigError(
-                f"seeds = {seeds:,}: the number of seeds is at most {ROWS_MAX:,}; for one seed, write seeds=[{seeds}]"
-            )
-        chosen = list(range(1, seeds + 1))
-    else:
-        try:
-            chosen = [int(seed) for seed in (_seeds_in(seeds) if isinstance(seeds, str) else seeds)]  # type: ignore[union-attr]
-        except (TypeError, ValueError):
-            raise ConfigError(
-                f'seeds = {seeds!r:.60}: expected a number of seeds, or the seeds, such as "5-9"'
-            ) from None
+def _seeds(seeds: Any) -> Sequence[int]:
+    chosen: Sequence[int]
+    try:
+        given = _seeds_in(seeds) if isinstance(seeds, str) else seeds
+        if type(seeds) is int:
+            given = range(1, seeds + 1)
+        chosen = given if isinstance(given, range) else list(map(int, itertools.islice(given, ROWS_MAX + 1)))
+    except (TypeError, ValueError):
+        raise ConfigError(f'seeds = {seeds!r:.60}: expected a number of seeds, or the seeds, such as "5-9"') from None
+    if size_of(chosen) > ROWS_MAX:
+        raise ConfigError(
+            f"seeds: the number of seeds is at most {ROWS_MAX:,}; for one seed, write seeds=[{chosen[-1]}]"
+        )
     if not chosen or min(chosen) < 0:
         raise ConfigError(f"seeds = {seeds!r:.60}: expected at least one seed, none below 0")
-    return list(dict.fromkeys(chosen))
+    return chosen if isinstance(chosen, range) else list(dict.fromkeys(chosen))
 
 
 def _check_arguments(function: Callable[..., Any], settings: Mapping[str, Any]) -> None:
@@ -344,59 +344,6 @@ def _check_arguments(function: Callable[..., Any], settings: Mapping[str, Any]) 
         raise ConfigError(f"{name}{signature} is called as {name}({arguments}): {error}") from None
 
 
-def _columns(settings: Mapping[str, Any]) -> dict[str, list[Any]]:
-    """Return the list of values to sweep for each setting. Raises :class:`ConfigError` for an invalid setting."""
-    taken = [name for name in settings if name in RESERVED]
-    if taken:
-        raise ConfigError(f"{taken[0]}: every table has a column of this name; call the setting something else")
-    columns = {}
-    for name, value in settings.items():
-        values = list(value) if _is_swept(value) else [value]
-        if not values:
-            raise ConfigError(f"{name} = {value!r}: expected at least one value")
-        columns[name] = list(map(from_numpy_scalar, values))  # use the same number types as `rerun`
-    return columns
-
-
-def _is_swept(value: Any) -> bool:
-    return isinstance(value, list | tuple | range) or (
-        type(value).__module__ == "numpy" and getattr(value, "ndim", 0) > 0
-    )
-
-
-def _is_code(value: Any) -> bool:
-    """Return whether a setting is or contains code that needs a fingerprint: a callable or a user-defined object."""
-    if isinstance(value, list | tuple | dict):
-        return any(map(_is_code, value.values() if isinstance(value, dict) else value))
-    module_name = type(value).__module__
-    return callable(value) or module_name == "__main__" or is_own(module_name)
-
-
-def _label(value: Any) -> Any:
-    """Return a setting's value as the table shows it: literals unchanged, and a class or function as ``<name>``."""
-    convert = getattr(value, "tolist", None)
-    if convert is not None and type(value).__module__ == "numpy":
-        return convert()
-    if isinstance(value, bool | int | float | str | type(None)):
-        return value
-    if isinstance(value, list | tuple):
-        return [_label(item) for item in value]
-    if isinstance(value, dict):
-        return {str(key): _label(item) for key, item in value.items()}
-    _, name = released_name(getattr(value, "__module__", ""), getattr(value, "__qualname__", None) or repr(value))
-    return f"<{name}>"
-
-
-def _is_name(label: Any) -> bool:
-    """Return whether a setting's value in a sweep's table is or contains a ``<name>`` placeholder.
-
-    A placeholder stands for a value that the table cannot store, such as a class.
-    """
-    if isinstance(label, list | dict):
-        return any(map(_is_name, label.values() if isinstance(label, dict) else label))
-    return isinstance(label, str) and label.startswith("<")
-
-
 def _doubles(todo: Sequence[Job]) -> list[Job]:
     """Return duplicates of a few jobs, which run twice to check that the swept function is deterministic.
 
@@ -405,14 +352,14 @@ def _doubles(todo: Sequence[Job]) -> list[Job]:
     if len(todo) < CHECKED_FROM:
         return []
     step = max(1, (len(todo) - 1) // (CHECKED - 1)) if len(todo) >= CHECKED_FROM * CHECKED else len(todo)
-    return [Job(-1 - job.number, job.settings, job.seed) for job in todo[::step]]
+    return [replace(job, number=-1 - job.number) for job in todo[::step]]
 
 
-def _differences(again: Mapping[int, Outcome], rows: Mapping[int, Row | None]) -> list[str]:
+def _differences(again: Mapping[int, Outcome], rows: Mapping[int, Row]) -> list[str]:
     """Return the names of the results that differ between two calls of the swept function with equal arguments."""
     columns: dict[str, None] = {}
     for number, outcome in again.items():
-        row = rows[number]
+        row = rows.get(number)
         if row is None or outcome["error"] or row["error"]:
             continue
         names = dict.fromkeys([*row["values"], *outcome["values"]])
@@ -427,8 +374,6 @@ def _outcomes(
     parcel: PickledFunction, jobs: Sequence[Job], processes: int | None, client: Any, timeout_s: float | None
 ) -> Generator[tuple[Job, Outcome | LostJob]]:
     if client is not None:
-        from gostore.experiments.sweeps.dask_backend import run_on_dask
-
         yield from run_on_dask(client, parcel, jobs, timeout_s)
     else:
         with Pool(partial(load_job_runner, parcel), jobs, processes or processors(), timeout_s) as pool:
@@ -451,8 +396,11 @@ def _other_versions(rows: Iterable[Row]) -> str:
     return ", ".join(f"{version} ({count:,} rows)" for version, count in counts.items())
 
 
-def _token(name: str, labels: Mapping[str, Any], seed: int, source: str) -> str:
-    return replay_token.text_of(msgpack.packb([name, dict(labels), seed, source], default=_pack_large), PREFIX)
+def _token(name: str, row: PlannedRow) -> str:
+    fields = [name, row.labels, row.seed, row.variant.source]
+    if row.variant.encodings or is_name(row.labels):
+        fields.append(row.variant.encodings)
+    return replay_token.text_of(msgpack.packb(fields, default=_pack_large), PREFIX)
 
 
 def _pack_large(number: int) -> msgpack.ExtType:
@@ -462,6 +410,11 @@ def _pack_large(number: int) -> msgpack.ExtType:
 
 def parse_token(text: str) -> tuple[str, dict[str, Any], int, str]:
     """Return the function name, settings, seed and source hash in a row's token. Raises :class:`BadRequest`."""
+    return _read_token(text)[:4]
+
+
+def _read_token(text: str) -> tuple[str, dict[str, Any], int, str, dict[str, Sequence[str]]]:
+    """Return the fields of :func:`parse_token`, and the encodings of the settings that differ from their labels."""
     text = text.strip()
     replay_token.reject_other_kinds(text, TokenKind.SWEEP_ROW)
     if replay_token.kind_of(text) is None:
@@ -471,10 +424,13 @@ def parse_token(text: str) -> tuple[str, dict[str, Any], int, str]:
         )
     try:
         data = replay_token.data_of(text[len(PREFIX) :], "", TOKEN_SIZE_BYTES_MAX)  # Old rows have another prefix.
-        name, labels, seed, source = msgpack.unpackb(data, ext_hook=lambda _, digits: int(digits))
+        name, labels, seed, source, *rest = msgpack.unpackb(data, ext_hook=lambda _, digits: int(digits))
+        labels = dict(labels)
+        # The tokens of earlier releases have no encodings, even if a setting is only named.
+        encodings = dict(rest[0]) if rest else {key: ("code", "") for key in labels if is_name(labels[key])}
     except (ValueError, TypeError) as error:
         raise BadRequest(f"the token {text[:24]}... is damaged ({error}): copy the whole token again") from None
-    return name, labels, seed, source
+    return name, labels, seed, source, encodings
 
 
 def _error_of(row: Mapping[str, Any], *, allow_failures: bool) -> str:

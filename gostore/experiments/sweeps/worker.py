@@ -5,6 +5,11 @@ The function's printed output is captured. If the row fails, the end of that out
 
 from __future__ import annotations
 
+import contextlib
+import copy
+import dataclasses
+import importlib
+import inspect
 import io
 import math
 import os
@@ -13,14 +18,20 @@ import random
 import sys
 import time
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from types import SimpleNamespace
 from typing import Any, Final
 
-from gostore.core.errors import BadRequest
+from gostore.core.errors import BadRequest, GoStoreError
+from gostore.experiments.sweeps.columns import is_missing
+from gostore.experiments.sweeps.external_inputs import InputRecorder, Inputs, unknown
 from gostore.protocol.value_walk import is_deeper
 from gostore.system.files.input_limits import DEPTH_MAX, SHALLOWER, deep_values
 from gostore.usercode.capture.pickled_function import PickledFunction
+from gostore.usercode.capture.value_identity import LiveState, ValueIdentity, find_definition
+from gostore.usercode.module_bundle import is_shipped
+from gostore.usercode.module_origin import is_own
 from gostore.usercode.runtime.error_reports import collecting
 
 PRINTED_MAX: Final = 2_000
@@ -33,16 +44,84 @@ Outcome = dict[str, Any]
 """The result of computing one row, with the keys ``values`` (a dictionary), ``error`` (empty on success) and ``cpu_s``.
 
 The optional key ``failures`` describes the nodes of the row's clusters that stopped because of an error in user code.
+``inputs`` has what the row read from outside the program.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """One row of a sweep to compute: its index ``number``, its ``settings`` (pickled by value) and its ``seed``."""
+    """One row of a sweep to compute. ``literals`` has all settings in order, with None for the pickled ``settings``."""
 
     number: int
     settings: bytes
     seed: int
+    literals: Mapping[str, Any] = dataclasses.field(default_factory=dict)
+
+    def load(self, parcel: PickledFunction) -> tuple[Callable[..., Any], dict[str, Any]]:
+        """Return new copies of the function and of the row's settings."""
+        function, values = parcel.load(self.settings)
+        return function, {**copy.deepcopy(self.literals), **values}
+
+
+class _JobRunner:
+    """Computes each row from the same starting state, whichever rows this process has computed before.
+
+    The function is unpickled for every row. The user's modules may be slow to import, so they are imported again only
+    after a row has changed their variables.
+    """
+
+    def __init__(self, parcel: PickledFunction) -> None:
+        self._parcel = parcel
+        self._recorder = InputRecorder()
+        self._folder = os.getcwd()
+        self._seen_modules = set(sys.modules)
+        self._own_modules: list[str] = []
+        self._import_modules()
+
+    def _import_modules(self) -> None:
+        for name in self._own_modules:
+            sys.modules.pop(name, None)
+            self._seen_modules.discard(name)
+        self._own_modules.clear()
+        self._parcel.open()
+        for module, _ in self._parcel.imported:
+            with contextlib.suppress(Exception):  # a row that needs the module fails with this error
+                importlib.import_module(module)
+        for module, name, digest, data in self._parcel.objects:
+            # An equal object stays, because other values of the module may refer to it.
+            if module in sys.modules and ValueIdentity(find_definition(module, name)).digest != digest:
+                setattr(sys.modules[module], name, pickle.loads(data))  # noqa: S301 - from our own parent
+        self._record_new_modules()
+        self._environment = dict(os.environ)
+        self._import_inputs = self._recorder.take()
+        self._initial_state = self._module_state()
+        self._is_changed = False
+
+    def __call__(self, job: Job) -> Outcome:
+        if self._is_changed:
+            self._import_modules()
+        outcome = compute(*job.load(self._parcel), job.seed)
+        os.chdir(self._folder)
+        if self._recorder.has_set_variable:
+            os.environ.clear()
+            os.environ.update(self._environment)
+        self._is_changed = self._record_new_modules() or self._module_state() != self._initial_state
+        return outcome | {"inputs": self._recorder.take() | self._import_inputs | outcome["inputs"]}
+
+    def _record_new_modules(self) -> bool:
+        """Return whether modules of the user's were imported. Those that were not sent along count as input files."""
+        new = sys.modules.keys() - self._seen_modules
+        self._seen_modules |= new
+        own = sorted(filter(is_own, new))
+        self._own_modules += own
+        for name in own:
+            if (file := getattr(sys.modules[name], "__file__", None)) and not is_shipped(file):
+                self._recorder.add_path("file", file)
+        return bool(own)
+
+    def _module_state(self) -> object:
+        state = LiveState([find_definition(*name) for name in self._parcel.imported])
+        return object() if state.unknown else state.digest  # what cannot be hashed may have changed
 
 
 def load_job_runner(parcel: PickledFunction) -> Callable[[Job], Outcome]:
@@ -51,10 +130,9 @@ def load_job_runner(parcel: PickledFunction) -> Callable[[Job], Outcome]:
     Raises :class:`BadRequest` if the function cannot be loaded in this process.
     """
     try:
-        function = parcel.open()
+        return _JobRunner(parcel)
     except Exception as error:
         raise BadRequest(f"the function cannot be loaded in another process: {type(error).__name__}: {error}") from None
-    return lambda job: compute(function, pickle.loads(job.settings), job.seed)  # noqa: S301 - from our own parent
 
 
 class OutputTail(io.TextIOBase):
@@ -90,18 +168,30 @@ def compute(function: Callable[..., Any], settings: dict[str, Any], seed: int) -
     begin = time.process_time()
     values: dict[str, Any] = {}
     error = ""
+    inputs: Inputs = {}
     with collecting() as failures:
         try:
-            values = to_json_row(function(seed=seed, **settings))
+            values = to_json_row(finish(function(seed=seed, **settings)))
         except BaseException as raised:
             # Catch SystemExit too: if the function exited the process, the following rows would be lost.
             error = describe(raised)
+            if isinstance(raised, OSError | ImportError | MemoryError) and not isinstance(raised, GoStoreError):
+                inputs = unknown(f"the cause of their {type(raised).__name__} may be gone")
             if printed.text.strip():
                 error += f"\nprinted: {printed.text.strip()}"
         finally:
             sys.stdout, sys.stderr = before
-    outcome = {"values": values, "error": error, "cpu_s": round(time.process_time() - begin, 6)}
+    outcome = {"values": values, "error": error, "cpu_s": round(time.process_time() - begin, 6), "inputs": inputs}
     return outcome | ({"failures": _shortened(failures)} if failures else {})
+
+
+def finish(result: Any) -> Any:
+    """Return the result of a call, after running it on a new event loop if the function was ``async``."""
+    if not inspect.iscoroutine(result):
+        return result
+    import asyncio  # it would slow the start of every worker
+
+    return asyncio.run(result)
 
 
 def _shortened(failures: list[str]) -> str:
@@ -125,6 +215,7 @@ def to_json_row(result: Any) -> dict[str, Any]:
     """
     if result is None:
         return {}
+    result = _with_names(result)
     if is_deeper(result.values() if isinstance(result, dict) else [result], DEPTH_MAX):
         raise TypeError(f"the result: expected {SHALLOWER}")
     if not isinstance(result, dict):
@@ -133,6 +224,32 @@ def to_json_row(result: Any) -> dict[str, Any]:
         if not isinstance(name, str):
             raise TypeError(f"the result has the key {name!r}; columns need names (str)")
     return {name: to_json_value(value, name) for name, value in result.items()}
+
+
+def _with_names(value: Any) -> Any:
+    """Return a value whose parts have names as a dictionary, so that they are not taken for samples of one quantity."""
+    if isinstance(value, tuple) and hasattr(value, "_fields"):
+        return dict(zip(value._fields, value, strict=True))
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    if isinstance(value, SimpleNamespace):
+        return vars(value)
+    if isinstance(value, Mapping):
+        return dict(value)
+    if names := getattr(getattr(value, "dtype", None), "names", None):  # a structured array
+        return {name: value[name] for name in names}
+    pandas = sys.modules.get("pandas")
+    if pandas is None:
+        return value
+    if isinstance(value, pandas.DataFrame):
+        has_labels = any(value.index.names) or value.index.dtype.kind != "i"
+        table = value.reset_index(drop=not has_labels)
+        if not table.columns.is_unique:
+            raise TypeError("two columns of the returned DataFrame have the same name; rename one")
+        return {name: column.tolist() for name, column in table.items()}
+    if isinstance(value, pandas.Series) and value.index.inferred_type == "string" and value.index.is_unique:
+        return dict(value.items())
+    return value
 
 
 def to_json_value(value: Any, where: str) -> Any:
@@ -144,6 +261,9 @@ def to_json_value(value: Any, where: str) -> Any:
         return value
     if isinstance(value, float):
         return float(value) if math.isfinite(value) else value
+    value = _with_names(value)
+    if is_missing(value):
+        return None
     if isinstance(value, list | tuple):
         return [to_json_value(item, where) for item in value]
     if isinstance(value, dict) and all(isinstance(key, str) for key in value):

@@ -43,6 +43,7 @@ from gostore.usercode.capture.source_match import (
 )
 from gostore.usercode.free_names import OF_EVERY_MODULE, definition_time_names, global_names, mangled, names_read
 from gostore.usercode.literals import NOTHING, format_literal, is_plain
+from gostore.usercode.module_origin import is_library
 from gostore.usercode.runtime.loader import VIRTUAL, made_again
 from gostore.usercode.runtime.virtual_random import find_random_export, is_generator
 from gostore.usercode.syntax_trees import unparse
@@ -541,7 +542,9 @@ def base_with_arguments(value: Any, maker: Any) -> type | None:
     if maker is not cls or [isinstance(each, types.FunctionType) for each in own] != [True, False, False]:
         return None
     bases: tuple[type, ...] = cls.__mro__
-    return next(base for base in bases if not isinstance(vars(base).get("__init__", own[0]), types.FunctionType))
+    base = next(base for base in bases if not isinstance(vars(base).get("__init__", own[0]), types.FunctionType))
+    # An extension type without __init__, such as the base of pandas's BlockManager, takes its arguments in __new__.
+    return None if base is object and is_library(cls.__module__) else base
 
 
 def _has_no_hooks(base: Any) -> bool:

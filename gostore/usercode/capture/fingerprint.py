@@ -1,4 +1,6 @@
-"""Hash a function and all user code that it depends on, to identify the code behind a result row of a parameter sweep.
+"""The fingerprint by which earlier releases identified the code behind a sweep's row. It must not change.
+
+New rows use :mod:`gostore.usercode.capture.value_identity`.
 
 The hash covers bytecode rather than source. Comments and layout therefore do not matter, and functions without source,
 such as a lambda typed at a prompt, can be hashed. Installed packages, including GoStore, are not hashed; a row records
@@ -11,7 +13,6 @@ import functools
 import hashlib
 import inspect
 import io
-import linecache
 import pickle
 import sys
 import sysconfig
@@ -54,8 +55,7 @@ class CodeFingerprint:
     ``elsewhere`` is the hash that the function would have if its file ran as a script instead of being imported, or the
     other way round. It equals ``digest`` if there is no such alternative.
 
-    ``cells`` maps file names to the lines of the notebook cells that define the code, which other processes cannot
-    read. ``used`` lists the functions, classes and modules that the function depends on.
+    ``used`` lists the functions, classes and modules that the function depends on.
     """
 
     def __init__(self, function: Callable[..., Any], *more: object) -> None:
@@ -69,7 +69,6 @@ class CodeFingerprint:
                 reader.add(thing, 0)
         self.digest = former.digest + whole.digest
         self.elsewhere = "".join(reader.digest for reader in there) or self.digest
-        self.cells = whole.cells
         self.used = whole.used
         self._things = (function, *more)
 
@@ -93,7 +92,6 @@ class _BytecodeHasher:
         """Maps module names to the names under which they are hashed."""
         self._hash = hashlib.sha256()
         self._seen: dict[int, object] = {}
-        self.cells: dict[str, list[str]] = {}
 
     @property
     def used(self) -> list[Any]:
@@ -228,7 +226,6 @@ class _BytecodeHasher:
 
     def _code(self, code: types.CodeType) -> None:
         """Hash a code object, ignoring its file name and line numbers."""
-        self._remember(code)
         self._update(code.co_code, code.co_names, code.co_varnames, code.co_freevars, code.co_cellvars)
         for constant in code.co_consts:
             if isinstance(constant, types.CodeType):
@@ -236,32 +233,27 @@ class _BytecodeHasher:
             else:
                 self._constant(constant, 0)
 
-    def _remember(self, code: types.CodeType) -> None:
-        name = code.co_filename
-        if name not in self.cells and not Path(name).exists() and (lines := linecache.getlines(name)):
-            self.cells[name] = lines
-
 
 class _SourceHasher(_BytecodeHasher):
     """Hashes source instead of bytecode, so that the result does not depend on the version of Python."""
 
     def _code(self, code: types.CodeType) -> None:
         try:
-            self._update(_without_comments(inspect.getsource(code)))
+            self._update(without_comments(inspect.getsource(code)))
         except (OSError, TypeError, SyntaxError):  # without source, fall back to version-specific bytecode
             super()._code(code)
 
     def _counts(self, name: str, value: object) -> bool:
-        return _is_written(value) if isinstance(value, types.FunctionType) else not name.startswith("_")
+        return is_written(value) if isinstance(value, types.FunctionType) else not name.startswith("_")
 
 
-def _is_written(function: types.FunctionType) -> bool:
+def is_written(function: types.FunctionType) -> bool:
     """Return whether the user wrote the function, as opposed to a library or a decorator such as ``dataclass``."""
     file = function.__code__.co_filename
     return not file.startswith("<string") and not any(Path(file).is_relative_to(folder) for folder in INSTALLED)
 
 
-def _without_comments(text: str) -> str:
+def without_comments(text: str) -> str:
     """Return a function's source without comments and blank lines.
 
     The result is text because token streams differ between Python versions, for example for f-strings.

@@ -20,7 +20,7 @@ import sys
 import types
 import typing
 import weakref
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from enum import EnumType
 from typing import Any, ClassVar
@@ -42,35 +42,60 @@ class PickledFunction:
     """A serialized function with the source code that it needs in another process.
 
     ``function`` is the pickled function, together with the values that only the definitions of its classes use.
-    ``cells`` maps file names to source lines. ``modules`` is the bundle of the user's own modules.
+    ``cells`` maps file names to source lines. ``modules`` is the bundle of the user's own modules. ``imported``
+    has the module and qualified name of each definition that is imported from them. ``objects`` has the module,
+    name, hash and pickle of their variables that the bundle cannot describe.
     """
 
     function: bytes
     cells: dict[str, list[str]]
     modules: str
+    imported: tuple[tuple[str, str], ...] = ()
+    objects: tuple[tuple[str, str, str, bytes], ...] = ()
 
     def open(self) -> Callable[..., Any]:
-        """Make the user's modules that were sent with the function importable, and return the unpickled function.
+        """Make the user's cells and modules available in this process, and return the unpickled function.
 
         Exceptions raised by the modules propagate.
         """
-        # Use a fresh `__main__`, so that user code sees only the user's names and none of the worker's.
-        main = sys.modules["__main__"] = types.ModuleType("__main__")
         for name, lines in self.cells.items():
             linecache.cache[name] = (sum(map(len, lines)), None, lines, name)
         install(self.modules)
-        function, around, names = pickle.loads(self.function)  # noqa: S301 - from our own parent
-        exec(self.modules, {})
+        return self.load()[0]
+
+    def load(self, arguments: bytes = b"") -> tuple[Callable[..., Any], dict[str, Any]]:
+        """Return new copies of the function and of ``arguments`` from :func:`pack_calls`. Replaces ``__main__``."""
+        # Use a fresh `__main__`, so that user code sees only the user's names and none of the worker's.
+        main = sys.modules["__main__"] = types.ModuleType("__main__")
+        unpickler = pickle.Unpickler(io.BytesIO(self.function + arguments))  # noqa: S301 - from our own program
+        function, around, names = unpickler.load()
+        values = unpickler.load() if arguments else {}
+        exec(_compile_bundle(self.modules), {})  # creating a class may have changed a module, as in a registry
         vars(main).update(around)
         for cls, name, text in names:  # a class defined in a function loses its qualified name
             cls.__qualname__, made_from[cls] = name, text
-        return function  # type: ignore[no-any-return]
+        return function, values
+
+
+@functools.lru_cache(maxsize=1)
+def _compile_bundle(modules: str) -> types.CodeType:
+    return compile(modules, "<string>", "exec")
 
 
 def pack_function(function: Callable[..., Any], used: Collection[Any], cells: dict[str, list[str]]) -> PickledFunction:
-    """Serialize ``function`` into a :class:`PickledFunction`. ``used`` lists the functions, classes and modules that it
-    uses.
+    """Serialize a function without arguments; see :func:`pack_calls`."""
+    return pack_calls(function, used, cells, ())[0]
 
+
+def pack_calls(
+    function: Callable[..., Any],
+    used: Collection[Any],
+    cells: dict[str, list[str]],
+    arguments: Iterable[Mapping[str, Any]],
+) -> tuple[PickledFunction, list[bytes]]:
+    """Serialize ``function``, and the ``arguments`` of each call. ``used`` lists their functions, classes and modules.
+
+    Each pickle of arguments continues that of the function, so both share objects and global variables as they do here.
     Raises :class:`BadRequest` if a dependency cannot be serialized.
     """
     around: dict[str, Any] = {}
@@ -99,11 +124,26 @@ def pack_function(function: Callable[..., Any], used: Collection[Any], cells: di
             if _is_own(value) and id(value) not in seen:  # such as a decorator, which the bytecode does not mention
                 seen.add(id(value))
                 waiting.append(value)
+    stream = io.BytesIO()
+    pickler = _new_pickler(stream)
     try:
-        sent = pickle_by_value((function, around, names), "the function")
+        sent = _dump(pickler, stream, (function, around, names), "the function")
     except BadRequest as error:
         raise BadRequest(_at_fault([function, *used]) or error.message) from None
-    return PickledFunction(sent, cells, with_modules("", homes))
+    memo, continuations = pickler.memo.copy(), []
+    for values in arguments:
+        pickler.memo = memo
+        continuations.append(_dump(pickler, stream, values, "a setting") if values else b"")
+    return PickledFunction(sent, cells, with_modules("", homes)), continuations
+
+
+def values_in_definition(cls: type) -> dict[str, Any]:
+    """Return the variables that the source of a class names, such as its decorators."""
+    definition = definition_of(cls)
+    if definition is None:
+        return {}
+    scope = scope_of(cls, definition.variables)
+    return {name: scope[name] for name in sorted(_names_in(definition) & scope.keys())}
 
 
 def _at_fault(used: Collection[Any]) -> str:
@@ -139,6 +179,37 @@ def _can_travel(value: Any) -> bool:
 
 def pickle_by_value(value: Any, what: str) -> bytes:
     """Pickle ``value`` with cloudpickle. On failure, raise :class:`BadRequest`, calling the value ``what``."""
+    stream = io.BytesIO()
+    return _dump(_new_pickler(stream), stream, value, what)
+
+
+def reduce_value(value: Any) -> str | tuple[Any, ...]:
+    """Return the reduction from which an object is pickled, as ``__reduce__`` does."""
+    if name := _global_random_function(value):
+        return getattr, name
+    reducer = _reducers().get(type(value))
+    # Protocol 5 would give buffers instead of bytes.
+    reduced: str | tuple[Any, ...] = reducer(value) if reducer else value.__reduce_ex__(4)
+    return reduced
+
+
+@functools.cache
+def _reducers() -> Mapping[type, Callable[[Any], Any]]:
+    table: Mapping[type, Callable[[Any], Any]] = _new_pickler(io.BytesIO()).dispatch_table
+    return table
+
+
+def _dump(pickler: Any, stream: io.BytesIO, value: Any, what: str) -> bytes:
+    stream.seek(0)
+    stream.truncate()
+    try:
+        pickler.dump(value)
+    except (pickle.PicklingError, TypeError, AttributeError, ValueError) as error:
+        raise BadRequest(f"{what} cannot be sent to another process: {error}") from None
+    return stream.getvalue()
+
+
+def _new_pickler(stream: io.BytesIO) -> Any:
     try:
         import cloudpickle
     except ImportError:
@@ -168,6 +239,8 @@ def pickle_by_value(value: Any, what: str) -> bytes:
         def reducer_override(self, value: Any) -> Any:
             if isinstance(value, types.ModuleType) and type(value) is not types.ModuleType:
                 return importlib.import_module, (value.__name__,)  # a callable package, such as `gs.check`
+            if seeded := _global_random_function(value):  # a copy of its generator would ignore the seed
+                return getattr, seeded
             if value is dataclasses.KW_ONLY:  # it is recognized by its identity
                 return getattr, (dataclasses, "KW_ONLY")
             reduced = super().reducer_override(value)
@@ -185,14 +258,24 @@ def pickle_by_value(value: Any, what: str) -> bytes:
                 members: dict[str, Any] = dict(value.__members__)
                 held = {name: vars(each) for name, each in members.items()}
                 rest = [(rest[-1], rest[0], held), None, None, _fill_enum]
-            return (_class, (make, args), *rest) if isinstance(value, type) else (make, args, *rest)
+            if not isinstance(value, type):
+                return (make, args, *rest)
+            # Without cloudpickle's tracking id, every load creates a new class. A plain exception keeps its id, so that
+            # the program can catch what a copy of its function raises.
+            if not issubclass(value, BaseException) or functions_of(value):
+                args = (*args[:-2], None, args[-1])
+            return (_class, (make, args), *rest)
 
-    parcel = io.BytesIO()
-    try:
-        Pickler(parcel).dump(value)
-    except (pickle.PicklingError, TypeError, AttributeError, ValueError) as error:
-        raise BadRequest(f"{what} cannot be sent to another process: {error}") from None
-    return parcel.getvalue()
+    return Pickler(stream)
+
+
+def _global_random_function(value: Any) -> tuple[types.ModuleType, str] | None:
+    """Return the module and name of a method of a global random generator, as after ``from random import choice``."""
+    if isinstance(value, types.MethodType | types.BuiltinMethodType):
+        for module in filter(None, map(sys.modules.get, ("random", "numpy.random"))):
+            if vars(module).get(getattr(value, "__name__", "")) is value:
+                return module, value.__name__
+    return None
 
 
 def _reduce_object(value: Any) -> Any:

@@ -361,22 +361,6 @@ def test_rows_of_a_module_that_was_edited_and_not_reloaded_are_not_those_of_its_
     assert values() == [22]
 
 
-def test_rows_of_former_releases_are_taken_over_until_the_source_changes(tmp_path):
-    file, held = tmp_path / "rows.jsonl", types.SimpleNamespace(size=1)
-
-    def sized(seed):
-        return held.size
-
-    gs.sweep(sized, seeds=2, file=file)
-    rows = [json.loads(line) for line in file.read_text().splitlines()]
-    former = [{**row, "source": row["source"][:12], "values": {"value": 7}} for row in rows]
-    file.write_text("".join(f"{json.dumps(row)}\n" for row in former))
-    for _ in range(2):
-        assert list(gs.sweep(sized, seeds=3, file=file)["value"]) == [7, 7, 1]
-    held.size = 5
-    assert list(gs.sweep(sized, seeds=3, file=file)["value"]) == [5, 5, 5]
-
-
 @pytest.mark.slow
 def test_a_function_is_the_same_in_its_script_and_where_it_is_imported(tmp_path):
     script = """
@@ -394,9 +378,7 @@ def test_a_function_is_the_same_in_its_script_and_where_it_is_imported(tmp_path)
     for name in ("drawing.py", "other.py", "drawing.py"):
         subprocess.run([sys.executable, name], cwd=tmp_path, check=True, timeout=60)
         taken.append(sorted(json.loads(line)["cpu_s"] for line in file.read_text().splitlines()))
-    assert taken[1] == taken[2] == sorted(2 * taken[0]), (
-        "the rows were recorded for the other place, not computed again"
-    )
+    assert taken[0] == taken[1] == taken[2], "no row was computed again"
 
 
 @pytest.mark.slow
@@ -583,7 +565,7 @@ def test_rows_of_another_version_of_python_are_continued(tmp_path):
     write(version=python, text="another text")
     assert list(gs.sweep(reads, nodes=3, seeds=3, file=file)["messages"]) == own[:3]
     for row in rows:
-        del row["text"]  # as in files of former releases
+        del row["text"], row["inputs"]  # as in files of former releases
     write(version=python)
     with pytest.warns(UserWarning, match=r"python 3\.99"):
         assert list(gs.sweep(reads, nodes=3, seeds=3, file=file)["messages"]) == [7, 7, 7]

@@ -1,0 +1,218 @@
+"""Records what a sweep's row reads from outside the program, so that it is reused only while those inputs are the same.
+
+An input has a name such as ``file:data.csv``, and a state, which is a hash of its content. Python's audit events (PEP
+578) report files, folders, processes and connections; tests for existence and ``os.environ`` are wrapped. Only a worker
+process is observed, because neither can be undone. A file that a C library opens by itself is not seen.
+"""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import os
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from os import getcwd, stat  # the originals, because a simulated host replaces the attributes of `os`
+from pathlib import Path
+from stat import S_IFMT, S_ISREG
+from types import FrameType
+from typing import Any, Final
+
+from gostore.usercode.capture.fingerprint import INSTALLED
+from gostore.usercode.module_origin import is_library
+
+Inputs = dict[str, str]
+"""The state of each input, by name."""
+
+INPUTS_MAX: Final = 1_000
+"""The most inputs that a row lists. A row that has more is never reused."""
+
+UNKNOWN: Final = "unknown"
+"""The kind of an input whose state cannot be determined. The rest of its name is the reason."""
+
+_MISSING: Final = "missing"
+
+_READS: Final = {"open": "file", "sqlite3.connect": "file", "os.listdir": "folder", "os.scandir": "folder"}
+_OPAQUE: Final = {
+    **dict.fromkeys(("subprocess.Popen", "os.system", "os.posix_spawn", "os.spawn", "os.fork"), "starts a process"),
+    **dict.fromkeys(("socket.connect", "socket.sendto"), "uses the network"),
+}
+
+_MACHINERY: Final = (
+    *("importlib._bootstrap", "_frozen_importlib", "linecache", "tempfile", "psutil", "platform"),
+    *("gostore.usercode.capture", "gostore.launch", "gostore.lab.sandbox", "gostore.experiments"),
+)
+"""The modules whose reads are not inputs: they load code, which has its own hash, or run GoStore's own processes."""
+
+_SYSTEM_FOLDERS: Final = ("/proc/", "/sys/", "/dev/", *(folder + os.sep for folder in INSTALLED))
+
+_Signature = tuple[int, ...] | None
+
+
+class InputRecorder:
+    """Observes this process from its creation on. :meth:`take` returns the inputs since the previous call."""
+
+    def __init__(self) -> None:
+        self._folder = getcwd()
+        self._states: Inputs = {}
+        self._paths: dict[tuple[str, str], _Signature] = {}
+        self._written: set[str] = set()
+        self.has_set_variable = False
+        self._hash_once = functools.lru_cache(INPUTS_MAX)(lambda name, signature: state_of(name))
+        events = {*_READS, *_OPAQUE, "os.putenv", "os.unsetenv"}
+
+        def hook(event: str, arguments: tuple[Any, ...]) -> None:
+            if event in events:  # Python also reports frequent calls, such as id()
+                self._on_event(event, arguments)
+
+        sys.addaudithook(hook)
+        self._observe_environment()
+        for owner, names in ((os.path, ("exists", "isfile", "isdir")), (Path, ("exists", "is_file", "is_dir"))):
+            for name in names:
+                self._observe_function(owner, name, "path")
+        self._observe_function(os.path, "getsize", "file")
+        self._observe_function(Path, "stat", "file")
+
+    def take(self) -> Inputs:
+        """Return the recorded inputs, and begin a new record."""
+        states, paths = self._states, self._paths
+        self._states, self._paths, self._written = {}, {}, set()
+        self.has_set_variable = False
+        for (kind, path), signature in paths.items():
+            name = f"{kind}:{path}"
+            if signature is None:
+                states[name] = _MISSING
+            elif (now := _signature_of(path)) is None:
+                continue  # a temporary file
+            elif kind == "path" or now == signature:
+                states[name] = self._hash_once(name, now)
+            else:
+                states |= unknown(f"{path} changed while the function was running")
+        if len(states) > INPUTS_MAX:
+            return unknown(f"the function reads more than {INPUTS_MAX:,} files")
+        return states
+
+    def add_path(self, kind: str, given: Any, flags: int = os.O_RDONLY) -> None:
+        """Record an access to a path. It is hashed later, because a simulation may be running now."""
+        if not isinstance(given, str | bytes | os.PathLike):
+            return  # a file descriptor
+        path = os.fsdecode(given)
+        if getcwd() != self._folder:
+            path = os.path.join(getcwd(), path)
+        if flags & (os.O_TRUNC | os.O_EXCL):
+            self._written.add(path)
+        elif not flags & os.O_WRONLY and path not in self._written and not path.startswith(_SYSTEM_FOLDERS):
+            self._paths.setdefault((kind, path), _signature_of(path))
+
+    def _on_event(self, event: str, arguments: tuple[Any, ...]) -> None:
+        if event in ("os.putenv", "os.unsetenv"):
+            self.has_set_variable = True
+            return
+        if not _is_for_user(sys._getframe(1).f_back, event):
+            return
+        if event in _OPAQUE:
+            self._states |= unknown(f"the function {_OPAQUE[event]}")
+        else:
+            self.add_path(_READS[event], "." if arguments[0] is None else arguments[0], *arguments[2:3])
+
+    def _observe_function(self, owner: Any, name: str, kind: str) -> None:
+        original = getattr(owner, name)
+
+        @functools.wraps(original)
+        def observed(path: Any, **options: Any) -> Any:
+            if _is_called_by_user(sys._getframe(1)):
+                self.add_path(kind, path)
+            return original(path, **options)
+
+        setattr(owner, name, observed)
+
+    def _observe_environment(self) -> None:
+        original: Callable[[Any, str], str] = type(os.environ).__getitem__
+        initial = dict(os.environ)
+
+        def observed(environment: Any, name: str) -> str:
+            if isinstance(name, str) and _is_called_by_user(sys._getframe(1)):
+                self._states[f"variable:{name}"] = _hash_of(initial.get(name))
+            return original(environment, name)
+
+        type(os.environ).__getitem__ = observed  # type: ignore[method-assign,assignment]
+
+
+def unknown(reason: str) -> Inputs:
+    """Return an input that keeps a row from being reused."""
+    return {f"{UNKNOWN}:{reason}": ""}
+
+
+def state_of(name: str) -> str:
+    """Return the present state of an input."""
+    kind, _, subject = name.partition(":")
+    if kind == "variable":
+        return _hash_of(os.environ.get(subject))
+    try:
+        mode = stat(subject).st_mode
+        if kind == "folder":
+            return _hash_of(sorted(os.listdir(subject)))
+        if kind == "file" and S_ISREG(mode):
+            with open(subject, "rb") as file:
+                return hashlib.file_digest(file, "sha256").hexdigest()[:16]
+    except (OSError, ValueError):
+        return _MISSING
+    return f"type {S_IFMT(mode):o}"
+
+
+def states_of(names: Iterable[str]) -> Inputs:
+    """Return the present states of inputs on this machine."""
+    return {name: state_of(name) for name in names}
+
+
+def find_change(recorded: Inputs, present: Inputs) -> str:
+    """Return why a row with the ``recorded`` inputs may be out of date, or an empty string if it is not."""
+    for name, state in recorded.items():
+        kind, _, subject = name.partition(":")
+        if kind == UNKNOWN:
+            return subject
+        if present.get(name) != state:
+            return f"the {kind} {subject} has changed"
+    return ""
+
+
+def _hash_of(value: object) -> str:
+    return hashlib.sha256(repr(value).encode()).hexdigest()[:16]
+
+
+def _signature_of(path: str) -> _Signature:
+    try:
+        status = stat(path)
+    except (OSError, ValueError):
+        return None
+    return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
+
+
+def _callers(frame: FrameType | None) -> Iterator[tuple[str, str]]:
+    """Yield the module and the function of each frame, from the innermost one."""
+    while frame is not None:
+        yield str(frame.f_globals.get("__name__")), frame.f_code.co_name
+        frame = frame.f_back
+
+
+def _is_called_by_user(frame: FrameType) -> bool:
+    wrappers = ("os", "collections.abc", "_collections_abc")  # os.getenv and Mapping.get
+    module = next((module for module, _ in _callers(frame) if module not in wrappers), "os")
+    return not _is_library(module)
+
+
+def _is_library(module: str) -> bool:
+    # is_library calls the observed methods of Path, so it must not be asked about their callers.
+    return module.partition(".")[0] in sys.stdlib_module_names or is_library(module)
+
+
+def _is_for_user(frame: FrameType | None, event: str) -> bool:
+    """Return whether an audit event comes from the user's code, or from a library that acts on its behalf."""
+    for module, function in _callers(frame):
+        if not _is_library(module):
+            return True
+        if module.startswith(_MACHINERY) or function.endswith("socketpair"):
+            return False
+        if event.startswith("socket") and module.startswith("gostore."):
+            return False  # the client of a launched cluster
+    return True
