@@ -23,7 +23,7 @@ from gostore.testbed import Cluster
 from tests.support.modules import load
 
 ROOT = Path(__file__).parent.parent
-PAGES = [*sorted(ROOT.glob("*.md")), *manual_pages()]
+PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "gostore" / "README.md", *manual_pages()]
 MATERIALS = sorted([*ROOT.glob("labs/*/README.md"), *ROOT.glob("labs/*/*.ipynb"), *ROOT.glob("notebooks/*.ipynb")])
 
 QUICK = ("README.md", "calls.md", "protocols.md", "simulation.md")
@@ -141,6 +141,14 @@ def test_links_and_anchors_resolve(page: Path) -> None:
     assert broken_links(page) == []
 
 
+def test_the_index_links_every_page() -> None:
+    index = ROOT / "docs" / "README.md"
+    linked = {target_of(link, index) for link in LINK.finditer(prose_of(index)) if link["path"]}
+    # The pages of the API and those about development have indexes of their own.
+    pages = [page for page in ROOT.glob("docs/*/*.md") if page.parent.name != "development"]
+    assert [page.name for page in pages if page not in linked and not page.name.startswith("api-")] == []
+
+
 def test_a_missing_file_or_heading_is_a_broken_link(tmp_path: Path) -> None:
     page = tmp_path / "page.md"
     page.write_text(
@@ -149,7 +157,7 @@ def test_a_missing_file_or_heading_is_a_broken_link(tmp_path: Path) -> None:
     assert broken_links(page) == ["[b](page.md#api)", "[c](gone.md)"]
 
 
-@pytest.mark.parametrize("name", ["ARCHITECTURE.md", "CONTRIBUTING.md"])
+@pytest.mark.parametrize("name", ["ARCHITECTURE.md", "CONTRIBUTING.md", "gostore/README.md"])
 def test_files_that_are_named_exist(name: str) -> None:
     """Paths start in the repository or in ``gostore/``."""
     named = re.findall(r"`(\w[\w./]*/[\w.]+\.\w+)`", (ROOT / name).read_text(encoding="utf-8"))
@@ -205,7 +213,7 @@ class Idle:
     ids=["store", "protocol", "processes"],
 )
 def test_the_table_of_faults_says_what_a_cluster_refuses(column: int, start: Any) -> None:
-    page = (ROOT / "docs" / "protocols" / "faults.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "protocols" / "faults.md").read_text(encoding="utf-8").partition("<!-- end -->")[0]
     rows = [[cell.strip(" `") for cell in row.split("|")[1:]] for row in re.findall(r"^\| `.*", page, re.M)]
     assert {row[0] for row in rows} == set(WORDS) - {"heal"}
     arguments = dict.fromkeys(("delay", "loss", "duplicate", "reorder", "alter"), (0.001,)) | {"copy_disks": ()}

@@ -65,6 +65,16 @@ LOOKUPS = {
     "lease": "protocols/time",
     "fault injection": "protocols/faults",
     "pytest": "protocols/pytest",
+    "state explosion": "protocols/explore",
+    "persist state across crash": "protocols/protocols",
+    "count messages": "protocols/protocols",
+    "fault profiles": "protocols/faults",
+    "one-way partition": "protocols/faults",
+    "drop a specific message": "protocols/faults",
+    "export diagram pdf": "protocols/debugger",
+    "node in Go": "protocols/languages",
+    "troubleshooting": "start/troubleshooting",
+    "cite": "reference/citing",
 }
 """Queries for the manual, and the page that each must find."""
 
