@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import Callable, Coroutine
+from contextlib import AsyncExitStack
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
@@ -40,6 +41,7 @@ from gostore.storage import BlobStore, Wal
 from gostore.system import event_loop
 from gostore.system.allocator import manage_memory
 from gostore.system.net_interfaces import ALL
+from gostore.usercode.runtime.output_capture import routed_streams
 
 EXIT_FATAL: Final = 70
 """The exit status of a node that stopped after a fatal error (EX_SOFTWARE of sysexits.h)."""
@@ -149,6 +151,7 @@ class Node(StoppableNode):
         )  # fmt: skip
         self.rest.alarms = self.admin.alarms
         self.user = UserServices(env, self.endpoint, config, self.cls)
+        self.admin.hosted = self.user.host
         for service in (self.groups, self.cls, self.db, self.fs, self.admin, *self.user.parts):
             self.endpoint.register(service)
         await self._run(self.endpoint.start, self.endpoint.stop)
@@ -262,7 +265,7 @@ async def _serve(
     data_dir = Path(config.data_dir)
     old_files = set_aside(data_dir) if added else None
     refuse_removed(config.name, data_dir)
-    async with open_real_node(Node, config, sockets) as node:
+    async with open_real_node(Node, config, sockets) as node, AsyncExitStack() as cleanup:
         env = node.env
         env.tasks.start(manage_memory(), name="return memory")
         if old_files is not None:
@@ -270,6 +273,7 @@ async def _serve(
                 "a removed node was in %s; its files are in %s now, and can be deleted", data_dir, old_files
             )
         refuse_copy(data_dir)
+        cleanup.enter_context(routed_streams())  # for the output of users' services
         await node.start()
         address = node.endpoint.address
         on_ready(

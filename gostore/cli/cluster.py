@@ -98,10 +98,10 @@ def up(nodes: int | None, path: Path, services: tuple[str, ...], pairs: tuple[st
     async def stay() -> None:
         stop = asyncio.Event()
         on_stop_request(stop.set)
-        async with (
-            gs.launch(initial_nodes, path=path, services=services, **settings) as cluster,
-            LiveViewServer(cluster) as page,
-        ):
+        cluster = gs.launch(initial_nodes, path=path, services=services, **settings)
+        if wants_json():
+            cluster.printed = sys.maxsize  # The services' output stays in the nodes' logs.
+        async with cluster, LiveViewServer(cluster) as page:
             while nodes is not None and len(cluster.nodes) < nodes:
                 say(f"{(await cluster.add_node()).name} has joined the cluster")
             rest = await cluster.rest_url()

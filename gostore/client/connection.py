@@ -91,6 +91,9 @@ BACKOFF_S: Final = (0.02, 0.5)
 SERVED_BY_ALL: Final = frozenset({"admin", "db", "fs"})
 """The services that every node offers once it has finished starting."""
 
+BUILT_IN_SERVICES: Final = SERVED_BY_ALL | {"chunks", "cls", "raft"}
+"""The services that are not defined by users."""
+
 REFRESH_S: Final = 5.0
 """The age, in seconds, above which a failed call refreshes the list of members."""
 

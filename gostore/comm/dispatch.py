@@ -38,6 +38,9 @@ REQUESTS_SIZE_BYTES_MAX: Final = 512 * 1024 * 1024
 # The service that a stopping node still serves. Callers ping it, and would otherwise abandon their pending calls.
 SERVED_TO_THE_END: Final = "admin"
 
+DECLINED: Final = "declined"
+"""The detail of an error that a user's function raised before any write or call: another node may be asked."""
+
 
 class Answer:
     """A serialized response or error, cached until the caller acknowledges it.
@@ -110,6 +113,8 @@ class Dispatcher:
         self._routes: dict[bytes, tuple[ServiceRuntime, Function]] = {}
         self.at_once: dict[bytes, Function] = {}
         """The synchronous functions by route. They run immediately, without a task."""
+        self.acting_routes: set[bytes] = set()
+        """The routes of the services that set ``acts_before_redirect``: no error after their redirect is definite."""
         self.casts_failed = 0
         self._failures: dict[str, int] = {}
         self._finished: asyncio.Event | None = None
@@ -152,6 +157,8 @@ class Dispatcher:
         runtime = self._runtimes[name] = ServiceRuntime(name, functions)
         for function in functions.values():
             self._routes[function.name.encode()] = (runtime, function)
+            if getattr(service, "acts_before_redirect", False):
+                self.acting_routes.add(function.name.encode())
             if not function.waits:
                 self.at_once[function.name.encode()] = function
 
@@ -207,7 +214,7 @@ class Dispatcher:
         if runtime is None:
             known = ", ".join(sorted(self._runtimes)) or "none"
             return UnknownService(f"{self._env.name} has no service {service!r}; its services: {known}")
-        known = ", ".join(runtime.functions)
+        known = ", ".join(name for name in runtime.functions if not name.startswith("gostore_"))
         return UnknownFunction(f"{service} has no remote function {function!r}; it has: {known}")
 
     def _launch(self, job: Job) -> None:
@@ -289,6 +296,7 @@ class Dispatcher:
             current_cause.set(job.cause)
         origin, frame = job.origin, job.frame
         call = Call(origin.name, origin.address, bytes(frame.data), job.deadline_s, self._endpoint, frame.epoch)
+        call.is_one_way = job.session is None
         current_call.set(call)
         return call
 
@@ -345,6 +353,9 @@ class Dispatcher:
         return answer
 
     def _error(self, job: Job, error: GoStoreError) -> Answer:
+        if job.frame.hops and job.frame.route in self.acting_routes:
+            error.definite = False
+            error.details.pop(DECLINED, None)
         if job.session is None:
             self.casts_failed += 1
             self._env.log.warning("cast %s failed: %s", job.frame.route.decode(errors="replace"), error)

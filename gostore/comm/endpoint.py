@@ -309,6 +309,13 @@ class Endpoint:
                 error = Forgotten if call.bound else Unreachable
                 self._requests.fail(call, error(f"{name} has left while {self._requests.describe(call)} was in flight"))
 
+    def fail_redirects(self, name: str) -> None:
+        """Tell the callers whose requests a user's service has redirected to ``name`` that this node has failed."""
+        for call in self._requests.caller.outstanding():
+            pending = call.payload
+            if pending.origin and pending.peer.name == name and pending.frame.route in self._dispatcher.acting_routes:
+                self._requests.fail(call, Unavailable(f"{name} went offline before it answered", definite=False))
+
     def heard(self) -> dict[str, Address]:
         """Return the address of every known peer, by name."""
         return {peer.name: peer.address for peer in self._directory if peer.address is not None}

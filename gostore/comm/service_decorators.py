@@ -65,7 +65,7 @@ class Call:
     number of the caller's view of the membership, or 0 if it has none.
     """
 
-    __slots__ = ("data", "deadline_s", "endpoint", "epoch", "finished", "source", "source_address")
+    __slots__ = ("data", "deadline_s", "endpoint", "epoch", "finished", "is_one_way", "source", "source_address")
 
     def __init__(
         self, source: str, source_address: Address, data: bytes, deadline_s: float, endpoint: Endpoint, epoch: int
@@ -77,6 +77,7 @@ class Call:
         self.endpoint = endpoint
         self.epoch = epoch
         self.finished = False
+        self.is_one_way = False
 
     def redirect(self, to: str) -> NoReturn:
         """Forward the request to the node ``to``, which replies directly to the original caller.

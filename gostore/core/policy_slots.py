@@ -13,6 +13,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+SERVICE_PREFIX = "service:"
+"""Precedes the name of a user's service in the name of its slot, and in the task of its ``task_failed`` events."""
+
 
 @dataclass(frozen=True, slots=True)
 class Slot:

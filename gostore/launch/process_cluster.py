@@ -594,6 +594,7 @@ class ProcessCluster(ProcessClusterBase, Testbed):
     def __init__(self, place: ClusterDirectory, nodes: int | None = None, **options: Any) -> None:
         super().__init__(place, nodes, **options)
         self.fs.at = str(place.root)
+        self._keep_service_classes(options.get("policies") or {})
 
     def _sources(self, policies: Mapping[str, type]) -> dict[str, Any]:
         if "protocol" in self._settings.get("policies", {}):

@@ -30,6 +30,7 @@ from gostore.usercode.runtime.error_reports import describe_failure
 from gostore.usercode.runtime.loader import ROLE, Code
 from gostore.usercode.runtime.module_isolation import IsolatedModules
 from gostore.usercode.runtime.original_classes import ORIGINALS, compare_across_copies
+from gostore.usercode.runtime.output_capture import NodeOutput, may_write
 from gostore.usercode.runtime.resource_limits import ResourceLimits
 from gostore.usercode.runtime.virtual_time import Clock
 
@@ -85,6 +86,7 @@ class Program:
         self.name = source.name
         self._code = Code(source)
         self._may_suspend = may_suspend(source.source)
+        self._may_write = may_write(source.source)
         self._definitions: Mapping[str, object] = {}
         """The objects of the user's program from which the source was captured, by name."""
         self._originals: Mapping[str, object] = {}
@@ -131,6 +133,11 @@ class Program:
         defined = self._definitions.get(self.name)
         return defined if isinstance(defined, type) else None
 
+    @property
+    def shared_classes(self) -> Mapping[str, object]:
+        """The classes and sentinels that nodes in this process take from the user's program, by their dotted path."""
+        return self._originals
+
     def user_classes(self) -> list[type]:
         """Return the classes of typed values as the user's program has them; none if only a source was given."""
         bundled = module_bundle.read(self.source.source) if self._definitions else ()
@@ -160,6 +167,8 @@ class Program:
         if history is not None:
             cast(SuspendingCore, core).history = history
         outside.note = core.note
+        if self._may_write:
+            core.capture = NodeOutput(core.note).captured
         names = self._code.latest
         core.classes = NodeClasses(partial(self._node_classes, names, outside.modules))
         if BYZANTINE in names:
@@ -179,7 +188,8 @@ class Program:
         try:
             around = outside.builtins()
             around[ORIGINALS] = self._originals
-            cls = self._code.load(_KIND, around)
+            with NodeOutput(outside.note).captured() if self._may_write else contextlib.nullcontext():
+                cls = self._code.load(_KIND, around)
         finally:
             outside.is_loading = False
         for name, original in self._copied.items():

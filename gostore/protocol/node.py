@@ -23,6 +23,7 @@ from __future__ import annotations
 import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager
 from typing import Any, Final, NamedTuple, cast
 
 from gostore.core.env_interfaces import Rng
@@ -349,6 +350,9 @@ class Core:
     classes: ClassTable = NO_CLASSES
     """The classes of the typed values that this node sends and receives."""
 
+    capture: Callable[[], AbstractContextManager[None]] | None = None
+    """Captures the streams and logging during callbacks. It is None for a class that can only ``print``."""
+
     on_life_read: Callable[[], None] | None = None
     """Is called when the protocol reads its incarnation number, which the model checker tracks only then."""
 
@@ -613,6 +617,17 @@ class Core:
         if is_needed:
             self.do(SetTimer(ROUND_TIMER, NEEDED_S))
 
+    def _call_within(
+        self, capture: AbstractContextManager[None], name: str, call: Callable[..., object], args: Sequence[Any]
+    ) -> object:
+        """Run a callback, and the tasks that it starts or wakes, while their output is captured."""
+        with capture:
+            if isinstance(result := call(*args), AWAITABLE_TYPES):
+                self.scheduler().spawn(name, result, None)
+            if self.tasks is not None:
+                self.tasks.run()
+        return None
+
     def _run(self, name: str, call: Callable[..., object], *args: Any) -> list[Action]:
         """Run a callback and return its actions. Any exception but ``KeyboardInterrupt`` becomes a :class:`Failed`."""
         if self.failed:
@@ -621,7 +636,7 @@ class Core:
         self.actions = actions
         self.steps.allow()
         try:
-            result = call(*args)
+            result = call(*args) if self.capture is None else self._call_within(self.capture(), name, call, args)
             if result is not None and isinstance(result, AWAITABLE_TYPES):
                 self.scheduler().spawn(name, result, None)
             if self.tasks is not None:

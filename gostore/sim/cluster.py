@@ -22,6 +22,7 @@ from gostore.config import NodeConfig
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Timeout, Unavailable
 from gostore.core.events import Event, Events
+from gostore.core.policy_slots import SERVICE_PREFIX
 from gostore.faults.injector import cover_new_nodes
 from gostore.node import Node
 from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
@@ -34,6 +35,8 @@ from gostore.sim.world import SimNode
 from gostore.tab_completion import hidden_members
 from gostore.testbed import Testbed
 from gostore.testbed.user_class_validation import checked_policies
+from gostore.usercode.runtime.original_classes import ORIGINALS
+from gostore.usercode.runtime.output_capture import current_output, routed_streams
 
 NODES_DEFAULT: Final = 5
 NODES_MAX: Final = 2_000
@@ -59,6 +62,14 @@ def _serialized_copy(event: Event) -> Event:
     if _SCALARS.issuperset(map(type, event.data.values())):  # a fast path with the same result
         return Event(event.node, event.seq, event.kind, event.stamp, event.time_s, event.cause, dict(event.data))
     return Event.from_wire(msgpack.unpackb(msgpack.packb(event.to_wire())))
+
+
+class _CapturingRunner(SimRunner):
+    """Routes the standard streams while the simulation advances, to capture the output of users' services."""
+
+    def _drive(self, *args: Any, **options: Any) -> None:
+        with routed_streams():
+            super()._drive(*args, **options)
 
 
 class Machine:
@@ -121,7 +132,7 @@ class SimCluster(SimulatedCluster, Testbed):
     """A simulated cluster whose nodes run the database and file system. :func:`gostore.sim.simulate` creates it."""
 
     faults: SimFaults
-    heard = frozenset({"member", "policy_failed", "policy_installed"})
+    heard = frozenset({"member", "policy_failed", "policy_installed", "note", "task_failed"})
 
     def __init__(
         self, nodes: int, options: SimOptions, policies: Mapping[str, type], settings: Mapping[str, Any] | None = None
@@ -132,7 +143,9 @@ class SimCluster(SimulatedCluster, Testbed):
             if reserved in (settings or {}):
                 raise ConfigError(f"{reserved}: the simulation sets it for each node; remove it from your settings")
         world = options.world()
-        runner = SimRunner(world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max)
+        has_services = (settings or {}).get("services") or any(slot.startswith(SERVICE_PREFIX) for slot in policies)
+        runner_class = _CapturingRunner if has_services else SimRunner
+        runner = runner_class(world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max)
         super().__init__(options, world, runner)
         # The real time that a poll takes grows with the square of the number of nodes, so poll large clusters less
         # often.
@@ -141,6 +154,8 @@ class SimCluster(SimulatedCluster, Testbed):
         self._settings = _merged({"cls": {"expect": nodes}, "rest": {"port": REST_PORT}}, settings or {})
         if policies:
             self._settings["policies"] = checked_policies(policies)
+        self._keep_service_classes(policies)
+        self._shared_classes = self._service_client.shared_classes if self._service_classes else {}
         self._codec = partial(SharedCodec, encrypts=options.hashed)
         self._machines: dict[str, Machine] = {}
         self._copies = ClusterCopies(self.sim)
@@ -240,6 +255,8 @@ class SimCluster(SimulatedCluster, Testbed):
 
     def _on_start(self, node: SimNode) -> None:
         node.env.codec = self._codec
+        python, shared = node.env.python, self._shared_classes
+        node.env.python = lambda: {**python(), ORIGINALS: shared}
         for _, categories, rate in self._subscriptions:
             self._listen(node, categories, rate)
 
@@ -268,10 +285,13 @@ class SimCluster(SimulatedCluster, Testbed):
                     return
                 next_message_s = sim.now + 1 / messages_per_s
             if (events := journal()) is not None:
+                token = current_output.set(None)  # What a subscriber prints is not the output of a service.
                 try:
                     events.append(_serialized_copy(event))
                 except Exception as error:  # an observer has failed, which must not affect the node that published
                     sim.abort(error, node.name)
+                finally:
+                    current_output.reset(token)
 
         node.env.events.subscribe(hear, categories)
 
@@ -389,6 +409,15 @@ class SimCluster(SimulatedCluster, Testbed):
                 "status": _call_admin(machine.app, "status") if serving and machine.app is not None else None,
             }
         return states
+
+    def instances(self, service: str | None = None) -> dict[str, Any]:
+        """Return the objects of a service on the running nodes, by node. Read them, but do not modify them.
+
+        ``service`` may be omitted if there is only one.
+        """
+        name = self._chosen_service(service)
+        hosted = {node: app.user.instances() for node, app in self.running().items() if hasattr(app, "user")}
+        return {node: objects[name] for node, objects in hosted.items() if name in objects}
 
     def running(self) -> dict[str, Node]:
         """Return the :class:`Node` object of each live node, by name, for checks that read node state directly."""

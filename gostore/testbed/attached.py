@@ -21,6 +21,7 @@ from gostore.faults import Link, LinkFault
 from gostore.faults.injector import cover_new_nodes
 from gostore.system.platforms import machine_time_s
 from gostore.testbed.base import STATUS_TIMEOUT_S, WAIT_STATUS_TIMEOUT_S
+from gostore.testbed.run_records import PRINTED_MAX
 from gostore.testbed.store_cluster import Testbed
 from gostore.testbed.transport_faults import TransportFaults, send_link_faults
 
@@ -52,6 +53,7 @@ class AttachedCluster(Testbed):
     def __init__(self, name: str, runner: Runner, connection: Connection) -> None:
         super().__init__(name, runner)
         self._connection = connection
+        self.printed = PRINTED_MAX  # Commands attach too, and the services' output must not mix with theirs.
         self._begun_s = machine_time_s()
         self._begun_ms = connection.env.wall_ms()
         self._rest_ports: dict[str, int] = {}

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import copy
 import logging
 import math
-import sys
 import weakref
 from abc import abstractmethod
 from collections import deque
@@ -46,6 +44,8 @@ from gostore.testbed.base import STATUS_TIMEOUT_S, WAIT_STATUS_TIMEOUT_S_MAX, ch
 from gostore.testbed.cluster_origin import ClusterOrigin
 from gostore.testbed.eventual_condition import ConditionWait
 from gostore.testbed.graph_cluster import GraphCluster
+from gostore.testbed.run_records import PRINTED_MAX as PRINTED_MAX  # noqa: PLC0414
+from gostore.testbed.run_records import RequestRecorder, copy_for_history, show_note
 from gostore.usercode.runtime.error_reports import line_below
 
 ASK_TIMEOUT_S: Final = 10.0
@@ -58,14 +58,8 @@ DELIVERIES_KEPT_MAX: Final = 500_000
 Each delivery takes about half a kilobyte. The journal's limit, for events of all kinds, is lower.
 """
 
-PRINTED_MAX: Final = 200
-"""Maximum number of the nodes' ``print`` outputs that are shown under the cell. Later ones appear only in diagrams."""
-
 MODEL: Final = "requests"
 """Placeholder model name for a protocol cluster's history, whose requests have no known semantics yet."""
-
-_ATOMS: Final = frozenset({str, int, float, bool, bytes, type(None)})
-"""Immutable types, whose values need not be copied for the history."""
 
 _log = logging.getLogger("gostore.protocol")
 
@@ -161,7 +155,7 @@ class ProtocolCluster(GraphCluster):
         self._restarts: list[Restart] = []
         self.printed = 0
         """Number of the nodes' ``print`` outputs shown so far. Set it to :data:`PRINTED_MAX` to show no more."""
-        self._busy: dict[str, None] = {}
+        self._recorder = RequestRecorder()
         self._seed: int | str | None = None
 
     def _new_name(self, name: str | None, settings: Mapping[str, Any], used: Collection[str]) -> str | None:
@@ -198,26 +192,20 @@ class ProtocolCluster(GraphCluster):
             raise BadRequest(f"ask({node!r}, {kind!r}): the kind of a request is a string, such as 'enter'")
         check_number("timeout_s", timeout_s)
         self._check_running()
-        process = client or self._client_at(node)
-        self._busy[process] = None
+        operation = self._recorder.invoke(self.history, node, kind, args, client)
+        if self.backend != "simulation":  # a process reports its events late, or not at all if it is killed
+            self._unconfirmed[operation.id] = self._delivered_total
         try:
-            argument = {"node": node, "args": _copied(list(args))}
-            if isinstance(client, str) and client.partition("/")[0] == node:
-                argument["named"] = True  # a check could take this name for an automatic one
-            operation = self.history.invoke(process, kind, None, argument)
-            if self.backend != "simulation":  # a process reports its events late, or not at all if it is killed
-                self._unconfirmed[operation.id] = self._delivered_total
-            try:
-                result = await self._ask(node, operation.id, kind, args, timeout_s)
-            except BaseException as error:
-                self.history.raised(operation, error)
-                if isinstance(error, GoStoreError):
-                    self._track_report(error, is_seen=not self._expects_errors())
-                raise
-            self.history.ok(operation, _copied(result))
-            return result
+            result = await self._ask(node, operation.id, kind, args, timeout_s)
+        except BaseException as error:
+            self.history.raised(operation, error)
+            if isinstance(error, GoStoreError):
+                self._track_report(error, is_seen=not self._expects_errors())
+            raise
         finally:
-            self._busy.pop(process, None)
+            self._recorder.release(operation)
+        self.history.ok(operation, copy_for_history(result))
+        return result
 
     ask_sync = sync_twin(ask)
 
@@ -233,13 +221,6 @@ class ProtocolCluster(GraphCluster):
         if not why and healthy and not self.events.of_kind("send", node=node):
             why = "`return None` in on_request does not send a reply; call request.reply() to reply with None"
         return Timeout("\n".join(filter(None, (f"{node} has not answered {kind} after {timeout_s:g} s", why))))
-
-    def _client_at(self, node: str) -> str:
-        name, number = node, 1
-        while name in self._busy:
-            number += 1
-            name = f"{node}/{number}"
-        return name
 
     @abstractmethod
     async def _ask(self, node: str, operation: int, kind: str, args: tuple[Any, ...], timeout_s: float) -> Any:
@@ -403,11 +384,8 @@ class ProtocolCluster(GraphCluster):
                 _log.warning("more than %s deliveries: the oldest are dropped", f"{self._delivered_total:,}")
             self._delivered.append(Delivery(event.node, event.data["value"], event.time_s, event))
             self._delivered_total += 1
-        if event.kind == "note" and not _log.disabled and self.printed < PRINTED_MAX:
-            self.printed += 1
-            print(_encodable(f"{event.node} {event.time_s:.3f} s: {event.data['text']}"))
-            if self.printed == PRINTED_MAX:
-                print(f"Further output of the nodes appears only in the diagrams: {PRINTED_MAX} texts were shown.")
+        if event.kind == "note":
+            self.printed = show_note(event, self.printed)
         if event.kind == "node_failed":
             data = event.data
             failure = Failure(
@@ -526,27 +504,6 @@ def attributes_in(statuses: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[s
 def _cause_of(failure: Failure) -> tuple[int, str]:
     """Return a key that is equal for the failures that one bug causes on different nodes."""
     return failure.line, failure.callback
-
-
-def _encodable(text: str) -> str:
-    """Escape the characters that standard output cannot encode, as in a redirected script on Windows."""
-    encoding = getattr(sys.stdout, "encoding", None) or "utf-8"
-    return text.encode(encoding, "backslashreplace").decode(encoding)
-
-
-def _copied(value: Any) -> Any:
-    """Return a deep copy of a value for the request history, or the value itself if it cannot be copied.
-
-    The client may later modify its arguments and results.
-    """
-    if type(value) in _ATOMS:
-        return value
-    if type(value) is list and _ATOMS.issuperset(map(type, value)):
-        return value.copy()
-    try:
-        return copy.deepcopy(value)
-    except Exception:  # such a value cannot be serialized either, so the request will be rejected with a reason
-        return value
 
 
 def messages_of(statuses: Any) -> list[dict[str, Any]]:

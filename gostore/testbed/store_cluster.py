@@ -6,9 +6,13 @@ is the same in real and simulated clusters.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Final
 
+from gostore.check.history import History
+from gostore.client.connection import BUILT_IN_SERVICES, TIMEOUT_S
 from gostore.client.decommission import retire
 from gostore.client.files import FsHandle
 from gostore.client.nodes import ProcessState
@@ -18,17 +22,23 @@ from gostore.client.status.membership_reports import MemberReports, newest_repor
 from gostore.client.status.raft_groups import merged_groups
 from gostore.client.status.snapshot import NodeFacts, snapshot
 from gostore.client.status.wait_conditions import Missing, Statuses, successful_statuses
-from gostore.core.errors import BadRequest, GoStoreError, Timeout, Unavailable, Unreachable
+from gostore.core.errors import BadRequest, GoStoreError, NotSupported, Timeout, TooLarge, Unavailable
 from gostore.core.events import Event, Events
+from gostore.core.policy_slots import SERVICE_PREFIX
 from gostore.core.sync_wrappers import Runner, sync_twin
+from gostore.tab_completion import hidden_members
 from gostore.testbed import write_following
-from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, Cluster
+from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, UNCAUGHT_MAX, WAIT_STATUS_TIMEOUT_S_MAX, Cluster
+from gostore.testbed.run_records import show_note
 from gostore.testbed.write_following import NO_VALUE, WRITE_TIMEOUT_S
 from gostore.testbed.write_probe import CONTENT, WriteOutcome, describe_failed_write
 from gostore.trace.followed_write import FollowedWrite
 from gostore.trace.rumour import Rumour, find_rumour
 from gostore.usercode.capture.from_object import policy_source
 from gostore.usercode.runtime.error_reports import note_failure
+
+if TYPE_CHECKING:
+    from gostore.testbed.service_client import ServiceClient
 
 SETTLED_TIMEOUT_S: Final = 120.0
 
@@ -38,6 +48,10 @@ not import.
 """
 
 
+_log = logging.getLogger("gostore.protocol")
+
+
+@hidden_members("printed", "service_objects", "service_objects_sync")
 class Testbed(Cluster):
     """A running cluster of the full store (membership, database and file system), real or simulated.
 
@@ -63,6 +77,9 @@ class Testbed(Cluster):
         self._arcs: tuple[Any, list[Any]] = (None, [])
         self._cut_off: Sequence[str] = ()
         """Nodes that the others have declared offline, but that still respond to this program."""
+        self._service_classes: dict[str, type] = {}
+        self.printed = 0
+        """Number of the services' outputs shown so far. Set it to ``PRINTED_MAX`` to show no more."""
 
     # reports from the nodes
 
@@ -73,6 +90,10 @@ class Testbed(Cluster):
     def _on_event(self, event: Event) -> None:
         if event.kind == "member":
             self._opinions.hear(event.data["member"], event.data["epoch"], str(event.data["state"]).lower())
+        elif event.kind == "note":
+            self.printed = show_note(event, self.printed, self.events.origin_s)
+        elif event.kind == "task_failed" and event.data["task"].startswith(SERVICE_PREFIX):
+            self._on_service_failure(event)
         elif event.kind == "policy_failed":
             self._policy_failures[event.node] = (event.data["name"], event.data["error"])
             note_failure(f"a policy fails at {event.node}: {event.data['error']}")
@@ -166,26 +187,121 @@ class Testbed(Cluster):
 
     # user-defined services
 
-    async def call_owner(
-        self, key: str, service: str, function: str, *args: Any, timeout_s: float | None = None
-    ) -> Any:
-        """Call a remote function on the node that owns ``key`` on the consistent-hashing ring, and return its value.
+    def _keep_service_classes(self, policies: Mapping[str, type]) -> None:
+        for slot, cls in policies.items():
+            if slot.startswith(SERVICE_PREFIX):
+                self._service_classes[slot.removeprefix(SERVICE_PREFIX)] = cls
 
-        If that node is down, the next owner is called. Raises what the function raises.
+    @cached_property
+    def _service_client(self) -> ServiceClient:
+        from gostore.testbed.service_client import ServiceClient  # Most clusters have no services.
+
+        return ServiceClient(self, self._service_classes)
+
+    @property
+    def services(self) -> tuple[str, ...]:
+        """The names of the user's services on the nodes."""
+        reported = (name for status in list(self._statuses.values()) for name in status.get("services", ()))
+        return tuple(dict.fromkeys([*self._service_classes, *reported]))
+
+    async def call(
+        self,
+        node: str,
+        service: str,
+        function: str,
+        *args: Any,
+        data: Any = b"",
+        timeout_s: float | None = None,
+        client: str | None = None,
+        **keywords: Any,
+    ) -> Any:
+        """Call a remote function of one node and return its value. Calls of your services enter :attr:`history`.
+
+        ``timeout_s``: 30 s by default. ``client`` names the caller in the history. Other keywords go to the function.
+        Raises what the function raises, and :class:`Timeout`.
         """
-        last: GoStoreError = Unavailable(f"no owner of {key!r} is running")
-        for owner in (await self.locate(key))["owners"]:
-            if not self.process_state(owner).answers:
-                continue
-            try:
-                return await self.call(owner, service, function, *args, timeout_s=timeout_s)
-            except (Unavailable, Unreachable) as error:
-                if not error.definite:
-                    raise
-                last = error
-        raise last
+        if service in BUILT_IN_SERVICES:
+            if keywords:
+                raise BadRequest(f"{service}.{function} takes no keyword {next(iter(keywords))!r}")
+            return await super().call(node, service, function, *args, data=data, timeout_s=timeout_s)
+        if data != b"":
+            keywords["data"] = data
+        return await self._service_client.request(service, function, args, keywords, client)(node, timeout_s)
+
+    call_sync = sync_twin(call)
+
+    async def call_owner(
+        self, key: str, service: str, function: str, *args: Any, timeout_s: float | None = None, **keywords: Any
+    ) -> Any:
+        """Call a remote function like :meth:`call`, on the node that owns ``key`` on the consistent-hashing ring.
+
+        If that node is down or refuses the call, the next owner is called. If it fails during the call, the error is
+        indefinite, and the call is not repeated.
+        """
+
+        async def request(owner: str, left_s: float) -> Any:
+            return await self.call(owner, service, function, *args, timeout_s=left_s, **keywords)
+
+        return await self._service_client.call_owner(key, request, TIMEOUT_S if timeout_s is None else timeout_s)
 
     call_owner_sync = sync_twin(call_owner)
+
+    @property
+    def history(self) -> History:
+        """This program's calls of your services with their results, for ``gs.check``.
+
+        With several services, a request is named ``service.function``. Raises :class:`TooLarge` beyond 128 MiB.
+        """
+        if self._service_client.is_history_full:
+            raise TooLarge("the history of calls was discarded when it reached 128 MiB; check a shorter run")
+        self._service_client.history.run = self
+        return self._service_client.history
+
+    def instances(self, service: str | None = None) -> dict[str, Any]:
+        """Return the objects of a service on the running nodes, by node. Only a simulation supports this."""
+        raise NotSupported("cannot read services' objects in the nodes' processes: use attributes(), or gs.simulate")
+
+    def _chosen_service(self, service: str | None) -> str:
+        if service is None and len(self.services) == 1:
+            return self.services[0]
+        if service is None or service not in self.services:
+            raise BadRequest(f"name one of this cluster's services; it has {', '.join(self.services) or 'none'}")
+        return service
+
+    async def service_objects(self, service: str | None = None) -> dict[str, Any]:
+        """Return a copy of a service's object from each node that answers."""
+        name = self._chosen_service(service)
+        replies = successful_statuses(await self._ask_all("service_objects", STATUS_TIMEOUT_S))
+        return {node: self._service_client.copy_of(name, sent[name]) for node, sent in replies.items() if name in sent}
+
+    service_objects_sync = sync_twin(service_objects)
+
+    async def attributes(self) -> dict[str, dict[str, str]]:
+        """Return the attributes of your services on every node, as short strings."""
+        statuses = successful_statuses(await self._ask_all("status", WAIT_STATUS_TIMEOUT_S_MAX))
+        return {name: dict(status.get("attributes", ())) for name, status in statuses.items()}
+
+    attributes_sync = sync_twin(attributes)
+
+    def _on_service_failure(self, event: Event) -> None:
+        run = "" if (seed := getattr(self, "seed", None)) is None else f" [seed {seed!r}]"
+        task = event.data["task"].removeprefix(SERVICE_PREFIX)
+        time_s = event.time_s - self.events.origin_s
+        report = f"{event.node} failed in {task} at {time_s:.3f} s{run}: {event.data['error']}"
+        if len(self._uncaught) < UNCAUGHT_MAX:
+            self._uncaught[report] = None
+            self._unseen_failures.add(report, task)
+            _log.error("%s", report)
+
+    def _failure_reports(self) -> list[str]:
+        self.events.catch_up()
+        return super()._failure_reports()
+
+    async def stop(self) -> None:
+        """Stop all nodes, and warn of node failures that nobody has inspected. Calling it again has no effect."""
+        if self._running and self.services:
+            await self.flush_events()
+        await super().stop()
 
     # other operations
 

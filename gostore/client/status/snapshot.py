@@ -118,4 +118,5 @@ def _node(
         "bytes": status.get("bytes", 0),
         "counters": dict(status.get("counters", {})),
         "pace": dict(status.get("pace", {})),
+        **({"attributes": status["attributes"]} if fact.alive and "attributes" in status else {}),
     }

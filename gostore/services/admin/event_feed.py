@@ -50,20 +50,20 @@ PAUSE_S_MAX: Final = 5.0
 DELIVERY_TIMEOUT_S: Final = 2.0
 
 STARTUP_S: Final = 30.0
-"""Seconds after a node's start during which its first subscriber also gets the membership events that it has missed."""
+"""Seconds after a node's start during which its first subscriber also gets the events that it has missed."""
 
 
 class StartupEvents:
-    """Keeps a node's first membership events, because a cluster often forms before its launcher has subscribed."""
+    """Keeps a node's first events of these ``categories``, which often precede its launcher's subscription."""
 
-    def __init__(self, env: Env) -> None:
+    def __init__(self, env: Env, categories: Sequence[str] = ("cls",)) -> None:
         self._events: list[Event] = []
         # A simulation has subscribed before the node starts.
-        self._unsubscribe = None if env.events.active else env.events.subscribe(self._keep, ["cls"])
+        self._unsubscribe = None if env.events.active else env.events.subscribe(self._keep, categories)
 
     def _keep(self, event: Event) -> None:
         self._events.append(event)
-        if len(self._events) > BATCH_EVENTS_MAX or event.time_s - self._events[0].time_s > STARTUP_S:
+        if len(self._events) > BUFFER_EVENTS_MAX // 2 or event.time_s - self._events[0].time_s > STARTUP_S:
             self.take([])
 
     def take(self, categories: Sequence[str]) -> list[Event]:
@@ -72,7 +72,7 @@ class StartupEvents:
             self._unsubscribe()
         events, self._events, self._unsubscribe = self._events, [], None
         is_recent = bool(events) and asyncio.get_running_loop().time() - events[0].time_s <= STARTUP_S
-        return events if is_recent and "cls" in categories else []
+        return [event for event in events if is_recent and event.category in categories]
 
 
 class Feed:
@@ -114,7 +114,8 @@ class Feed:
 
     def prepend(self, events: Sequence[Event]) -> int:
         """Begin with the node's latest events, and return the sequence number after which this feed begins."""
-        self._after -= len(events)
+        if events:
+            self._after = events[0].seq - 1
         for event in events:
             self._on_event(event)
         return self._after

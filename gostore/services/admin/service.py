@@ -77,12 +77,21 @@ class StatisticsSource(Protocol):
     def statistics(self) -> dict[str, Any]: ...
 
 
+class HostedServices(Protocol):
+    """The interface of the node's user-defined services that the admin service uses."""
+
+    def status(self) -> Status: ...
+    def packed_attributes(self) -> dict[str, Any]: ...
+
+
 @service("admin")
 class AdminService(ControlService):
     """The ``admin`` service of a store node, which reports its status and statistics and accepts control requests.
 
     ``figures`` maps names to further components for :meth:`statistics`. The callback ``stop`` shuts the node down.
     """
+
+    startup_categories = ("cls", "protocol", "fault")  # with the output and the failures of users' services
 
     def __init__(
         self,
@@ -107,6 +116,7 @@ class AdminService(ControlService):
         self._consensus = consensus
         self._figures = figures
         self._stop = stop
+        self.hosted: HostedServices | None = None
         self._limits = Limits(
             config.db.value_size_bytes_max, config.db.transaction_operations_max, TRANSACTION_SIZE_BYTES_MAX
         ).to_wire()
@@ -166,7 +176,13 @@ class AdminService(ControlService):
             "unsettled": [*self._unsettled(me), *db["unsettled"], *fs["unsettled"]],
             "pace": self._endpoint.pace.described(),
             "counters": self._counters(),
+            **(self.hosted.status() if self.hosted is not None else {}),
         }
+
+    @remote
+    async def service_objects(self, call: Call) -> dict[str, Any]:
+        """Return the serialized attributes of each user-defined service."""
+        return {} if self.hosted is None else self.hosted.packed_attributes()
 
     @remote
     async def version(self, call: Call) -> str:

@@ -28,12 +28,15 @@ class ControlService:
     The callback ``stop`` shuts the node down.
     """
 
+    startup_categories: tuple[str, ...] = ("cls",)
+    """The events that are kept for the first subscriber."""
+
     def __init__(self, env: Env, endpoint: Endpoint, stop: Callable[[], None]) -> None:
         self._env = env
         self._endpoint = endpoint
         self._stop = stop
         self._feeds: dict[tuple[str, str], tuple[Feed, asyncio.Task[None]]] = {}
-        self._startup = StartupEvents(env)
+        self._startup = StartupEvents(env, self.startup_categories)
 
     @remote
     async def subscribe(

@@ -104,7 +104,7 @@ def _check(cls: type) -> None:
         raise PolicyError(f"{cls.__name__} has no remote function: write @gs.remote above a method")
     for name, function in functions.items():
         for parameter in list(inspect.signature(function).parameters.values())[1:]:
-            if parameter.kind is not parameter.POSITIONAL_OR_KEYWORD:
+            if parameter.kind not in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
                 raise PolicyError(f"{cls.__name__}.{name}: {parameter} cannot be sent; use plain parameters")
 
 

@@ -3,26 +3,63 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+import logging
+from collections.abc import Coroutine
+from contextvars import ContextVar
+from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final, Protocol, TypeVar
 
-from gostore.client.connection import Connection
+from gostore.client.connection import BUILT_IN_SERVICES, Connection
 from gostore.client.files import FsHandle
 from gostore.client.objects import DbHandle
+from gostore.client.service_calls import decode_value, encode_call, route_to_owner
+from gostore.client.watch import Watch
 from gostore.cluster import View
+from gostore.cluster.watchers import Watchers
 from gostore.comm import Endpoint, current_call
-from gostore.comm.service_decorators import Redirect
 from gostore.config import NodeConfig
-from gostore.core.errors import BadRequest, Unavailable, Unreachable
+from gostore.core.errors import BadRequest, Unavailable
 from gostore.env import Env
 from gostore.protocol.saved_value import SavedValue
-from gostore.protocol.value_classes import PLAIN_ONLY
+from gostore.protocol.value_classes import ClassTable
 from gostore.protocol.values import pack, unpack
+from gostore.services.user.life_cycle import LifeCycle
 
 T = TypeVar("T")
 
 OWNER_TIMEOUT_S: Final = 30.0
 """Default timeout of :meth:`ServiceNode.call_owner`: long enough to detect a failed node and try the next owner."""
+
+FROM_ON_START: Final = b"starting"
+"""The data of a call from a service whose ``on_start`` has not ended."""
+
+_READS: Final = frozenset({"get", "get_versioned", "exists", "scan", "scan_page", "read", "list", "header"})
+"""The methods of ``db`` and ``fs`` that are known to change nothing."""
+
+
+@dataclass(slots=True)
+class Effects:
+    """Whether a remote function has used its node for anything but reads."""
+
+    has_acted: bool = False
+
+
+current_effects: Final[ContextVar[Effects | None]] = ContextVar("current_effects", default=None)
+
+
+def _note_effect() -> None:
+    if (effects := current_effects.get()) is not None:
+        effects.has_acted = True
+
+
+class Forward(BaseException):
+    """Ends a function that redirects its call. ``except Exception`` in that function must not catch it."""
+
+    def __init__(self, to: str, key: str | None = None) -> None:
+        super().__init__(to)
+        self.to = to
+        self.key = key
 
 
 class Membership(Protocol):
@@ -30,7 +67,38 @@ class Membership(Protocol):
 
     @property
     def view(self) -> View: ...
-    async def wait_view(self, predicate: Callable[[View], bool], timeout_s: float) -> View: ...
+    @property
+    def watchers(self) -> Watchers: ...
+    @property
+    def is_member(self) -> bool: ...
+
+
+class NodeDirectory:
+    """A node's knowledge of the ring, for :func:`~gostore.client.service_calls.route_to_owner`."""
+
+    def __init__(self, endpoint: Endpoint, membership: Membership) -> None:
+        self.name = endpoint.name
+        self.membership = membership
+        self._endpoint = endpoint
+        self._changed = asyncio.Event()
+        membership.watchers.watch(lambda old, new, changes: self._on_view(old, new))
+
+    def _on_view(self, old: View, new: View) -> None:
+        changed, self._changed = self._changed, asyncio.Event()
+        changed.set()
+        for name in old.online:
+            if name not in new.online:
+                self._endpoint.fail_redirects(name)
+
+    async def owners(self, key: str) -> tuple[str, ...]:
+        return tuple(self.membership.view.resolve(key.encode()).owners)
+
+    async def ping(self, name: str, timeout_s: float) -> None:
+        await self._endpoint.call(name, "admin", "ping", timeout_s=timeout_s)
+
+    async def wait_offline(self, name: str) -> None:
+        while name in self.membership.view.online:
+            await self._changed.wait()
 
 
 class NodeLoopRunner:
@@ -38,8 +106,21 @@ class NodeLoopRunner:
     and rejects blocking calls.
     """
 
+    def __init__(self, life: LifeCycle) -> None:
+        self._life = life
+
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
-        return await coroutine
+        if coroutine.__name__ not in _READS:
+            _note_effect()
+        is_request = not coroutine.__qualname__.startswith(f"{Watch.__name__}.")  # A watch may wait for ever.
+        self._life.store_requests += is_request
+        try:
+            if current_call.get() is None:
+                await self._life.joined.wait()  # Otherwise on_start would fail on a node that starts in a partition.
+            return await coroutine
+        finally:
+            self._life.store_requests -= is_request
+            coroutine.close()
 
     def run_sync(self, coroutine: Coroutine[Any, Any, T], /) -> T:
         coroutine.close()
@@ -66,16 +147,22 @@ class ServiceNode:
     ``db`` and ``fs`` are clients of the database and the file system, with the same API as in a notebook.
     """
 
-    def __init__(self, env: Env, connection: InNodeConnection, membership: Membership, service: str) -> None:
+    def __init__(
+        self, connection: InNodeConnection, directory: NodeDirectory, life: LifeCycle, classes: ClassTable
+    ) -> None:
+        env, service = connection.env, life.name
         self.name = env.name
         self.random = env.rng
-        self.log = env.log
-        runner = NodeLoopRunner()
+        self.log = logging.Logger(service, logging.INFO)  # Its records are captured like those of any logger.
+        runner = NodeLoopRunner(life)
         self.db = DbHandle(runner, lambda: connection)
         self.fs = FsHandle(runner, lambda: connection)
         self._env = env
         self._endpoint = connection.endpoint
-        self._membership = membership
+        self._directory = directory
+        self._membership = directory.membership
+        self._life = life
+        self._classes = classes
         self._service = service
         self._store = SavedValue(env.disk, f"services/{service}")
         self._saved = self._store.open()
@@ -98,49 +185,34 @@ class ServiceNode:
         call = current_call.get()
         return "" if call is None else call.source
 
-    async def call(self, to: str, function: str, *args: Any, service: str = "", timeout_s: float | None = None) -> Any:
+    async def call(
+        self, to: str, function: str, *args: Any, service: str = "", timeout_s: float | None = None, **keywords: Any
+    ) -> Any:
         """Call a remote function of this service (or another one) on a member and return its value."""
-        reply = await self._endpoint.call(to, service or self._service, function, *args, timeout_s=timeout_s)
-        return reply.value
+        rpc = encode_call(function, args, keywords, self._classes)
+        return await self._send(service or self._service, rpc, to, timeout_s)
 
-    async def call_owner(self, key: str, function: str, *args: Any, timeout_s: float = OWNER_TIMEOUT_S) -> Any:
+    async def _send(self, service: str, rpc: list[Any], to: str, timeout_s: float | None) -> Any:
+        _note_effect()
+        data = b"" if self._life.started.is_set() or service in BUILT_IN_SERVICES else FROM_ON_START
+        reply = await self._endpoint.call(to, service, *rpc, data=data, timeout_s=timeout_s)
+        return decode_value(reply.value, self._classes)
+
+    async def call_owner(
+        self, key: str, function: str, *args: Any, timeout_s: float = OWNER_TIMEOUT_S, **keywords: Any
+    ) -> Any:
         """Call a remote function of this service on the owner of ``key``, and return its value.
 
         If the owner goes offline during the call, the next owner is tried, so the function may run twice. Raises the
         function's own errors, and :class:`Unavailable` if no owner is left to try.
         """
-        loop = asyncio.get_running_loop()
-        deadline_s = loop.time() + timeout_s
-        tried: dict[str, None] = {}
-        while owner := next((name for name in self.owners(key) if name in self.members and name not in tried), ""):
-            tried[owner] = None
-            left_s = max(deadline_s - loop.time(), 0.001)
-            call = asyncio.ensure_future(self.call(owner, function, *args, timeout_s=left_s))
-            down = asyncio.ensure_future(self._wait_offline(owner, left_s))
-            try:
-                await asyncio.wait([call, down], return_when=asyncio.FIRST_COMPLETED)
-                if not call.done():
-                    continue
-                try:
-                    return call.result()
-                except (Unavailable, Unreachable) as error:
-                    if not error.definite:
-                        raise
-            finally:
-                for task in (call, down):
-                    task.cancel()
-                await asyncio.wait([call, down])
-                for task in (call, down):
-                    if not task.cancelled():
-                        task.exception()  # mark the exception as retrieved: it was handled or no longer matters
-        raise Unavailable(f"no owner of {key!r} answers")
+        request = partial(self._send, self._service, encode_call(function, args, keywords, self._classes))
+        return await route_to_owner(self._directory, key, request, timeout_s, may_repeat=True)
 
-    async def _wait_offline(self, member: str, timeout_s: float) -> None:
-        await self._membership.wait_view(lambda view: member not in view.online, timeout_s)
-
-    def cast(self, to: str, function: str, *args: Any) -> None:
+    def cast(self, to: str, function: str, *args: Any, **keywords: Any) -> None:
         """Call a remote function of this service on a member without waiting. The call may be lost silently."""
-        self._endpoint.cast(to, self._service, function, *args)
+        _note_effect()
+        self._endpoint.cast(to, self._service, *encode_call(function, args, keywords, self._classes))
 
     def redirect(self, to: str) -> None:
         """Forward the current call to the member ``to``, which replies directly to the caller.
@@ -149,28 +221,41 @@ class ServiceNode:
         continues.
         """
         if to != self.name:
-            raise Redirect(to)
+            self._forward(Forward(to))
 
     def redirect_to_owner(self, key: str) -> None:
-        """Forward the current call to the owner of ``key``. On the owner itself, this returns normally."""
+        """Forward the current call to the owner of ``key``, or to the next one if that has failed.
+
+        The function runs there from its beginning. On the owner itself, this returns normally.
+        """
         owners = self.owners(key)
-        if owners and owners[0] != self.name:
-            raise Redirect(owners[0])
+        if not owners:
+            raise Unavailable(f"{self.name} knows no owner of {key!r}, because it has not joined the cluster")
+        if owners[0] != self.name:
+            self._forward(Forward(owners[0], key))
+
+    def _forward(self, forward: Forward) -> None:
+        call = current_call.get()
+        if call is None or call.finished or call.is_one_way:
+            raise BadRequest("only a remote function whose caller waits can redirect; use call_owner or call")
+        raise forward
 
     def start(self, coroutine: Coroutine[Any, Any, Any]) -> None:
-        """Run a coroutine in the background until it ends or the node stops."""
-        self._env.tasks.start(coroutine, name=f"{self._service} in the background")
+        """Run a coroutine in the background until it ends or the node stops. Its exception is a node failure."""
+        _note_effect()
+        self._life.spawn(coroutine)
 
     # persistent local state
 
     @property
     def saved(self) -> Any:
         """A copy of the value that this service last saved on this node, or None if it has saved nothing."""
-        return None if self._saved is None else unpack(self._saved)
+        return None if self._saved is None else unpack(self._saved, self._classes)
 
     async def save(self, value: Any) -> None:
         """Store a value on this node's disk, replacing the previous one, and wait until it is durable."""
-        data = pack(value, PLAIN_ONLY)
+        data = pack(value, self._classes)
+        _note_effect()
         async with self._saving:
             try:
                 await self._store.write(data)

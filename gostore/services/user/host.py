@@ -1,0 +1,87 @@
+"""Builds the user-defined services of a node from their classes, and describes their state."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable
+from types import ModuleType, SimpleNamespace
+from typing import Any
+
+from gostore.comm import Endpoint
+from gostore.config import NodeConfig
+from gostore.core.errors import ConfigError
+from gostore.core.policy_slots import PolicySource
+from gostore.env import Env
+from gostore.protocol.attribute_values import pack_attributes
+from gostore.protocol.class_discovery import value_classes_in
+from gostore.protocol.message_labels import attributes_of
+from gostore.protocol.state_outline import Outline, fields_in
+from gostore.protocol.value_classes import NodeClasses
+from gostore.services.user.decorators import name_of
+from gostore.services.user.life_cycle import LifeCycle
+from gostore.services.user.node_api import InNodeConnection, Membership, NodeDirectory, ServiceNode
+from gostore.services.user.remote_functions import RemoteFunctions
+from gostore.usercode.module_origin import is_own
+from gostore.usercode.runtime.module_isolation import modules_of
+
+
+class ServiceHost:
+    """The user-defined services of one node. ``lives`` has the life cycle of each, by name."""
+
+    def __init__(self, env: Env, endpoint: Endpoint, config: NodeConfig, membership: Membership) -> None:
+        self._env = env
+        self._membership = membership
+        self._connection = InNodeConnection(env, endpoint, config, membership)
+        self._directory = NodeDirectory(endpoint, membership)
+        self.lives: dict[str, LifeCycle] = {}
+
+    def add(self, cls: type, source: PolicySource | None) -> object:
+        """Create a service from a class that has just been loaded, and return its object for the RPC endpoint."""
+        name = name_of(cls)
+        if name in self.lives:
+            raise ConfigError(f"services: two services are named {name!r}; rename one")
+        life = self.lives[name] = LifeCycle(self._env, self._membership, name, source)
+        names = vars(sys.modules.get(cls.__module__, cls))  # The next simulated node replaces this module.
+        classes = NodeClasses(lambda _: value_classes_in(names.values(), _own_modules(cls)))
+        node = ServiceNode(self._connection, self._directory, life, classes)
+        with life.output.captured():
+            if any("__init__" in vars(base) for base in cls.__mro__[:-1]):
+                life.app = cls(node)
+            else:
+                life.app = cls()
+                life.app.node = node
+        return RemoteFunctions(life, self._directory, classes).rpc_service()
+
+    def status(self) -> dict[str, Any]:
+        """Return the services' names and attributes, in the form in which a protocol's node reports its own."""
+        state = {}
+        for name, life in self.lives.items():
+            prefix = f"{name}." if len(self.lives) > 1 else ""
+            state |= {prefix + key: value for key, value in _state_of(life.app).items()}
+        return {
+            "services": list(self.lives),
+            "attributes": attributes_of(SimpleNamespace(**state)),
+            "outline": Outline(fields_in(state, self._membership.view.members)).to_wire(),
+        }
+
+    def packed_attributes(self) -> dict[str, Any]:
+        """Return a serialized copy of each service's attributes, by the name of the service."""
+        return {name: pack_attributes(SimpleNamespace(**_state_of(life.app))) for name, life in self.lives.items()}
+
+
+def _state_of(app: Any) -> dict[str, Any]:
+    """Return a service's attributes, with GoStore's handles as text: through them, the whole node is reachable."""
+    state = {}
+    for name, value in getattr(app, "__dict__", {}).items():
+        if type(value).__module__.startswith(("gostore.client", "asyncio")) and not isinstance(value, tuple):
+            state[name] = f"<{type(value).__name__}>"
+        elif not isinstance(value, ServiceNode):
+            state[name] = value
+    return state
+
+
+def _own_modules(cls: type) -> Iterable[ModuleType]:
+    """Return the user's modules as this node has them: private copies in a simulation, otherwise the process's."""
+    if (isolated := modules_of(cls)) is not None:
+        return list(isolated.loaded.values())
+    return [module for name, module in list(sys.modules.items()) if is_own(name)]

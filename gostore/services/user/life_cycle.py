@@ -1,0 +1,218 @@
+"""The life cycle of one user-defined service on a node: its callbacks, its tasks, its output and its failures.
+
+Calls wait until ``on_start`` has ended. Earlier releases did not wait, so ``on_start`` may be a service's main loop,
+or call the same service on nodes that are starting too. :meth:`LifeCycle.wait_ready` lets both make progress.
+"""
+
+from __future__ import annotations
+
+import ast
+import asyncio
+import functools
+import inspect
+import linecache
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.cluster import View
+from gostore.core.errors import Unavailable
+from gostore.core.policy_slots import SERVICE_PREFIX, PolicySource
+from gostore.env import Env
+from gostore.protocol.callback_names import misspelled
+from gostore.usercode.runtime.error_reports import describe_failure, describe_user_error
+from gostore.usercode.runtime.output_capture import NOTE_CHARACTERS, NodeOutput, current_output
+from gostore.usercode.syntax_trees import parse
+
+if TYPE_CHECKING:
+    from gostore.services.user.node_api import Membership
+
+CALLBACKS: Final = ("on_start", "on_stop", "on_ring_change")
+
+JOIN_WAIT_S: Final = 5.0
+"""How long ``on_start`` is delayed for its node to come online. Its use of the store waits without a limit."""
+
+START_S_MAX: Final = 20.0
+"""After this time, an ``on_start`` that is not waiting for the store counts as a main loop, with a notice."""
+
+PEER_WAIT_S: Final = 1.0
+"""How long a call from another ``on_start`` waits for this one. Both may be waiting for each other."""
+
+POLL_S: Final = 0.1
+REPORT_CHARACTERS: Final = 2_000
+
+
+class LifeCycle:
+    """Starts and stops a service, and reports what its code prints or raises. ``app`` is the user's object."""
+
+    def __init__(self, env: Env, membership: Membership, name: str, source: PolicySource | None) -> None:
+        self.name = name
+        self.app: Any = None
+        self.output = NodeOutput(self._note)
+        self.started = asyncio.Event()
+        self.joined = asyncio.Event()
+        """Set once the node has been online."""
+        self.store_requests = 0
+        """The number of this service's requests to the store that are in flight."""
+        self._env = env
+        self._membership = membership
+        self._source = source
+        self._start_failure = ""
+        self._on_start: Any = None
+        self._view_changed = asyncio.Event()
+
+    # output and failures
+
+    def _note(self, text: str) -> None:
+        self._env.log.info("%s: %s", self.name, text)
+        self._env.events.publish("note", text=text[:NOTE_CHARACTERS])
+
+    def describe(self, error: BaseException) -> str:
+        """Return the message for an exception of the user's code, with its line if the source is known."""
+        return describe_user_error(error) if self._source is None else describe_failure(error, self._source)
+
+    def report(self, where: str, error: BaseException) -> None:
+        """Publish an exception that no caller receives, for ``cluster.node_failures()``."""
+        self._env.log.error("%s.%s failed", self.name, where, exc_info=error)
+        task = f"{SERVICE_PREFIX}{self.name}.{where}"
+        self._env.events.publish("task_failed", task=task, error=self.describe(error)[:REPORT_CHARACTERS])
+
+    async def _run(self, where: str, function: Callable[..., Any], *args: Any) -> BaseException | None:
+        """Run a callback, which need not be ``async``, as the current task. Report and return its exception."""
+        current_output.set(self.output)
+        failure = None
+        try:
+            if inspect.isawaitable(result := function(*args)):
+                await result
+        except (Exception, SystemExit) as error:
+            self.report(where, failure := error)
+        self.output.flush()
+        return failure
+
+    def spawn(self, coroutine: Coroutine[Any, Any, Any]) -> None:
+        """Run a coroutine of the user in the background."""
+        if not inspect.iscoroutine(coroutine):
+            raise TypeError(f"start({coroutine!r:.60}): expected a coroutine, as in node.start(self.work())")
+        task = self._env.tasks.start(
+            self._run(coroutine.__name__, lambda: coroutine), name=f"{self.name} in the background"
+        )
+        task.add_done_callback(lambda _: coroutine.close())  # The task may be cancelled before it begins.
+
+    # start and stop
+
+    def start(self) -> None:
+        """Run the callbacks in the background, from now until the node stops."""
+        self._membership.watchers.watch(lambda old, new, changes: self._on_view(new))
+        self._env.tasks.start(self._live(), name=f"life of {self.name}")
+        if self._source is not None and (wrong := misspelled(type(self.app), self._source.source, CALLBACKS)):
+            self.output.note(f"{self._source.name}.{wrong[0]} is never called: did you mean {wrong[1]}?")
+
+    async def stop(self) -> None:
+        if hasattr(self.app, "on_stop") and not self._start_failure:
+            await self._env.tasks.start(self._run("on_stop", self.app.on_stop), name=f"stop of {self.name}")
+
+    def _on_view(self, view: View) -> None:
+        self._view_changed.set()
+        if self._membership.is_member and self._env.name in view.online:
+            self.joined.set()
+
+    async def _live(self) -> None:
+        await _wait(self.joined, JOIN_WAIT_S)
+        known = self._membership.view
+        self._env.tasks.start(self._start(), name=f"start of {self.name}")
+        await self._await_start()
+        while hasattr(self.app, "on_ring_change") and not self._start_failure:
+            await self._view_changed.wait()
+            self._view_changed.clear()
+            before, known = known, self._membership.view
+            joined, left = _only_in(known, before), _only_in(before, known)
+            if joined or left or known.policy != before.policy:
+                await self._run("on_ring_change", self.app.on_ring_change, joined, left)
+
+    async def _start(self) -> None:
+        def begin() -> Any:
+            self._on_start = self.app.on_start()
+            return self._on_start
+
+        try:
+            error = await self._run("on_start", begin) if hasattr(self.app, "on_start") else None
+        except asyncio.CancelledError:
+            self._start_failure = "it was cancelled"
+            self.started.set()
+            raise
+        if error is not None and not self.started.is_set():
+            self._start_failure = self.describe(error)
+        self.started.set()
+
+    async def _await_start(self) -> None:
+        idle_s = 0.0
+        while not await _wait(self.started, POLL_S):
+            idle_s += 0.0 if self.store_requests else POLL_S
+            if _is_in_endless_loop(self._on_start):
+                self.started.set()
+            elif idle_s >= START_S_MAX:
+                self.output.note(
+                    f"{self.name}.on_start has not returned after {START_S_MAX:g} s, so calls no longer wait for it; "
+                    "run a main loop with node.start(...)"
+                )
+                self.started.set()
+
+    async def wait_ready(self, timeout_s: float, *, is_from_on_start: bool) -> None:
+        """Wait until the service may be called. Raises a definite :class:`Unavailable` if it may not."""
+        where = f"the service {self.name} on {self._env.name}"
+        if is_from_on_start and not await _wait(self.started, PEER_WAIT_S) and self._on_start is not None:
+            return
+        if not await _wait(self.started, timeout_s):
+            reason = "its on_start has not returned" if self.joined.is_set() else "the node has not joined the cluster"
+            raise Unavailable(f"{where} is still starting: {reason}")
+        if self._start_failure:
+            raise Unavailable(f"{where} has failed in on_start; restart the node: {self._start_failure}")
+
+
+async def _wait(event: asyncio.Event, timeout_s: float) -> bool:
+    if not event.is_set():
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                await event.wait()
+    return event.is_set()
+
+
+def _only_in(view: View, other: View) -> tuple[str, ...]:
+    """Return the online nodes of ``view`` that ``other`` lacks. A node that has restarted counts as another node."""
+    incarnations = {name: other.members[name].incarnation for name in other.online}
+    return tuple(name for name in view.online if incarnations.get(name) != view.members[name].incarnation)
+
+
+def _is_in_endless_loop(coroutine: Any) -> bool:
+    """Return whether a coroutine, or one of its module that it awaits, is suspended in a loop that it cannot leave."""
+    first = getattr(coroutine, "cr_frame", None)
+    while first is not None and (frame := getattr(coroutine, "cr_frame", None)) and frame.f_globals is first.f_globals:
+        source = "".join(linecache.getlines(frame.f_code.co_filename))
+        if any(frame.f_lineno in lines for lines in _endless_loops(source)):
+            return True
+        coroutine = coroutine.cr_await
+    return False
+
+
+@functools.lru_cache(maxsize=16)
+def _endless_loops(source: str) -> list[range]:
+    """Return the lines of each ``while True`` and loop over a watch that has no ``break``, ``return`` or ``raise``."""
+    try:
+        nodes = list(ast.walk(parse(source)))
+    except SyntaxError:  # The file has been edited since it was imported.
+        return []
+    watches: list[str] = []
+    loops: list[ast.stmt] = []
+    for node in nodes:
+        match node:
+            case ast.withitem(ast.Call(ast.Attribute(attr="watch")), ast.Name(name)):
+                watches.append(name)
+            case ast.While(ast.Constant(value)) if value:
+                loops.append(node)
+            case ast.AsyncFor(iter=ast.Name(name)) if name in watches:
+                loops.append(node)
+    return [
+        range(loop.lineno, (loop.end_lineno or loop.lineno) + 1)
+        for loop in loops
+        if not any(isinstance(part, ast.Break | ast.Return | ast.Raise) for part in ast.walk(loop))
+    ]

@@ -1,0 +1,71 @@
+"""What clusters of protocols and of services do alike: record clients' requests, and show the nodes' output."""
+
+from __future__ import annotations
+
+import copy
+import logging
+import sys
+from collections.abc import Sequence
+from typing import Any, Final
+
+from gostore.check.history import History, Operation
+from gostore.core.events import Event
+
+PRINTED_MAX: Final = 200
+"""Maximum number of the nodes' outputs that are shown under the cell. Later ones appear only in diagrams."""
+
+_ATOMS: Final = frozenset({str, int, float, bool, bytes, type(None)})
+"""Immutable types, whose values need not be copied for the history."""
+
+_log = logging.getLogger("gostore.protocol")
+
+
+class RequestRecorder:
+    """Records requests in a history, and names the clients that gave no name: ``n1``, ``n1/2``, ..."""
+
+    def __init__(self) -> None:
+        self._busy: dict[int | str, None] = {}
+
+    def invoke(self, history: History, node: str, kind: str, args: Sequence[Any], client: str | None) -> Operation:
+        """Record the start of a request. Its client is busy until :meth:`release`."""
+        argument = {"node": node, "args": copy_for_history(list(args))}
+        if isinstance(client, str) and client.partition("/")[0] == node:
+            argument["named"] = True  # a check could take this name for an automatic one
+        operation = history.invoke(client or self._free_client(node), kind, None, argument)
+        self._busy[operation.process] = None
+        return operation
+
+    def release(self, operation: Operation) -> None:
+        self._busy.pop(operation.process, None)
+
+    def _free_client(self, node: str) -> str:
+        name, number = node, 1
+        while name in self._busy:
+            number += 1
+            name = f"{node}/{number}"
+        return name
+
+
+def copy_for_history(value: Any) -> Any:
+    """Return a deep copy of a value, which the client may later modify, or the value if it cannot be copied."""
+    if type(value) in _ATOMS:
+        return value
+    if type(value) is list and _ATOMS.issuperset(map(type, value)):
+        return value.copy()
+    try:
+        return copy.deepcopy(value)
+    except Exception:  # such a value cannot be serialized either, so the request will be rejected with a reason
+        return value
+
+
+def show_note(note: Event, printed: int, origin_s: float = 0.0) -> int:
+    """Print a node's output with its name and time, given how many were ``printed``. Return the new number."""
+    if _log.disabled or printed >= PRINTED_MAX:
+        return printed
+    # Escape the characters that standard output cannot encode, as in a redirected script on Windows.
+    encoding = getattr(sys.stdout, "encoding", None) or "utf-8"
+    line = f"{note.node} {note.time_s - origin_s:.3f} s: {note.data['text']}"
+    print(line.encode(encoding, "backslashreplace").decode(encoding))
+    if printed + 1 == PRINTED_MAX:
+        print(f"Further output of the nodes appears only in the diagrams: {PRINTED_MAX} texts were shown.")
+    return printed + 1

@@ -1,0 +1,126 @@
+"""A store cluster's client of users' services: typed calls, their history, and copies of the services' objects."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import sys
+import weakref
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.check.history import History
+from gostore.check.request_mapping import MODEL
+from gostore.client.service_calls import as_received, decode_value, encode_call, route_to_owner
+from gostore.core.limits import size_at_least
+from gostore.protocol.attribute_values import unpack_attributes
+from gostore.protocol.class_discovery import value_classes_in
+from gostore.protocol.class_loading import Program
+from gostore.protocol.value_classes import ClientClasses
+from gostore.testbed.run_records import RequestRecorder, copy_for_history
+
+if TYPE_CHECKING:
+    from gostore.testbed.store_cluster import Testbed
+
+HISTORY_BYTES_MAX: Final = 128 * 1024 * 1024
+"""The estimated memory at which the history is discarded, so that an application can make any number of calls."""
+
+OPERATION_BYTES: Final = 600
+OFFLINE_POLL_S: Final = 0.25
+
+
+class ServiceClient:
+    """Calls the services of one cluster. ``given`` has their classes by name, as far as this program knows them."""
+
+    def __init__(self, cluster: Testbed, given: Mapping[str, type]) -> None:
+        self._cluster = proxy = weakref.proxy(cluster)  # An unreferenced cluster must stop at once.
+        self._given = given
+        self.classes = ClientClasses(self._value_classes)
+        self.history = History(MODEL, now=lambda: proxy._time()[0])
+        self.history.seed = getattr(cluster, "seed", None)
+        self._recorder = RequestRecorder()
+        self._history_bytes = 0
+
+    @cached_property
+    def _programs(self) -> list[Program]:
+        return [Program.of(cls) for cls in self._given.values()]
+
+    def _value_classes(self) -> list[type]:
+        if not self._given:  # The services were started by name, or by another program.
+            return value_classes_in(vars(sys.modules["__main__"]).values(), ())
+        return [cls for program in self._programs for cls in program.user_classes()]
+
+    @cached_property
+    def shared_classes(self) -> dict[str, object]:
+        """The enums and other classes that simulated nodes take from this program, by their unambiguous names."""
+        pairs = [pair for program in self._programs for pair in program.shared_classes.items()]
+        return {name: cls for name, cls in pairs if all(one is cls for other, one in pairs if other == name)}
+
+    def copy_of(self, service: str, packed: dict[str, Any]) -> Any:
+        """Rebuild a service's object from the attributes that its node has sent."""
+        return unpack_attributes(packed, self.classes, self._given.get(service, object))
+
+    # calls
+
+    def request(
+        self, service: str, function: str, args: Sequence[Any], keywords: Mapping[str, Any], client: str | None
+    ) -> Callable[[str, float | None], Awaitable[Any]]:
+        """Return a function that makes this call, given a node and a timeout. Raises :class:`BadRequest`."""
+        rpc = encode_call(function, args, keywords, self.classes)
+        # The history has the arguments as the service receives them, or a written tuple would never be read.
+        args, keywords = as_received([args, keywords], self.classes)
+        kind = f"{service}.{function}" if len(self._cluster.services) > 1 else function
+        return partial(self._call, [service, *rpc], kind, self._positional(service, function, args, keywords), client)
+
+    def _positional(self, service: str, function: str, args: Sequence[Any], keywords: Mapping[str, Any]) -> list[Any]:
+        """Return a call's arguments for the history. Keywords without a known position come last, as a dictionary."""
+        if keywords and (method := getattr(self._given.get(service), function, None)) is not None:
+            with suppress(TypeError):  # The node will refuse the call.
+                bound = inspect.signature(method).bind(None, *args, **keywords)
+                args, keywords = bound.args[1:], bound.kwargs
+        return [*args, dict(keywords)] if keywords else list(args)
+
+    @property
+    def is_history_full(self) -> bool:
+        return self._history_bytes > HISTORY_BYTES_MAX
+
+    async def _call(
+        self, rpc: list[Any], kind: str, args: list[Any], client: str | None, node: str, timeout_s: float | None
+    ) -> Any:
+        connection = self._cluster._connected()
+        operation = self._recorder.invoke(self.history, node, kind, args, client)
+        try:
+            reply = await connection.call_node(node, *rpc, timeout_s=timeout_s)
+            result = decode_value(reply.value, self.classes)
+        except BaseException as error:
+            self.history.raised(operation, error)
+            raise
+        else:
+            self.history.ok(operation, copy_for_history(result))
+            self._history_bytes += size_at_least(reply.value, HISTORY_BYTES_MAX)
+            return result
+        finally:
+            self._recorder.release(operation)
+            self._history_bytes += OPERATION_BYTES + size_at_least(rpc, HISTORY_BYTES_MAX)
+            if self.is_history_full:
+                self.history.operations.clear()
+
+    async def call_owner(self, key: str, request: Callable[[str, float], Awaitable[Any]], timeout_s: float) -> Any:
+        return await route_to_owner(self, key, request, timeout_s, may_repeat=False)
+
+    # for route_to_owner
+
+    async def owners(self, key: str) -> list[str]:
+        owners = (await self._cluster.locate(key))["owners"]
+        return [name for name in owners if self._cluster.process_state(name).answers]
+
+    async def ping(self, name: str, timeout_s: float) -> None:
+        await self._cluster.call(name, "admin", "ping", timeout_s=timeout_s)
+
+    async def wait_offline(self, name: str) -> None:
+        while True:
+            await asyncio.sleep(OFFLINE_POLL_S)
+            if self._cluster._opinions.state_of(name) in ("offline", "left"):
+                return

@@ -1,0 +1,205 @@
+"""The start of services, changes of the ring, routing to owners, and the meaning of their errors."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from typing import Any
+
+import pytest
+
+import gostore as gs
+from gostore.core.errors import BadRequest, NotFound, TooLarge, Unavailable
+from gostore.testbed import service_client
+
+
+def simulate(nodes: int, *services: type) -> Any:
+    return gs.simulate(nodes, seed=1, services=services, db={"shards": 1})
+
+
+@gs.service("shop")
+class Shop:
+    async def on_start(self):
+        await self.node.db.create_container("shop")
+        self.changes = []
+        self.runs = 0
+
+    def on_ring_change(self, joined, left):
+        self.changes.append((joined, left))
+
+    @gs.remote
+    async def where(self, key, seconds=0, *, suffix: str = ""):
+        with contextlib.suppress(Exception):
+            self.node.redirect_to_owner(key)
+        self.runs += 1
+        await asyncio.sleep(seconds)
+        return self.node.name + suffix
+
+    @gs.remote
+    async def forward(self, key, function, argument):
+        return await self.node.call_owner(key, function, argument)
+
+    @gs.remote
+    async def refuse(self, how):
+        self.runs += 1
+        if how == "after a write":
+            await self.node.db.add("shop", "charged", 1)
+        if how == "inner error":
+            await self.node.fs.read("/missing")
+        raise Unavailable("closed", definite=None if how == "plain" else True)
+
+    @gs.remote
+    async def cast_badly(self):
+        self.node.cast(self.node.name, "where", "k", seconds="long")
+
+
+def runs(cluster: Any) -> int:
+    return sum(app.runs for app in cluster.instances().values())
+
+
+def test_keywords_are_checked_and_ordered_in_the_history() -> None:
+    with simulate(1, Shop) as cluster:
+        assert cluster.call_sync("n1", "shop", "where", suffix="!", seconds=0, key="k", client="ada") == "n1!"
+        operation = cluster.history.latest
+        assert (operation.process, operation.argument["args"]) == ("ada", ["k", 0, {"suffix": "!"}])
+        for keywords in ({"sufix": "!"}, {"suffix": 5}, {"seconds": object()}, {"seconds": {(1, 2): 3}}):
+            with pytest.raises(BadRequest):
+                cluster.call_sync("n1", "shop", "where", "k", **keywords)
+        assert runs(cluster) == 1
+
+
+def test_ring_changes_are_announced() -> None:
+    with simulate(3, Shop) as cluster:
+        cluster.add_node_sync()
+        cluster.faults.kill_sync("n2")
+        cluster.wait_settled_sync()
+        assert cluster.instances()["n1"].changes == [(("n4",), ()), ((), ("n2",))]
+
+
+@pytest.mark.parametrize("position", [1, 2])
+@pytest.mark.parametrize("request_", [("where", "k"), ("forward", "k", "where", "k")])
+def test_a_call_reaches_the_successor_of_a_dead_owner(position: int, request_: tuple[str, ...]) -> None:
+    with simulate(3, Shop) as cluster:
+        owners = cluster.locate_sync("k")["owners"]
+        cluster.faults.kill_sync(owners[0])
+        assert cluster.call_sync(owners[position], "shop", *request_, timeout_s=10) == owners[1]
+        assert runs(cluster) == 1
+
+
+def test_a_redirected_call_fails_when_its_owner_dies_during_it() -> None:
+    with simulate(3, Shop) as cluster:
+        owner, other, _ = cluster.locate_sync("k")["owners"]
+
+        async def scenario() -> None:
+            call = asyncio.create_task(cluster.call(other, "shop", "where", "k", 5))
+            await asyncio.sleep(2)
+            await cluster.faults.kill(owner)
+            await call
+
+        with pytest.raises(Unavailable, match=owner) as raised:
+            cluster.run(scenario())
+        assert not raised.value.definite
+        assert runs(cluster) == 0
+
+
+@pytest.mark.parametrize(
+    ("how", "is_definite", "owners_asked"),
+    [("plain", False, 3), ("declared", True, 3), ("after a write", False, 1), ("inner error", False, 1)],
+)
+def test_only_a_refusal_moves_on_to_the_next_owner(how: str, is_definite: bool, owners_asked: int) -> None:
+    with simulate(3, Shop) as cluster:
+        cluster.sleep_sync(2)
+        with pytest.raises((Unavailable, NotFound)) as raised:
+            cluster.call_owner_sync("k", "shop", "refuse", how)
+        assert (raised.value.definite, runs(cluster)) == (is_definite, owners_asked)
+        with pytest.raises((Unavailable, NotFound)):
+            cluster.call_owner_sync("k", "shop", "forward", "k", "refuse", how)
+        assert runs(cluster) == 2 * owners_asked
+
+
+def test_a_failed_cast_is_reported() -> None:
+    with simulate(1, Shop) as cluster:
+        cluster.call_sync("n1", "shop", "cast_badly")
+        cluster.sleep_sync(1)
+        assert "TypeError" in cluster.node_failures()[0]
+
+
+def test_a_node_that_restarts_in_a_long_partition_starts_its_service_afterwards() -> None:
+    with simulate(3, Shop) as cluster:
+        cluster.faults.partition_sync(["n3"], ["n1", "n2"])
+        cluster.faults.restart_sync("n3")
+        with pytest.raises(Unavailable) as raised:
+            cluster.call_sync("n3", "shop", "where", "k", timeout_s=100)
+        assert raised.value.definite
+        cluster.faults.heal_sync()
+        assert cluster.call_sync("n3", "shop", "where", "k") in cluster.nodes
+
+
+class Pingable:
+    @gs.remote
+    async def ping(self):
+        return True
+
+
+@gs.service("app")
+class MainLoop(Pingable):
+    async def on_start(self):
+        await self.work()
+
+    async def work(self):
+        while True:  # noqa: ASYNC110
+            await asyncio.sleep(1)
+
+
+@gs.service("app")
+class Watcher(Pingable):
+    async def on_start(self):
+        await self.node.db.create_container("c")
+        async with self.node.db.watch("c", prefix="") as watch:
+            async for change in watch:
+                self.latest = change
+
+
+@gs.service("app")
+class Greeter(Pingable):
+    async def on_start(self):
+        for name in ("n1", "n2"):
+            await self.node.call(name, "ping")
+
+
+@gs.service("app")
+class Sleeper(Pingable):
+    async def on_start(self):
+        await asyncio.Event().wait()
+
+
+@pytest.mark.parametrize(("cls", "timeout_s"), [(MainLoop, 2), (Watcher, 2), (Greeter, 5), (Sleeper, 30)])
+def test_an_on_start_written_for_earlier_releases_does_not_block_calls(cls: type, timeout_s: float) -> None:
+    with simulate(2, cls) as cluster:
+        assert cluster.call_sync("n1", "app", "ping", timeout_s=timeout_s)
+        assert bool(cluster.events.of_kind("note")) == (cls is Sleeper)
+
+
+@gs.service("broken")
+class Broken(Pingable):
+    def on_start(self):
+        raise ValueError("my mistake")
+
+
+def test_a_failed_start_refuses_calls_and_spares_other_services() -> None:
+    with simulate(1, Broken, MainLoop) as cluster:
+        with pytest.raises(Unavailable, match="my mistake"):
+            cluster.call_sync("n1", "broken", "ping")
+        assert cluster.call_sync("n1", "app", "ping")
+        assert len(cluster.node_failures()) == 1
+        assert [operation.kind for operation in cluster.history] == ["broken.ping", "app.ping"]
+        with pytest.raises(BadRequest):
+            cluster.instances()
+
+
+def test_calls_continue_when_the_history_is_full(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(service_client, "HISTORY_BYTES_MAX", 2000)
+    with simulate(1, MainLoop) as cluster:
+        assert all(cluster.call_sync("n1", "app", "ping") for _ in range(6))
+        with pytest.raises(TooLarge):
+            gs.check(cluster, "register")
