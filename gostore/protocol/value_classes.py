@@ -75,7 +75,9 @@ class ClassTable:
     def __init__(self) -> None:
         self.hook: Callable[[int, bytes], Any] | None = None
         """The function with which :func:`~gostore.protocol.values.unpack` reads extensions, once it has been used."""
-        self._encoders: dict[type, Encoder | None] = {}
+        self.inner_hook: Callable[[int, bytes], Any] | None = None
+        """The same for the fields of a dataclass that is the whole value."""
+        self.encoders: dict[type, Encoder | None] = {}
         self._decoders: dict[tuple[int, str], Decoder] = {}
 
     def encode(self, value: Any) -> Encoded | None:
@@ -84,11 +86,12 @@ class ClassTable:
         Raises :class:`UnsupportedValue`.
         """
         cls = type(value)
-        if cls not in self._encoders:
-            if len(self._encoders) >= HEADERS_CACHED:
-                self._encoders.clear()
-            self._encoders[cls] = self._new_encoder(cls)
-        encoder = self._encoders[cls]
+        if cls not in self.encoders:
+            if len(self.encoders) >= HEADERS_CACHED:
+                self.encoders.clear()
+            encoder = self._new_encoder(cls)
+            self.encoders[cls] = encoder
+        encoder = self.encoders[cls]
         return None if encoder is None else encoder(value)
 
     def decode(self, code: int, parts: list[Any]) -> Any:
@@ -135,17 +138,43 @@ PLAIN_ONLY: Final[ClassTable] = _PlainTable()
 """Sends only plain values: named tuples and ``IntEnum`` members lose their class, and sets and dataclasses raise."""
 
 
+class SharedCodecs(ClassTable):
+    """The encoders and decoders of the ``classes`` that all nodes of a protocol share. One node derives them."""
+
+    def __init__(self, classes: Iterable[object]) -> None:
+        super().__init__()
+        self.classes = {set, frozenset, *classes}
+
+
 class NodeClasses(ClassTable):
     """The classes in the code of one incarnation of a node. Only these are constructed there, or sent as new values.
 
     ``find`` lists them. It is called when the first typed value occurs, and again if a class is missing, because a
     callback may import a module. Its argument is true if it should load the modules that are not imported yet.
+
+    The table uses the caches of ``shared`` until it meets a class of which this node has its own copy.
     """
 
-    def __init__(self, find: Callable[[bool], Iterable[type]]) -> None:
+    def __init__(self, find: Callable[[bool], Iterable[type]], shared: SharedCodecs | None = None) -> None:
         super().__init__()
         self._find = find
         self._by_name: dict[str, list[type]] = {}
+        self._shared = shared
+        if shared is not None:
+            self.encoders, self._decoders = shared.encoders, shared._decoders
+
+    def send_as_plain(self) -> None:
+        """Set :attr:`sends_as_plain` for this node only."""
+        self._stop_sharing()
+        self.sends_as_plain = True
+
+    def _stop_sharing(self) -> None:
+        self._shared, self.encoders, self._decoders = None, {}, {}
+
+    def _new_encoder(self, cls: type) -> Encoder | None:
+        if self._shared is not None and cls not in self._shared.classes:
+            self._stop_sharing()
+        return super()._new_encoder(cls)
 
     def _add(self, classes: Iterable[type]) -> None:
         for cls in classes:
@@ -174,6 +203,10 @@ class NodeClasses(ClassTable):
         return f"{name}@{module}" if module and len(namesakes) > 1 else name
 
     def _new_decoder(self, code: int, text: str) -> Decoder:
+        if self._shared is not None:
+            namesakes = self.named(parse_header(code, text).name)
+            if not namesakes or not self._shared.classes.issuperset(namesakes):
+                self._stop_sharing()
         try:
             return self._class_decoder(code, parse_header(code, text)) or super()._new_decoder(code, text)
         except _Misfit:
@@ -226,7 +259,7 @@ class ClientClasses(NodeClasses):
         """Add a class, in place of an older definition of it."""
         others = [other for other in self.named(name_of(cls)) if _module_of(other) != _module_of(cls)]
         self._by_name[name_of(cls)] = [*others, cls]
-        self._encoders.clear()
+        self.encoders.clear()
         self._decoders.clear()
 
     def decode(self, code: int, parts: list[Any]) -> Any:
@@ -301,11 +334,15 @@ def _encoder(code: int, name: str, cls: type) -> Encoder:
             f"fields: {_remedy(base)}"
         )
     has_other_slots = not words.keys() >= set(_slots_of(cls))
+    fields = frozenset(words)
 
     def encode(value: Any) -> Encoded:
-        if getattr(value, "__dict__", words).keys() <= words.keys() and not has_other_slots:
+        if fields.issuperset(getattr(value, "__dict__", ())) and not has_other_slots:
             try:
-                return code, [header, *[getattr(value, field) for field in words]]
+                values = [header]
+                for field in words:
+                    values.append(getattr(value, field))  # noqa: PERF401  # a comprehension is slower for few fields
+                return code, values
             except AttributeError:  # a field with init=False has not been set
                 pass
         parts = {word: getattr(value, field) for field, word in words.items() if hasattr(value, field)}
@@ -418,14 +455,19 @@ def _dataclass_decoder(header: Header, cls: Any, defaults: dict[str, Callable[[]
     extras = {name for name, mark in zip(header.fields, header.marks, strict=True) if mark == EXTRA}
     if not extras <= set(_slots_of(cls)) and not hasattr(new(cls), "__dict__"):
         raise _changed(header, "has slots for its fields only")
-    names, assign = header.fields, object.__setattr__
+    places, assign = tuple(enumerate(header.fields)), object.__setattr__
 
     def decode(values: list[Any]) -> Any:
+        if len(values) != len(places):
+            raise ValueError(
+                f"a {header.name} cannot be received: it has {len(values)} values for {len(places)} fields"
+            )
         instance = new(cls)
-        for name, value in zip(names, values, strict=True):
-            assign(instance, name, value)
-        for name, default in defaults.items():
-            assign(instance, name, default())
+        for index, name in places:
+            assign(instance, name, values[index])
+        if defaults:
+            for name, default in defaults.items():
+                assign(instance, name, default())
         return instance
 
     return decode

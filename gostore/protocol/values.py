@@ -43,6 +43,12 @@ _NO_CONTAINER: Final = bytes(
 )
 """The bytes with which no array, map or extension of MessagePack begins."""
 
+_DATACLASS_HEADS: Final[list[bytes]] = [
+    msgpack.packb(msgpack.ExtType(DATACLASS, bytes(size))).removesuffix(bytes(size)) for size in range(256)
+]
+"""The bytes that precede a small dataclass, by the size of its content. Such messages bypass msgpack's slow hooks."""
+_DATACLASS_HEAD_BY_SIZE: Final = {len(head) + size: head for size, head in enumerate(_DATACLASS_HEADS)}
+
 _PLAIN: Final[tuple[tuple[Any, Callable[[Any], Any]], ...]] = (
     (int, int.__int__),
     (str, str.__str__),  # str() of an enum member would return its name
@@ -60,7 +66,16 @@ def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
     _sender[0] = classes
     try:
         try:
-            data: bytes = _packer.pack(value)
+            if (encoder := classes.encoders.get(type(value))) is None:
+                data: bytes = _packer.pack(value)
+            else:  # a typed message, which msgpack would only hand back through its hook
+                _has_converted[0] = True
+                code, parts = encoder(value)
+                data = _packers[1].pack(parts)
+                if code == DATACLASS and len(data) < 256:
+                    data = _DATACLASS_HEADS[len(data)] + data
+                else:
+                    data = _packer.pack(_new_tuple(msgpack.ExtType, (code, _limited(data))))
         except RecursionError:
             _reset_packers()
             data = bytes(_bytes_of(fold(value, _expand_value)))
@@ -99,6 +114,12 @@ def unpack(data: bytes, classes: ClassTable = NO_CLASSES) -> Any:
     ``data`` need not be trusted. Raises ``ValueError`` or ``TypeError`` if it is malformed or nested too deeply, or if
     a typed value does not fit its class.
     """
+    if (head := _DATACLASS_HEAD_BY_SIZE.get(len(data))) is not None and data.startswith(head):
+        if (hook := classes.inner_hook) is None:
+            hook = classes.inner_hook = partial(_extension, classes, 1)
+        parts = msgpack.unpackb(data[len(head) :], ext_hook=hook, strict_map_key=False)
+        if type(parts) is list:
+            return classes.decode(DATACLASS, parts)
     if (hook := classes.hook) is None:
         hook = classes.hook = partial(_extension, classes, 0)
     return msgpack.unpackb(data, ext_hook=hook, strict_map_key=False)
