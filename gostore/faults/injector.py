@@ -1,7 +1,7 @@
 """The fault injector: the faults that can be injected, with the same names for real and simulated clusters.
 
 Network faults act on links, which are ordered pairs of nodes. Several faults may affect the same link. This module
-keeps the list of active faults and computes their combined effect on each link. Each backend (real or simulated)
+keeps the active faults as rules, from which the effect on a link is computed. Each backend (real or simulated)
 implements a few primitives, the methods that start with an underscore. A fault whose primitive is missing raises
 :class:`NotSupported`. Every fault is published as an event of the kind ``fault``, before other nodes can notice it.
 
@@ -12,17 +12,16 @@ al., "Redundancy does not imply fault tolerance", FAST 2017).
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from difflib import get_close_matches
-from functools import reduce
 from typing import Any, Final, Protocol
 
 from gostore.core.errors import BadRequest, NotSupported
-from gostore.core.link_fault import NO_FAULT, LinkFault, check_probability, check_seconds, combine_faults
+from gostore.core.link_fault import NO_FAULT, LinkFault, check_probability, check_seconds
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
+from gostore.faults.link_rules import OTHERS, LinkRule, effect_on
 from gostore.tab_completion import hidden_members
 
 FAULTS_MAX: Final = 1_000
@@ -95,7 +94,7 @@ def unknown_fault(word: str) -> UnknownFault:
 
 
 @hidden_members("name_of", "plain_messages")
-class Faults(SyncTwins, ABC):
+class Faults(SyncTwins):
     """Injects faults into a cluster: ``cluster.faults``.
 
     A node is given by its name or its handle. Network faults last until :meth:`heal`; several may be active at once.
@@ -107,16 +106,16 @@ class Faults(SyncTwins, ABC):
     """Whether the nodes run a user's protocol, whose messages can be altered. The store's messages are encrypted."""
 
     def __init__(
-        self, runner: Runner, names: Callable[[], Sequence[str]], publish: Callable[[str, Mapping[str, Any]], None]
+        self, runner: Runner, names: Callable[[], Collection[str]], publish: Callable[[str, Mapping[str, Any]], None]
     ) -> None:
         self._runner = runner
         self._names = names
         self._publish = publish
         self.name_of: Callable[[Any], Any] = lambda node: node
         """Replaces a label of the cluster's graph by the name of its node."""
-        self._active: list[Fault] = []
-        self._rules: dict[Fault, tuple[Callable[[], list[Link]], LinkFault, dict[Link, LinkFault]]] = {}
-        """For each active fault: a function that lists its links among the present nodes, its effect, and its links."""
+        self._rules: dict[Fault, LinkRule] = {}
+        self._applied: dict[Link, LinkFault] = {}
+        """The faulty links as :meth:`_set_links` has received them."""
 
     def __getattr__(self, word: str) -> Any:
         # This runs only for missing attributes. Tools such as copy and IPython probe for names that start with "_".
@@ -131,11 +130,19 @@ class Faults(SyncTwins, ABC):
     @property
     def active(self) -> tuple[Fault, ...]:
         """The active network faults."""
-        return tuple(self._active)
+        return tuple(self._rules)
 
-    def links(self) -> dict[Link, LinkFault]:
-        """Return the combined effect of all active faults on each link. Healthy links are omitted."""
-        return self._effects(dict.fromkeys(link for fault in self._active for link in fault.links))
+    def links(self, among: Iterable[Link] | None = None) -> dict[Link, LinkFault]:
+        """Return the combined effect of all active faults on each link, or on those ``among`` the given ones.
+
+        Healthy links are omitted. A fault among all n nodes covers n² links.
+        """
+        rules = self._rules.values()
+        if among is None:
+            covered = {link for rule in rules for link in rule}
+        else:
+            covered = {link for link in among if any(rule.covers(*link) for rule in rules)}
+        return {link: effect_on(rules, *link) for link in sorted(covered)}
 
     # the network
 
@@ -149,25 +156,23 @@ class Faults(SyncTwins, ABC):
         named = [self._group(group) for group in groups]
         if not named:
             raise BadRequest('partition needs groups of nodes, e.g. partition(["n1", "n2"]) against all others')
+        numbers = {name: number for number, group in enumerate(named) for name in group}
         is_against_all = len(named) == 1
         if is_against_all:
-            named.append([name for name in self._names() if name not in named[0]])
+            named.append([name for name in self._names() if name not in numbers])
         times = Counter(name for group in named for name in group)
         if twice := [name for name in times if times[name] > 1]:
             raise BadRequest(f"partition: {twice[0]} is in two groups; a node can only be in one group")
         if not all(named):
             raise BadRequest(f"partition: a group is empty; existing nodes: {', '.join(self._names())}")
 
-        def links() -> list[Link]:
-            sides = [named[0], [name for name in self._names() if name not in named[0]]] if is_against_all else named
-            cut: list[Link] = []
-            for index, group in enumerate(sides[:1] if one_way else sides):
-                others = [name for other, names in enumerate(sides) if other != index for name in names]
-                cut += [(source, target) for source in group for target in others]
-            return cut
+        def is_cut(source: int, target: int) -> bool:
+            if source == target or (one_way and source != 0):
+                return False
+            return is_against_all or OTHERS not in (source, target)
 
-        arguments: dict[str, Any] = {"groups": named}
-        return await self._add("partition", arguments | ({"one_way": True} if one_way else {}), links, LinkFault(1.0))
+        arguments: dict[str, Any] = {"groups": named} | ({"one_way": True} if one_way else {})
+        return await self._add("partition", arguments, LinkFault(1.0), numbers, is_cut)
 
     partition_sync = sync_twin(partition)
 
@@ -180,13 +185,11 @@ class Faults(SyncTwins, ABC):
         if direction not in ("out", "in", "both"):
             raise BadRequest(f"direction must be one of out, in, both, got {direction!r}")
 
-        def links() -> list[Link]:
-            others = [other for other in self._names() if other != name]
-            outgoing = [(name, other) for other in others if direction != "in"]
-            return outgoing + [(other, name) for other in others if direction != "out"]
+        def is_cut(source: int, target: int) -> bool:
+            return (source != OTHERS and direction != "in") or (target != OTHERS and direction != "out")
 
         arguments = {"node": name} | ({"direction": direction} if direction != "both" else {})
-        return await self._add("isolate", arguments, links, LinkFault(1.0))
+        return await self._add("isolate", arguments, LinkFault(1.0), {name: 0}, is_cut)
 
     isolate_sync = sync_twin(isolate)
 
@@ -246,13 +249,12 @@ class Faults(SyncTwins, ABC):
 
     async def heal(self, fault: Fault | None = None) -> None:
         """End one network fault, or all of them. Killed and paused nodes stay as they are."""
-        if fault is not None and fault not in self._active:
+        if fault is None:
+            self._rules.clear()
+        elif self._rules.pop(fault, None) is None:
             return
-        before = self._effects(self.links() if fault is None else fault.links)
-        self._active = [other for other in self._active if fault is not None and other is not fault]
-        self._rules = {active: self._rules[active] for active in self._active}
         self._publish("heal", {"fault": fault.kind, "of": dict(fault.arguments)} if fault is not None else {})
-        await self._change(before)
+        await self._apply_rules()
 
     heal_sync = sync_twin(heal)
 
@@ -369,9 +371,16 @@ class Faults(SyncTwins, ABC):
 
     # Primitives of a backend. It also defines a coroutine function (_kill, _skew, ...) for each node fault it supports.
 
-    @abstractmethod
+    async def _apply_rules(self) -> None:
+        """Make the network follow the active rules. By default, this passes the changed links to :meth:`_set_links`."""
+        before, self._applied = self._applied, self.links()
+        after = dict.fromkeys(before, NO_FAULT) | self._applied
+        if changed := {link: after[link] for link in sorted(after) if after[link] != before.get(link, NO_FAULT)}:
+            await self._set_links(changed)
+
     async def _set_links(self, changed: Mapping[Link, LinkFault]) -> None:
         """Set the combined fault of each of these network links from now on. ``NO_FAULT`` makes a link healthy."""
+        raise NotImplementedError
 
     def _check(self, word: str, name: str) -> None:
         """Raise :class:`BadRequest` if the fault ``word`` does not apply to the node, as when killing a dead node."""
@@ -383,40 +392,35 @@ class Faults(SyncTwins, ABC):
     ) -> Fault:
         named = {"source": source, "target": target}
         chosen = {side: self._group(nodes) for side, nodes in named.items() if nodes is not None}
+        sending, receiving, both = range(3)
+        groups = dict.fromkeys(chosen.get("source", ()), sending)
+        groups |= {name: both if name in groups else receiving for name in chosen.get("target", ())}
 
-        def links() -> list[Link]:
-            names = list(self._names())
-            return [(a, b) for a in chosen.get("source", names) for b in chosen.get("target", names) if a != b]
+        def joins(first: int, second: int) -> bool:
+            return (source is None or first in (sending, both)) and (target is None or second in (receiving, both))
 
-        return await self._add(kind, arguments | chosen, links, effect)
+        return await self._add(kind, arguments | chosen, effect, groups, joins)
 
     async def _add(
-        self, kind: str, arguments: dict[str, Any], links: Callable[[], list[Link]], effect: LinkFault
+        self,
+        kind: str,
+        arguments: dict[str, Any],
+        effect: LinkFault,
+        groups: Mapping[str, int],
+        joins: Callable[[int, int], bool],
     ) -> Fault:
-        if len(self._active) >= FAULTS_MAX:
+        if len(self._rules) >= FAULTS_MAX:
             raise BadRequest(f"{FAULTS_MAX} network faults are already active; heal some first")
-        covered = dict.fromkeys(links(), effect)
-        before = self._effects(covered)
-        fault = Fault(kind, arguments, covered)
-        self._rules[fault] = links, effect, covered
-        self._active.append(fault)
+        nodes = dict.fromkeys(self._names())
+        latest = next(reversed(self._rules.values()), None)
+        if latest is not None and latest.nodes == nodes:
+            nodes = latest.nodes  # a thousand faults share one table
+        rule = LinkRule(effect, nodes, groups, joins)
+        fault = Fault(kind, arguments, rule)
+        self._rules[fault] = rule
         self._publish(kind, arguments)
-        await self._change(before)
+        await self._apply_rules()
         return fault
-
-    def _effects(self, links: Iterable[Link]) -> dict[Link, LinkFault]:
-        """Return the combined effect of all active faults on each of the given links. Other links are not computed."""
-        combined = {}
-        for link in sorted(links):
-            effects = [fault.links[link] for fault in self._active if link in fault.links]
-            combined[link] = reduce(combine_faults, effects) if effects else NO_FAULT
-        return combined
-
-    async def _change(self, before: Mapping[Link, LinkFault]) -> None:
-        """Update the links whose combined fault differs from ``before``, after a fault was added or healed."""
-        changed = {link: effect for link, effect in self._effects(before).items() if effect != before[link]}
-        if changed:
-            await self._set_links(changed)
 
     def _node(self, node: NodeLike) -> str:
         node = self.name_of(node)
@@ -432,15 +436,8 @@ class Faults(SyncTwins, ABC):
         return [self._node(node) for node in group]
 
 
-async def cover_new_nodes(faults: Faults) -> None:
-    """Extend the network faults that apply to all nodes to the nodes that joined since. The cluster calls this."""
-    missing = [
-        (covered, link, effect)
-        for links, effect, covered in faults._rules.values()
-        for link in links()
-        if link not in covered
-    ]
-    before = faults._effects({link: None for _, link, _ in missing})
-    for covered, link, effect in missing:
-        covered[link] = effect
-    await faults._change(before)
+async def cover_new_nodes(faults: Faults, *names: str) -> None:
+    """Extend the network faults that apply to all nodes to those that have joined: ``names``, or whichever are new."""
+    for rule in faults._rules.values():
+        rule.nodes.update(dict.fromkeys(names or faults._names()))
+    await faults._apply_rules()

@@ -555,6 +555,9 @@ class RecordedCluster(SimProtocolCluster):
         """Return the recorded requests that the clients have not sent yet at this point of the replay."""
         return [request for index, request in enumerate(self.played.asked) if index not in self._operations]
 
+    def _other_statistics(self) -> list[dict[str, Any]]:
+        return []  # a recording does not say what has become of every message
+
     def under_way(self) -> list[tuple[str, str, str, bytes]]:
         """Return the undelivered messages that arrive later in the recording, or are still in flight at its end."""
         steps = self._steps[self.taken :]

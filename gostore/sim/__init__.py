@@ -43,7 +43,7 @@ def simulate(
     what: int | None = ..., /, *, nodes: int | None = ..., protocol: None = ...,
     seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
-    callbacks_max: int = ..., hashed: bool = ..., service_time: None = ...,
+    callbacks_max: int = ..., hashed: bool = ..., service_time: None = ..., regions: Any = ..., bandwidth: Any = ...,
     placement: type | None = ..., policies: Mapping[str, type] | None = ...,
     services: Sequence[type | str] | None = ..., **settings: Any,
 ) -> SimCluster: ...  # fmt: skip
@@ -54,7 +54,8 @@ def simulate(
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
     seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
-    callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ...,
+    callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ..., regions: Any = ..., bandwidth: Any = ...,
+    actions_per_s_max: float | None = ...,
 ) -> SimProtocolCluster: ...  # fmt: skip
 @overload
 def simulate(
@@ -64,7 +65,8 @@ def simulate(
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
     seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
-    callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ...,
+    callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ..., regions: Any = ..., bandwidth: Any = ...,
+    actions_per_s_max: float | None = ...,
 ) -> SimProtocolCluster: ...  # fmt: skip
 @overload
 def simulate(
@@ -73,7 +75,8 @@ def simulate(
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
     seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
-    callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ...,
+    callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ..., regions: Any = ..., bandwidth: Any = ...,
+    actions_per_s_max: float | None = ...,
 ) -> SimProtocolCluster: ...  # fmt: skip
 def simulate(
     what: NodesArgument | ProtocolArgument | Specification | None = None,
@@ -91,7 +94,10 @@ def simulate(
     services: Sequence[type | str] | None = None,
     timeout_s: float = 60.0,
     latency: Any = None,
+    regions: Any = None,
+    bandwidth: Any = None,
     service_time: Any = None,
+    actions_per_s_max: float | None = None,
     net: NetConfig | None = None,
     processor: Processor | None = None,
     trace_sink: Callable[[str], None] | None = None,
@@ -114,6 +120,15 @@ def simulate(
     distribution of ``scipy.stats``, a function that takes any of ``rng``, ``sender``, ``receiver`` and ``message``, or
     a table of regions such as ``{"eu": {"eu": 0.001, "us": 0.045}, "us": {"us": 0.001}}``. The defaults are in
     ``docs/protocols/simulation.md``.
+
+    ``regions`` places nodes in the regions of that table, and ``bandwidth`` limits the bytes per second that each node
+    sends. Both take one value for all nodes, or a dictionary by node or role. A graph's nodes may have the attributes
+    ``region`` and ``bandwidth``, and its edges ``latency_s``, ``loss`` and ``bandwidth``. ``add_node`` takes ``region``
+    and ``bandwidth`` too, in a cluster of a protocol.
+
+    ``actions_per_s_max`` guards against message storms: a protocol's node that exceeds this many messages and timers in
+    a virtual second without any client request, or in one callback, fails. The default is 20,000, or 100 for each node
+    of the cluster if that is more. With ``math.inf``, only single callbacks are limited.
 
     ``service_time`` is the time for which a protocol's node is busy with each message, request or timer, so that queues
     form. It has the forms of ``latency``; a function takes any of ``rng``, ``node``, ``callback`` and ``message``, and
@@ -141,7 +156,20 @@ def simulate(
     given, protocol, others, channels = cluster_arguments(what, nodes, protocol, others, channels, byzantine)
     count, seed = DEFAULT_NODES if given is None else given, from_numpy_scalar(seed)
     options = SimOptions(
-        seed, name, net, processor, trace_sink, timeout_s, virtual_s_max, callbacks_max, latency, hashed, service_time
+        seed,
+        name,
+        net,
+        processor,
+        trace_sink,
+        timeout_s,
+        virtual_s_max,
+        callbacks_max,
+        latency,
+        hashed,
+        service_time,
+        regions,
+        bandwidth,
+        actions_per_s_max,
     )
     if protocol is None:
         from gostore.core.errors import ConfigError
@@ -151,6 +179,8 @@ def simulate(
 
         if service_time is not None:
             raise ConfigError("service_time needs protocol=...; for the store, use processor=Processor(callback_s=...)")
+        if actions_per_s_max is not None:
+            raise ConfigError("actions_per_s_max needs protocol=...; the store's nodes have no such limit")
         check_arguments(timeout_s=timeout_s, policies=policies)
         own, names = as_policies(services)
         if names:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import weakref
 from abc import abstractmethod
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol, cast
 
@@ -16,8 +16,10 @@ from gostore.faults import Nemesis, Step, draw
 from gostore.faults.scripted_scenario import Schedule, perform, read_schedule
 from gostore.sim.client_runner import SimRunner
 from gostore.sim.errors import SimulationError, seed_time_suffix
+from gostore.sim.latency import latency_of
 from gostore.sim.loop import Processor
 from gostore.sim.net import NetConfig
+from gostore.sim.placement import NodePlacement
 from gostore.sim.scheduler import EPOCH_S
 from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, World, check_world
 from gostore.tab_completion import hidden_members
@@ -39,9 +41,14 @@ class SimOptions:
     latency: Any = None
     hashed: bool = True
     service_time: Any = None
+    regions: Any = None
+    bandwidth: Any = None
+    actions_per_s_max: float | None = None
 
-    def world(self, create: Callable[..., World] = World) -> World:
-        """Create the simulation (:class:`World`) that these options describe.
+    def world(
+        self, create: Callable[..., World] = World, nodes: Sequence[str] = (), roles: Sequence[str] = ()
+    ) -> World:
+        """Create the simulation (:class:`World`) that these options describe, for a cluster of these nodes and roles.
 
         Raises :class:`~gostore.core.errors.ConfigError` if they are invalid.
         """
@@ -50,10 +57,10 @@ class SimOptions:
         world = create(
             self.seed, net=self.net, processor=self.processor, trace_sink=self.trace_sink, hashed=self.hashed
         )
+        table = [str(region) for region in self.latency] if isinstance(self.latency, Mapping) else []
+        world.net.placement = NodePlacement(table, nodes, roles, regions=self.regions, bandwidth=self.bandwidth)
         if self.latency is not None:
-            from gostore.sim.latency import latency_of
-
-            world.net.latency = latency_of(self.latency)
+            world.net.latency = latency_of(self.latency, world.net.placement.regions)
         return world
 
 
@@ -90,6 +97,12 @@ class SimulatedCluster(Cluster):
     @property
     def seed(self) -> int | str:
         return self.sim.seed
+
+    @property
+    def regions(self) -> dict[str, str]:
+        """The region of each node, if ``latency`` is a table of regions."""
+        placed = self.sim.net.placement.regions
+        return {name: placed[name] for name in self.nodes if name in placed}
 
     def process_state(self, name: str) -> ProcessState:
         return self._of(name).life

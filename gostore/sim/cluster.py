@@ -142,7 +142,7 @@ class SimCluster(SimulatedCluster, Testbed):
         for reserved in _RESERVED:
             if reserved in (settings or {}):
                 raise ConfigError(f"{reserved}: the simulation sets it for each node; remove it from your settings")
-        world = options.world()
+        world = options.world(nodes=[f"n{number}" for number in range(1, nodes + 1)])
         has_services = (settings or {}).get("services") or any(slot.startswith(SERVICE_PREFIX) for slot in policies)
         runner_class = _CapturingRunner if has_services else SimRunner
         runner = runner_class(world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max)

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 from gostore.core.errors import BadRequest
-from gostore.faults import NO_FAULT, Faults, Link, LinkFault, UnknownFault
+from gostore.faults import Faults, UnknownFault
 from gostore.sim.errors import add_seed_and_time
-from gostore.sim.links import Link as SimLink
 
 if TYPE_CHECKING:
     from gostore.sim.cluster import SimCluster
@@ -19,7 +17,7 @@ class SimFaults(Faults):
     """The fault injector of a simulated cluster. :class:`~gostore.faults.Faults` documents the faults."""
 
     def __init__(self, cluster: SimCluster) -> None:
-        super().__init__(cluster._sim_runner, lambda: list(cluster.nodes), cluster._publish_fault)
+        super().__init__(cluster._sim_runner, lambda: cluster.nodes, cluster._publish_fault)
         self._cluster = cluster
 
     def _explain(self, error: UnknownFault) -> UnknownFault:
@@ -29,16 +27,8 @@ class SimFaults(Faults):
     def _check(self, word: str, name: str) -> None:
         self._cluster.check_fault(word, name)
 
-    async def _set_links(self, changed: Mapping[Link, LinkFault]) -> None:
-        links = self._cluster.sim.net.links
-        link_by_fault: dict[LinkFault, SimLink] = {}  # links with the same fault share one object
-        for (source, target), effect in changed.items():
-            if effect == NO_FAULT:
-                links.clear(source, target)
-                continue
-            if effect not in link_by_fault:
-                link_by_fault[effect] = links.default.under(effect)
-            links.put(source, target, link_by_fault[effect])
+    async def _apply_rules(self) -> None:
+        self._cluster.sim.net.links.set_rules(self._rules.values())
 
     async def _kill(self, name: str) -> None:
         self._cluster._kill_node(name)

@@ -7,12 +7,18 @@ may be lost if its sender dies first.
 
 from __future__ import annotations
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import Final
 
 from gostore.sim.net import Host, Network
 from gostore.sim.tie_breaking import TieBreaker
+
+NEGLIGIBLE_S: Final = 10e-6
+"""At the default bandwidth, a shorter transmission takes no time. Messages with equal latencies thus stay simultaneous,
+so that the seed decides their order.
+"""
 
 
 @dataclass(slots=True, eq=False)
@@ -38,22 +44,25 @@ class ReliableChannels:
         self._is_ordered = ordered
         self._queues: dict[_Queue, None] = {}
         """The queues that hold a message. Without order, each message has its own."""
+        self._by_source: defaultdict[Host, dict[_Queue, None]] = defaultdict(dict)
         self._latest: dict[tuple[Host, Host], _Queue] = {}
         self._ties = TieBreaker(net.scheduler, self._arrive)
 
     def send(self, source: Host, target: Host, data: bytes) -> None:
         net, now = self._net, self._net.scheduler.now
-        link, rng = net.links.get(source.name, target.name), source.rng
-        arrives = now + net.draw_s(link, source, target, data)
-        if link.loss < 1:
-            while link.loss and rng.random() < link.loss:
-                arrives += net.config.retransmit_s
+        link = net.links.get(source.name, target.name)
+        departs, latency_s = net.transit(link, source, target, data)
+        if departs - now < NEGLIGIBLE_S and not net.is_limited(link, source):
+            departs = now
+        arrives = departs + latency_s
+        while link.loss < 1 and net.loses(link, source, target, data):
+            arrives += net.config.retransmit_s
         queue = self._latest.get((source, target))
         if queue is not None and queue.messages and self._is_ordered:
             arrives = max(arrives, queue.messages[-1][0])
         else:
             queue = self._latest[source, target] = _Queue(source, target)
-            self._queues[queue] = None
+            self._queues[queue] = self._by_source[source][queue] = None
             self._ties.add(arrives, arrives, queue)
         queue.messages.append((arrives, data))
 
@@ -66,19 +75,26 @@ class ReliableChannels:
 
         These are all messages behind a cut link, and a random suffix of each other queue.
         """
-        for queue in [queue for queue in self._queues if queue.source is source]:
+        for queue in self._by_source.get(source, ()):
             kept = 0 if self._is_cut(queue) else source.rng.randint(0, len(queue.messages))
             while len(queue.messages) > kept:
                 queue.messages.pop()
+                self._net.discarded["sender crashed"] += 1
+
+    def _forget(self, queue: _Queue) -> None:
+        del self._queues[queue], self._by_source[queue.source][queue]
+        if self._latest.get((queue.source, queue.target)) is queue:
+            del self._latest[queue.source, queue.target]
 
     def _is_cut(self, queue: _Queue) -> bool:
-        return bool(self._net.links.get(queue.source.name, queue.target.name).cut)
+        link = self._net.links.get(queue.source.name, queue.target.name)
+        return link.cut or link.loss == 1
 
     def _arrive(self, queue: _Queue) -> None:
         """Deliver the first message of a queue, which is now due. If the link is cut, try again later."""
         net, now = self._net, self._net.scheduler.now
         if not queue.messages:  # they were lost with their sender
-            del self._queues[queue]
+            self._forget(queue)
             return
         if self._is_cut(queue):
             due = now + net.config.retransmit_s
@@ -89,6 +105,6 @@ class ReliableChannels:
             due = max(now, queue.messages[0][0])
             self._ties.add(due, due, queue)
         else:
-            del self._queues[queue]
+            self._forget(queue)
         net.scheduler.trace.message(now, b"O", queue.source.index, queue.target.index, data)
         self._deliver(queue.target, queue.source, data)

@@ -88,7 +88,7 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
     heard = frozenset({"node_failed"})
 
     def __init__(self, hosts: Mapping[str, Program], options: SimOptions, model: str, packages: list[str]) -> None:
-        world = options.world(partial(HostWorld, private_modules=packages))
+        world = options.world(partial(HostWorld, private_modules=packages), tuple(hosts))
         if CLIENT in hosts:
             world.net.client = "the caller"
         runner = SimRunner(world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max)

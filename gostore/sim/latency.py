@@ -7,7 +7,6 @@ message takes the latency of its :class:`~gostore.sim.links.Link`.
 from __future__ import annotations
 
 import math
-import re
 from collections.abc import Callable, Mapping
 from random import Random
 from typing import Any, Final
@@ -23,22 +22,20 @@ Calling ``message()`` returns the message's value.
 
 ARGUMENTS: Final = ("rng", "sender", "receiver", "message")
 
-_NODE: Final = re.compile(r"n\d+")
-"""Matches the default names of nodes: n1, n2 and so on."""
-
 EXPECTED: Final = (
     "expected seconds, a list of measured seconds, a distribution of scipy.stats, a function of "
     "rng, sender, receiver or message, or a table of regions such as {'eu': {'eu': 0.001, 'us': 0.045}}"
 )
 
 
-def latency_of(given: Any) -> Draw:
+def latency_of(given: Any, regions: Mapping[str, str]) -> Draw:
     """Convert the ``latency`` argument of ``gs.simulate`` to a function that samples the delay of a message.
 
-    Raises :class:`ConfigError` if ``given`` has none of the forms that :data:`EXPECTED` lists.
+    ``regions`` maps each node to its region, if ``given`` is a table. Raises :class:`ConfigError` if ``given`` has none
+    of the forms that :data:`EXPECTED` lists.
     """
     if isinstance(given, Mapping):
-        return _regions(given)
+        return RegionLatencies(given, regions)
     return _sampler(given, "latency")
 
 
@@ -91,12 +88,25 @@ def _checked(value: Any, where: str, expected: str) -> float:
     return seconds
 
 
-def _regions(table: Mapping[Any, Any]) -> Draw:
-    """Return a sampling function for a table of latencies between regions.
+class RegionLatencies:
+    """The :data:`Draw` for a table of latencies between regions. ``regions`` maps each node to its region."""
+
+    def __init__(self, table: Mapping[Any, Any], regions: Mapping[str, str]) -> None:
+        self.between = _samplers_of_table(table)
+        self._regions = regions
+
+    def __call__(self, rng: Random, sender: str, receiver: str, message: Callable[[], Any]) -> float:
+        return self.between[self._regions[sender], self._regions[receiver]](rng, sender, receiver, message)
+
+
+def _samplers_of_table(table: Mapping[Any, Any]) -> dict[tuple[str, str], Draw]:
+    """Return a sampling function for each ordered pair of regions.
 
     ``table[a][b]`` is the latency from region a to region b. It also applies from b to a, unless ``table[b][a]`` is
     given.
     """
+    if not table:
+        raise ConfigError(f"latency = {{}}: {EXPECTED}")
     names = [str(name) for name in table]
     for name, row in table.items():
         if not isinstance(row, Mapping):
@@ -114,18 +124,4 @@ def _regions(table: Mapping[Any, Any]) -> Draw:
                     f"latency has no time from {source!r} to {target!r}; add latency[{source!r}][{target!r}]"
                 )
             draws[str(source), str(target)] = _sampler(value, f"latency[{source!r}][{target!r}]")
-    region_by_node = {name: name for name in names}
-    shared = [name for name in names if not _NODE.fullmatch(name)] or names
-
-    def region_of(node: str) -> str:
-        """Return a node's region in a latency table: the one with its name, or else round-robin by node number."""
-        region = region_by_node.get(node)
-        if region is None:
-            digits = node[len(node.rstrip("0123456789")) :]
-            region = region_by_node[node] = shared[(int(digits or 1) - 1) % len(shared)]
-        return region
-
-    def draw(rng: Random, sender: str, receiver: str, message: Callable[[], Any]) -> float:
-        return draws[region_of(sender), region_of(receiver)](rng, sender, receiver, message)
-
-    return draw
+    return draws

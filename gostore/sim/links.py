@@ -1,7 +1,8 @@
 """Directed links between simulated hosts, with their latency, loss, duplication, reordering and partitions.
 
 ``links.get("n1", "n2")`` is the link that carries packets from n1 to n2. All pairs of hosts share one default link
-until theirs is changed, so that a thousand nodes do not need a million objects.
+until theirs is changed, so that a thousand nodes do not need a million objects. Injected faults are rules, which
+are applied to a link when it is used.
 """
 
 from __future__ import annotations
@@ -9,16 +10,21 @@ from __future__ import annotations
 import dataclasses
 import math
 import random
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import lru_cache
 from statistics import NormalDist
 
 from gostore.core.link_fault import NO_FAULT, LinkFault, probability_of_either
+from gostore.faults.link_rules import LinkRule, effect_on
+from gostore.sim.latency import Draw
 
 # The number of precomputed quantiles of the latency distribution. Sampling from this table costs a tenth of generating
 # a log-normal variate. Its largest entry is the 1 - 1/2048 quantile, which bounds the latency without faults.
 _QUANTILES = 1024
+
+# The most faulty links that are cached. Each takes about 400 bytes, and a few microseconds to compute again.
+FAULTY_CACHED_MAX = 100_000
 
 
 @lru_cache(maxsize=64)
@@ -51,10 +57,14 @@ class Link:
     cut: bool = False
     fault: LinkFault = NO_FAULT
     """The injected fault that :meth:`under` has applied to this link."""
+    bandwidth: float | None = None
+    """The bytes per second that this link carries, or None if only the sender's interface limits them."""
+    latency: Draw | None = None
+    """Samples the latency of an edge of a graph, in place of ``latency_s`` and of the network's latency model."""
     quantiles: tuple[float, ...] = field(init=False, repr=False, compare=False)
     """The precomputed quantiles of the log-normal latency factor."""
     plain: bool = field(init=False, repr=False, compare=False)
-    """Whether the link has a random latency and never drops, duplicates or holds back a datagram (the fast path)."""
+    """Whether the link has a random latency and never drops, duplicates or holds back a datagram."""
 
     def __post_init__(self) -> None:
         for name in ("latency_s", "sigma", "delay_s", "jitter_s"):
@@ -64,7 +74,7 @@ class Link:
             if not 0 <= getattr(self, name) <= 1:
                 raise ValueError(f"{name} = {getattr(self, name)!r}: expected a probability from 0 to 1")
         self.quantiles = _quantiles(self.sigma)
-        self.plain = self.sigma > 0 and not (self.loss or self.duplicate or self.reorder or self.cut)
+        self.plain = self.sigma > 0 and not (self.loss or self.duplicate or self.reorder or self.cut or self.latency)
 
     def under(self, fault: LinkFault) -> Link:
         """Return a copy of this network link with ``fault`` applied. Only this method maps faults to its fields."""
@@ -90,29 +100,76 @@ class Link:
 
 
 class Links:
-    """All links of a simulated network: one default link, and overrides for single (source, target) pairs."""
+    """All links of a simulated network: one default link, overrides for single pairs, and the faults on top of both."""
 
-    __slots__ = ("default", "special")
+    __slots__ = ("_faulty", "_groups", "default", "edges", "is_uniform", "rules", "special")
 
     def __init__(self, default: Link) -> None:
         self.default = default
         self.special: dict[tuple[str, str], Link] = {}
-        """The links that differ from the default, by (source, target). Hot paths read this instead of :meth:`get`."""
+        """The links that were changed with :meth:`set` or :meth:`put`, by (source, target)."""
+        self.edges: dict[tuple[str, str], Link] = {}
+        """The links that the edges of a graph describe. :meth:`clear` keeps them."""
+        self.rules: list[LinkRule] = []
+        self.is_uniform = True
+        """Whether every link is the default one. Hot paths test this before they call :meth:`get`."""
+        self._groups: dict[str, tuple[int | None, ...]] = {}
+        """Caches the group of a node in each rule. Nodes with the same groups suffer the same faults."""
+        self._faulty: dict[tuple[object, ...], tuple[Link, Link]] = {}
+        """Maps the groups of two ends and the id of a healthy link to the faulty link, and the healthy one, whose id
+        thus stays unique.
+        """
 
     def get(self, source: str, target: str) -> Link:
         """Return the link that carries packets from the node ``source`` to the node ``target``."""
-        if self.special:
-            return self.special.get((source, target), self.default)
-        return self.default
+        link = self._healthy(source, target) if self.special or self.edges else self.default
+        if not self.rules or source == target:
+            return link
+        groups = self._groups
+        key = groups.get(source) or self._groups_of(source), groups.get(target) or self._groups_of(target), id(link)
+        if (cached := self._faulty.get(key)) is None:
+            if len(self._faulty) >= FAULTY_CACHED_MAX:
+                self._faulty.clear()
+            effect = effect_on(self.rules, source, target)
+            cached = self._faulty[key] = (link if effect == NO_FAULT else link.under(effect)), link
+        return cached[0]
+
+    def _healthy(self, source: str, target: str) -> Link:
+        return self.special.get((source, target)) or self.edges.get((source, target), self.default)
+
+    def _groups_of(self, node: str) -> tuple[int | None, ...]:
+        groups = tuple([rule.group_of(node) for rule in self.rules])
+        if None not in groups:  # otherwise the node may be about to join
+            self._groups[node] = groups
+        return groups
+
+    def set_rules(self, rules: Iterable[LinkRule]) -> None:
+        """Apply these injected faults from now on, in place of the earlier ones."""
+        rules = list(rules)
+        if list(map(id, rules)) != list(map(id, self.rules)):
+            self.rules[:] = rules  # the nodes of a protocol hold this list
+            self._groups.clear()
+            self._faulty.clear()
+        self.is_uniform = not (self.rules or self.special or self.edges)
+
+    def set_edge(self, source: str, target: str, link: Link | None) -> None:
+        """Use ``link`` for an edge of a graph, or the default link if it is None."""
+        if link is None:
+            self.edges.pop((source, target), None)
+        else:
+            self.edges[source, target] = link
+            self.is_uniform = False
 
     def set(self, source: str, target: str, **changes: float | bool) -> None:
         """Change fields of the :class:`Link` from ``source`` to ``target``. Raises ``TypeError`` or ``ValueError``."""
-        self.special[source, target] = dataclasses.replace(self.get(source, target), **changes)  # type: ignore[arg-type]
+        self.special[source, target] = dataclasses.replace(self._healthy(source, target), **changes)  # type: ignore[arg-type]
+        self.is_uniform = False
 
     def put(self, source: str, target: str, link: Link) -> None:
         """Use ``link`` for packets from ``source`` to ``target``. The caller must not modify ``link`` afterwards."""
         self.special.pop((source, target), None)  # keep the dict in order of the latest change
         self.special[source, target] = link
+        self.is_uniform = False
 
     def clear(self, source: str | None = None, target: str | None = None) -> None:
         """Reset the network links from ``source`` to ``target`` to the default parameters. None matches any node."""

@@ -5,6 +5,8 @@ itself, and ``0.0.0.0`` means all its addresses. After the latency of its link, 
 receive buffer. The buffer is bounded, so a paused or overloaded node loses datagrams, as a real one does. The
 :class:`~gostore.sim.links.Link` determines loss, duplication, reordering and partitions. Cutting a link also drops the
 packets in flight on it.
+
+:meth:`Network.transit` computes when a packet arrives, for datagrams, reliable channels and TCP alike.
 """
 
 from __future__ import annotations
@@ -14,15 +16,17 @@ import errno
 import ipaddress
 import os
 import socket
-from collections.abc import Callable, Iterable
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping
 from contextvars import copy_context
 from dataclasses import dataclass, field
 from heapq import heappush
 from typing import TYPE_CHECKING, Any, Protocol
 
-from gostore.core.errors import BadRequest
+from gostore.core.errors import BadRequest, ConfigError
 from gostore.sim.handles import SimHandle
 from gostore.sim.links import Link, Links
+from gostore.sim.placement import NodePlacement, checked_bandwidth
 from gostore.sim.scheduler import Scheduler
 from gostore.sim.sockets import SimSocket, SocketAddress
 from gostore.sim.tie_breaking import TieBreaker
@@ -46,6 +50,10 @@ FRAME_BYTES = 1_500
 DATAGRAM_OVERHEAD_BYTES = 512
 # The range of ports for sockets that do not choose one (RFC 6335, section 6).
 EPHEMERAL_PORT_MIN, EPHEMERAL_PORT_MAX = 49_152, 65_535
+# The default bandwidth of a network interface in bytes per second, 10 Gbit/s.
+DEFAULT_BANDWIDTH = 1.25e9
+# The number of addresses in 10.0.0.0/8.
+HOSTS_MAX = (1 << 24) - 1
 _DATAGRAM = int(socket.SOCK_DGRAM)
 
 
@@ -58,7 +66,7 @@ class NetConfig:
 
     link: Link = field(default_factory=Link)
     loopback_latency_s: float = 20e-6
-    bandwidth_bytes_per_s: float = 1.25e9
+    bandwidth_bytes_per_s: float = DEFAULT_BANDWIDTH
     """The outgoing bandwidth of each host's network interface. The default is 10 Gbit/s."""
     receive_buffer_bytes: int = 212_992
     """The size of a UDP socket's receive buffer. The default is that of Linux."""
@@ -74,6 +82,11 @@ class NetConfig:
     tcp_timeout_s: float = 20.0
     """A connection fails if data stays unacknowledged for this long. The option TCP_USER_TIMEOUT overrides it."""
 
+    def __post_init__(self) -> None:
+        if isinstance(self.bandwidth_bytes_per_s, Mapping):
+            raise ConfigError("bandwidth_bytes_per_s is one number; for several, use gs.simulate(..., bandwidth={...})")
+        checked_bandwidth(self.bandwidth_bytes_per_s, "bandwidth_bytes_per_s")
+
 
 class PacketObserver(Protocol):
     """Sees each datagram and TCP segment of a host. Both methods return the bytes to pass on."""
@@ -86,7 +99,8 @@ class Host:
     """One machine in the simulated network, with its address and sockets. A restarted node keeps its host."""
 
     __slots__ = (
-        "_next_port", "address", "down", "index", "name", "net", "nic_free_at", "observer", "rng", "sockets", "streams",
+        "_next_port", "address", "bandwidth", "down", "index", "name", "net", "nic_free_at", "observer", "rng",
+        "sockets", "streams",
     )  # fmt: skip
 
     def __init__(self, net: Network, name: str, index: int, address: str) -> None:
@@ -95,6 +109,7 @@ class Host:
         self.index = index
         self.address = address
         self.down = False
+        self.bandwidth = net.placement.bandwidths.get(name, net.config.bandwidth_bytes_per_s)
         self.nic_free_at = 0.0
         self.observer: PacketObserver | None = None
         self.rng = net.scheduler.rng(f"net:{name}")
@@ -142,12 +157,6 @@ class Host:
         for key in [key for key, value in self.sockets.items() if value is endpoint]:
             del self.sockets[key]
 
-    def departs_at(self, now: float, size: int) -> float:
-        """Queue ``size`` bytes on the network interface, and return the virtual time at which they have been sent."""
-        start = self.nic_free_at if self.nic_free_at > now else now
-        self.nic_free_at = start = start + size / self.net.config.bandwidth_bytes_per_s
-        return start
-
 
 class Network:
     """The simulated network, which holds all hosts and delivers datagrams between them.
@@ -161,10 +170,17 @@ class Network:
         self.scheduler = scheduler
         self.config = config if config is not None else NetConfig()
         self.links = Links(self.config.link)
+        self.placement = NodePlacement()
+        self._link_free_at: dict[tuple[Host, Host], float] = {}
+        """The time at which each link that has a bandwidth of its own has transmitted its queue."""
         self.hosts: dict[str, Host] = {}
         self.by_address: dict[str, Host] = {}
         self.in_order: list[Host] = []
         self.drops: dict[str, int] = {}
+        self.discarded: Counter[str] = Counter()
+        """The messages that were lost together with a process, by reason. Unlike ``drops``, they are not traced."""
+        self.duplicated = 0
+        """The number of extra copies of datagrams."""
         self.on_drop: Callable[[str, int, int, bytes], None] | None = None
         """Called for every lost datagram with the reason, the sender's index, the target's (0: none) and the data."""
         self.client = CLIENT
@@ -186,9 +202,11 @@ class Network:
         if name in self.hosts:
             raise ValueError(f"there is a host {name!r} already")
         index = len(self.hosts) + 1
-        if index >= 1 << 16:
-            raise ValueError("the network is full: it has 65,535 addresses")
-        host = Host(self, name, index, f"10.0.{index >> 8}.{index & 255}")
+        if index > HOSTS_MAX:
+            raise ValueError(f"the network is full: it has {HOSTS_MAX:,} addresses")
+        if name != self.client:
+            self.placement.place(name)
+        host = Host(self, name, index, f"10.{index >> 16}.{index >> 8 & 255}.{index & 255}")
         self.hosts[name] = self.by_address[host.address] = host
         self.in_order.append(host)
         return host
@@ -279,35 +297,69 @@ class Network:
             scheduler.at(when, self._arrive, (source, host, None, (LOOPBACK, name[1]), target, data))
             return
         links = self.links
-        link = links.special.get((source.name, host.name), links.default) if links.special else links.default
+        link = links.default if links.is_uniform else links.get(source.name, host.name)
         if not link.plain or self.latency is not None:
             self._send_over(link, host, source, name, target, data)
         elif not scheduler.dead:
-            # Most messages take this path, so Host.departs_at and Scheduler.at are inlined here.
-            now = scheduler.now
-            departs = source.nic_free_at if source.nic_free_at > now else now
-            source.nic_free_at = departs = departs + len(data) / self.config.bandwidth_bytes_per_s
+            # Most messages take this path, so Scheduler.at is inlined here.
+            departs, seconds = self.transit(link, source, host, data)
             scheduler.seq = seq = scheduler.seq + 1
-            arrives = departs + link.draw_s(source.rng)
-            heappush(scheduler.heap, (arrives, seq, self._arrive, (source, host, link, name, target, data)))
+            heappush(scheduler.heap, (departs + seconds, seq, self._arrive, (source, host, link, name, target, data)))
 
     def _send_over(
         self, link: Link, host: Host, source: Host, name: SocketAddress, target: SocketAddress, data: bytes
     ) -> None:
         """Send a datagram on the slow path, which applies loss, duplication, reordering and user-defined latencies."""
         scheduler, rng = self.scheduler, source.rng
-        if link.cut or (link.loss and rng.random() < link.loss):
+        if link.cut or self.loses(link, source, host, data):
             self.dropped("cut" if link.cut else "loss", source.index, host.index, data)
             return
-        departs = source.departs_at(scheduler.now, len(data))
         packet = (source, host, link, name, target, data)
-        seconds = self._datagram_s(link, source, host, data)
-        if (self.latency is None and link.sigma and not link.reorder) or self.ties is None or len(data) > FRAME_BYTES:
+        departs, seconds = self.transit(link, source, host, data)
+        if link.reorder:
+            seconds = self._reordered_s(link, source, seconds)
+        is_random = self.latency is None and link.latency is None and link.sigma and not link.reorder
+        if is_random or self.ties is None or len(data) > FRAME_BYTES:
             scheduler.at(departs + seconds, self._arrive, packet)
         else:
-            self.ties.add(departs + seconds, scheduler.now + seconds, packet)
+            # A datagram that has waited for a slow link must not change places with one that has not.
+            moment = departs if self.is_limited(link, source) else scheduler.now
+            self.ties.add(departs + seconds, moment + seconds, packet)
         if link.duplicate and rng.random() < link.duplicate:
-            scheduler.at(departs + self._datagram_s(link, source, host, data), self._arrive, packet)
+            self.duplicated += 1
+            seconds = self._reordered_s(link, source, self.draw_s(link, source, host, data))
+            scheduler.at(departs + seconds, self._arrive, packet)
+
+    # -- arrival times
+
+    def transit(self, link: Link, source: Host, target: Host, data: bytes) -> tuple[float, float]:
+        """Transmit a packet. Return the time at which its last byte leaves, and its latency; it arrives at their sum.
+
+        The packet waits for the earlier ones at the sender's interface, and on its link if that has a bandwidth. Its
+        bytes pass through both at once, so the slower one determines the transmission time.
+        """
+        start = self.scheduler.now
+        if source.nic_free_at > start:  # noqa: PLR1730  # max() is slower
+            start = source.nic_free_at
+        source.nic_free_at = departs = start + len(data) / source.bandwidth
+        if link.bandwidth is not None:
+            start = max(start, self._link_free_at.get((source, target), 0.0))
+            self._link_free_at[source, target] = departs = max(departs, start + len(data) / link.bandwidth)
+        if self.latency is None and link.latency is None:
+            return departs, link.draw_s(source.rng)
+        return departs, self.draw_s(link, source, target, data)
+
+    def is_limited(self, link: Link, source: Host) -> bool:
+        """Return whether the user has set the bandwidth of the link or its sender."""
+        return link.bandwidth is not None or source.bandwidth != DEFAULT_BANDWIDTH
+
+    def loses(self, link: Link, source: Host, target: Host, data: bytes) -> bool:
+        """Decide whether one transmission of a packet is lost. It then has used its share of a limited bandwidth."""
+        if not link.loss or source.rng.random() >= link.loss:
+            return False
+        if self.is_limited(link, source):
+            self.transit(link, source, target, data)
+        return True
 
     def waiting(self, port: int) -> list[tuple[Host, Host, bytes]]:
         """Return (source, target, data) for each datagram in flight to ``port``, in order of arrival."""
@@ -316,10 +368,11 @@ class Network:
 
     def draw_s(self, link: Link, source: Host, target: Host, data: bytes = b"") -> float:
         """Sample the latency of one packet from ``source`` to ``target``, in seconds."""
-        if self.latency is None or self.client in (source.name, target.name):
+        sample = link.latency or self.latency
+        if sample is None or self.client in (source.name, target.name):
             return link.draw_s(source.rng)
         try:
-            latency_s = self.latency(source.rng, source.name, target.name, lambda: self._value_of(data))
+            latency_s = sample(source.rng, source.name, target.name, lambda: self._value_of(data))
         except Exception as error:  # a bug in the user's latency function, so fail the run and not the node
             self.scheduler.fail(error)
             return 0.0
@@ -332,21 +385,20 @@ class Network:
             )
         return self.message_of(data)
 
-    def _datagram_s(self, link: Link, source: Host, target: Host, data: bytes) -> float:
-        latency_s = self.draw_s(link, source, target, data)
+    def _reordered_s(self, link: Link, source: Host, latency_s: float) -> float:
         if link.reorder and source.rng.random() < link.reorder:
-            latency_s += 10 * (link.latency_s if self.latency is None else latency_s) * source.rng.random()
+            latency_s += 10 * (latency_s if link.latency or self.latency else link.latency_s) * source.rng.random()
         return latency_s
 
     def _arrive(self, packet: tuple[Host, Host, Link | None, SocketAddress, SocketAddress, bytes]) -> None:
         source, host, link, name, target, data = packet
-        links, default, address = self.links, self.links.default, host.address
+        links, address = self.links, host.address
         if link is None:  # a loopback datagram
             if target[0] == address:
                 name = (address, name[1])
             else:
                 address = LOOPBACK
-        elif host.down or (links.special.get((source.name, host.name), default) if links.special else default).cut:
+        elif host.down or (links.default if links.is_uniform else links.get(source.name, host.name)).cut:
             self.dropped("down" if host.down else "cut", source.index, host.index, data)
             return
         endpoint = host.sockets.get((_DATAGRAM, address, target[1]))
@@ -387,6 +439,7 @@ class Network:
     def heal(self) -> None:
         """Reset every simulated link to its default parameters, which removes all network faults."""
         self.links.clear()
+        self.links.set_rules(())
 
     def reset(self, one: str, other: str) -> int:
         """Reset both ends of every TCP connection between two nodes, and return the number of connections."""

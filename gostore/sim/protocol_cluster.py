@@ -11,7 +11,8 @@ import asyncio
 import math
 import warnings
 import weakref
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import Context
 from dataclasses import dataclass, replace
@@ -26,7 +27,7 @@ from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSuppor
 from gostore.faults.injector import cover_new_nodes
 from gostore.protocol import auxiliary_programs, names_of, open_programs
 from gostore.protocol.class_loading import Runnable
-from gostore.protocol.driver import Driver
+from gostore.protocol.driver import Driver, NodeCounters
 from gostore.protocol.message_labels import attributes_of
 from gostore.protocol.node import Reply, Send
 from gostore.protocol.role_programs import RolePrograms
@@ -39,7 +40,9 @@ from gostore.recordings.recorder import RecordingProtocol
 from gostore.recordings.recording import Recording
 from gostore.sim import determinism_guard
 from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
+from gostore.sim.client_links import ClientLinks
 from gostore.sim.client_runner import SimRunner, _run_by_hand
+from gostore.sim.edge_links import set_edge_links
 from gostore.sim.errors import BrokenInvariant
 from gostore.sim.faults import ProtocolFaults
 from gostore.sim.fifo_channels import ReliableChannels
@@ -50,6 +53,7 @@ from gostore.sim.protocol_process import (
     MessageRouting,
     NodeNames,
     NodeWire,
+    Parts,
     Process,
     ProtocolNodeRecord,
     SimProtocolMessage,
@@ -87,6 +91,7 @@ class InFlightSimRequest:
     operation: int
     args: bytes
     answer: asyncio.Future[tuple[bool, bytes]]
+    region: str | None
 
 
 class _Runner(SimRunner):
@@ -130,6 +135,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     faults: ProtocolFaults
     _sim_runner: _Runner
+    _in_flight_at_end: int
+    """The number of messages that were in flight when the cluster stopped."""
     heard = frozenset({"deliver", "node_failed", "node_started", "note", "request"})
 
     def __init__(
@@ -140,9 +147,10 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         nodes = len(given) if isinstance(given, tuple) else given
         if type(nodes) is not int or not 1 <= nodes <= NODES_MAX:
             raise ConfigError(f"nodes must be between 1 and {NODES_MAX}, got {nodes!r}")
-        world = options.world()
         names = names_of(program, given) if roles is None else roles.names
-        if world.net.client in (*names, *(roles.roles if roles else ())):
+        role_names = tuple(roles.roles if roles else ())
+        world = options.world(nodes=topology or names, roles=role_names)
+        if world.net.client in (*names, *role_names):
             world.net.client = OUTSIDE_CLIENT
         classes = table_of((program, *others.values(), *(roles.programs if roles else ())))
         world.net.message_of = lambda packet: unpack(cast(SimProtocolMessage, packet).parts[4], classes)
@@ -169,21 +177,14 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._program = program
         self._places: dict[str, ProtocolNodeRecord] = {}
         self._removed: dict[str, Runnable] = {}
+        self._removed_counters: list[NodeCounters] = []
         self._asked: dict[int, InFlightSimRequest] = {}
         self._replies: dict[int, tuple[str, Reply]] = {}
         """Maps the number of a request whose reply is on its way to the node and that reply."""
         self._last_request = 0
-        given, role_names = options.service_time, tuple(roles.roles if roles else ())
-        self._service_times = None if given is None else ServiceTimes(given, names, role_names)
-        self._shown = True
-        """Whether this run keeps the data for diagrams and recordings. :meth:`disable_recording` turns that off."""
-        self.misses_notes = False
-        """Whether a recording was requested even though :meth:`disable_recording` had disabled it."""
-        self._notes: list[InputLog] = []
-        self.events.states = partial(history_of_logs, self._notes)
-        self._noting = nodes <= NOTED_NODES_MAX
-        """Whether inputs are still being logged for a recording. Logging stops if the run is too large or too long."""
-        world.scheduler.on_collect = weak_method_callback(self._limit_memory)
+        given = options.service_time
+        self._service_times = None if given is None else ServiceTimes(given, topology or names, role_names)
+        self._begin_recording(nodes)
         self.unsaved = 0
         """The number of times that a node was killed while it was still saving a value."""
         self._watchers: list[Invariants] = []
@@ -210,6 +211,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._reliable: ReliableChannels | SynchronousChannels | None = rounds
         if self.channels in ("reliable", "fifo"):
             self._reliable = ReliableChannels(self.sim.net, deliver, ordered=self.channels == "fifo")
+        self._client_links = ClientLinks(self.sim.net)
         self.mail = MessageRouting(self._reliable, rounds)
         self._set_topology(topology)
 
@@ -261,6 +263,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
                 raise self._start_error(record.name).with_traceback(record.raised)
 
     async def _shut_down(self) -> None:
+        if not self._sim_runner.over:
+            self._in_flight_at_end = len(self._copies_under_way())
         for record in self._places.values():
             if record.life.alive:
                 record.life = ProcessState.STOPPED
@@ -290,6 +294,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def _set_topology(self, topology: Topology | None, ends: Sequence[str] = ()) -> None:
         before, works_since_s = self.topology, self.mail.works_since_s
+        if topology is not None and (ends or before is None):
+            set_edge_links(self.sim.net.links, topology, ends)
         super()._set_topology(topology, ends)
         if topology is None:
             return
@@ -313,15 +319,18 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return self.running_instances(), {name: record.figures.sent_to for name, record in self._places.items()}
 
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
+        settings = dict(settings)
+        region, bandwidth = settings.pop("region", None), settings.pop("bandwidth", None)
         name = self._new_name(name, settings, (*self._places, *self._removed))
         if len(self._places) >= NODES_MAX:
             raise BadRequest(f"there are {NODES_MAX} nodes already")
         number = len(self._places) + 1
         while name is None or name in self.sim.nodes:
             name, number = f"n{number}", number + 1
-        self.interventions.add("add_node", {"node": name, **settings})
+        self.sim.net.placement.place_new(name, region, bandwidth)
+        self.interventions.add("add_node", {"node": name, "region": region, "bandwidth": bandwidth, **settings})
         record = self._add_place(name, self._roles.program_of(name) if self._roles else self._program)
-        await cover_new_nodes(self.faults)
+        await cover_new_nodes(self.faults, name)
         self._names = NodeNames(self._places)
         self._power_on(record)
         self._meet()
@@ -336,6 +345,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self.interventions.add("remove_node", {"node": name})
         if self._places[name].life.alive:
             self._kill_node(name)
+        self._removed_counters.append(self._places[name].figures)
         self._removed[name] = self._places.pop(name).program
         self.nodes.remove(name)
         self._names = NodeNames(self._places)
@@ -344,6 +354,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     def _kill_node(self, name: str, *, power: bool = False) -> None:
         driver = self._places[name].driver
         self.unsaved += driver is not None and driver.saves
+        if (wire := self._places[name].wire) is not None:
+            wire.discard_unread()
         super()._kill_node(name, power=power)
         self._ended(self._places[name], ProcessState.KILLED)
 
@@ -378,7 +390,15 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     # requests
 
-    async def _ask(self, node: str, operation: int, kind: str, args: tuple[Any, ...], timeout_s: float) -> Any:
+    def _asker_in(self, region: str) -> Callable[..., Awaitable[Any]]:
+        try:
+            return partial(self._ask, region=self.sim.net.placement.checked_region(region, "region"))
+        except ConfigError as error:
+            raise BadRequest(error.message) from None
+
+    async def _ask(
+        self, node: str, operation: int, kind: str, args: tuple[Any, ...], timeout_s: float, region: str | None = None
+    ) -> Any:
         record = self._places[node]
         if not record.life.alive:
             failure = Unavailable(self._failure_of(node) or f"{node} does not run: it {self.why_ended(node)}")
@@ -388,11 +408,15 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         except (TypeError, ValueError) as error:
             raise BadRequest(f"ask({node!r}, {kind!r}): {error}") from None
         self._last_request = number = self._last_request + 1
-        request = InFlightSimRequest(node, kind, operation, data, asyncio.get_running_loop().create_future())
+        request = InFlightSimRequest(node, kind, operation, data, asyncio.get_running_loop().create_future(), region)
         self._asked[number] = request
-        self.interventions.add("ask", {"node": node, "kind": kind, "args": data, "timeout_s": timeout_s})
+        self.interventions.add(
+            "ask", {"node": node, "kind": kind, "args": data, "timeout_s": timeout_s, "region": region}
+        )
         self.sim.trace.add(self.sim.now, f"ask {node} {kind}")
-        self.sim.scheduler.after(self._latency_s(node), self._arrive, number)
+        self.sim.scheduler.after(
+            self._client_links.request_s(node, region, lambda: (kind, *args)), self._arrive, number
+        )
         try:
             async with asyncio.timeout(timeout_s):
                 ok, answer = await request.answer
@@ -402,10 +426,6 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             self._asked.pop(number, None)
             self._replies.pop(number, None)
         return unwrap_reply(node, kind, ok, unpack(answer, self.classes))
-
-    def _latency_s(self, node: str) -> float:
-        client = self.sim.client()
-        return self.sim.net.links.get(client.name, node).draw_s(client.host.rng)
 
     def _arrive(self, number: int) -> None:
         request = self._asked.get(number)
@@ -431,7 +451,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         request = self._asked.get(number)
         if request is not None:
             self._replies.setdefault(number, (node, Reply(number, ok, data)))
-            self.sim.scheduler.after(self._latency_s(node), lambda _: self._settle(request, (ok, data)))
+            delay_s = self._client_links.reply_s(node, request.region, len(data), partial(unpack, data, self.classes))
+            self.sim.scheduler.after(delay_s, lambda _: self._settle(request, (ok, data)))
 
     def _settle(self, asked: InFlightSimRequest, answer: tuple[bool, bytes] | GoStoreError) -> None:
         def settle() -> None:
@@ -445,6 +466,17 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self.sim.client().loop.post(SimHandle((settle,), Context()))
 
     # recording
+
+    def _begin_recording(self, nodes: int) -> None:
+        self._shown = True
+        """Whether this run keeps the data for diagrams and recordings. :meth:`disable_recording` turns that off."""
+        self.misses_notes = False
+        """Whether a recording was requested even though :meth:`disable_recording` had disabled it."""
+        self._notes: list[InputLog] = []
+        self.events.states = partial(history_of_logs, self._notes)
+        self._noting = nodes <= NOTED_NODES_MAX
+        """Whether inputs are still being logged for a recording. Logging stops if the run is too large or too long."""
+        self.sim.scheduler.on_collect = weak_method_callback(self._limit_memory)
 
     def noted(self, place: ProtocolNodeRecord, life: int) -> RecordingProtocol:
         """Return the user's protocol code for a starting node, wrapped so that its inputs are logged for replay.
@@ -556,6 +588,9 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         The messages in the receive buffer of a paused or busy node precede those in the network. The copies of a
         duplicated message count as one.
         """
+        return [(sender, to, label, data) for sender, to, (*_, label, data) in dict.fromkeys(self._copies_under_way())]
+
+    def _copies_under_way(self) -> list[tuple[str, str, Parts]]:
         carrier = self.mail.carrier
         packets = [] if carrier is None else carrier.waiting()
         packets += self.sim.net.waiting(PORT)  # with a carrier, these are the messages of nodes to themselves
@@ -564,7 +599,15 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         messages += [
             (source.name, target.name, cast(SimProtocolMessage, data).parts) for source, target, data in packets
         ]
-        return [(sender, to, label, data) for sender, to, (*_, label, data) in dict.fromkeys(messages)]
+        return messages
+
+    def _other_statistics(self) -> list[dict[str, Any]]:
+        net = self.sim.net
+        dropped = Counter(net.drops) + net.discarded
+        dropped["down"] += dropped.pop("no such port", 0)
+        in_flight = self._in_flight_at_end if self._sim_runner.over else len(self._copies_under_way())
+        network = {"duplicated": net.duplicated, "in_flight": in_flight, "dropped": dict(sorted((+dropped).items()))}
+        return [*(counters.statistics() for counters in self._removed_counters), network]
 
     def sent_messages(self) -> list[tuple[str, str, str, bytes]]:
         """Return the messages of :meth:`under_way`, followed by those that leave as soon as a save is on disk."""

@@ -15,7 +15,7 @@ import msgpack
 
 from gostore.client.nodes import ProcessState
 from gostore.core.events import Events
-from gostore.core.link_fault import NO_FAULT, LinkFault
+from gostore.core.link_fault import LinkFault
 from gostore.env import Env, Tasks
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, MessageStamper, NodeCounters, Timer, fields_received, fields_sent
@@ -181,7 +181,7 @@ class NodeWire:
         self._context = Context()
         """The ``contextvars`` context that this node's timer and message callbacks share."""
         self.queued_bytes = 0
-        self.faults = node.host.net.links.special
+        self.faults = node.host.net.links.rules
         self._scheduler = scheduler = self._net.scheduler
         self._noted = cluster.noted(place, node.incarnation)
         node.env.events = self._postmark = _Events(node.env, scheduler, cluster.events)
@@ -243,8 +243,7 @@ class NodeWire:
         return self._loop.start(PlainTimer(scheduler.now + seconds, (function, name), self._context, scheduler))
 
     def fault(self, to: str) -> LinkFault:
-        links = self._net.links
-        return links.get(self._host.name, to).fault if links.special else NO_FAULT
+        return self._net.links.get(self._host.name, to).fault
 
     def reply(self, request: int, ok: bool, data: bytes) -> None:
         self._cluster._on_reply(self._place.name, request, ok, data)
@@ -260,6 +259,7 @@ class NodeWire:
         scheduler = self._net.scheduler
         if isinstance(error, DeterminismError) and scheduler.failure is error:
             scheduler.failure = None  # the bug is in the user's class, so only its node crashes and the run continues
+        self.discard_unread()
         self._node.stop_process()
         self._cluster._ended(self._place, ProcessState.CRASHED, error)
 
@@ -278,15 +278,26 @@ class NodeWire:
     def unread_messages(self) -> list[tuple[str, Parts]]:
         """Return the sender and the fields of each message in the receive buffer, oldest first."""
         hosts = self._net.by_address
-        return [(hosts[source[0]].name, parts) for parts, source, _ in self._loop.waiting_for(self._take)]
+        return [(hosts[source[0]].name, parts) for parts, source, _ in self._waiting_for("_take")]
+
+    def discard_unread(self) -> None:
+        """Count the messages in the receive buffer as lost, just before the process ends."""
+        self._net.discarded["down"] += len(self.unread_messages())
+
+    def _waiting_for(self, method: str) -> list[tuple[Any, ...]]:
+        """Return the arguments of the calls of one of these methods that wait in the node's loop."""
+        return self._loop.waiting_for(getattr(self, method))
 
     def unread_requests(self) -> list[str]:
         """Return the kind of each client request that has arrived, but that the node has not handled yet."""
-        return [kind for _, _, kind, _, _ in self._loop.waiting_for(self.take_request)]
+        return [kind for _, _, kind, _, _ in self._waiting_for("take_request")]
 
     def take_now(self, source: Host, data: bytes) -> None:
         """Handle a message within the running callback of the node's loop."""
-        self._take(cast(SimProtocolMessage, data).parts, (source.address, PORT), 0)
+        if self._loop.dead:
+            self._net.discarded["down"] += 1
+        else:
+            self._take(cast(SimProtocolMessage, data).parts, (source.address, PORT), 0)
 
     def _take(self, parts: Parts, source: SocketAddress, size: int) -> None:
         self.queued_bytes -= size
@@ -323,3 +334,5 @@ def deliver(target: Host, source: Host, data: bytes) -> None:
     process = target.sockets.get((socket.SOCK_DGRAM, target.address, PORT))
     if process is not None:
         process.receive(data, (source.address, PORT))
+    else:
+        target.net.discarded["down"] += 1

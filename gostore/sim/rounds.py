@@ -51,12 +51,13 @@ class SynchronousChannels:
     def send(self, source: Host, target: Host, data: bytes) -> None:
         net = self._net
         link = net.links.get(source.name, target.name)
-        if link.cut or (link.loss and source.rng.random() < link.loss):
-            net.dropped("loss", source.index, target.index, data)
+        if link.cut or net.loses(link, source, target, data):
+            net.dropped("cut" if link.cut else "loss", source.index, target.index, data)
         else:
             self._outboxes[source].append((target, data))
-            arrival_s = net.scheduler.now + net.draw_s(link, source, target, data)
-            self._last_arrival_s = max(self._last_arrival_s, arrival_s)
+            if target is not source:
+                departs, latency_s = net.transit(link, source, target, data)
+                self._last_arrival_s = max(self._last_arrival_s, departs + latency_s)
         self._schedule()
 
     def set_timer(self, host: Host, seconds: float) -> HeldTimer:
@@ -79,10 +80,12 @@ class SynchronousChannels:
         for target, data in self._outboxes.pop(source, ()):
             if target in missed or (source.rng.random() < 0.5 if chosen is None else target.name not in chosen):
                 missed.add(target)
-                self._net.dropped("loss", source.index, target.index, data)
+                self._net.dropped("sender crashed", source.index, target.index, data)
             else:
                 self._outboxes[source].append((target, data))
         if source in self._turns:  # the cluster has yet to record the node's end, which invariants must see
+            self._net.discarded["down"] += len(self._turns[source])
+            self._turns[source] = []
             self._net.scheduler.after(0.0, self._end_turn, source)
 
     def _schedule(self) -> None:
@@ -122,7 +125,8 @@ class SynchronousChannels:
     def _take_turn(self, host: Host) -> None:
         record = self._cluster._places[host.name]
         assert record.wire is not None, "a node that is down runs no callback"
-        for source, data in self._turns[host]:
+        inbox, self._turns[host] = self._turns[host], []
+        for source, data in inbox:
             record.wire.take_now(source, data)
         if self._timers.pop(host, None) is not None and record.driver is not None:
             record.driver.fire(ROUND_TIMER)

@@ -6,17 +6,16 @@ and then runs the callback, so the callback's effects appear at the end of the s
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.core.errors import ConfigError
 from gostore.protocol.call_messages import CALL, is_call_message
 from gostore.protocol.driver import Timer
-from gostore.protocol.roles import role_of
 from gostore.protocol.values import unpack
 from gostore.sim.handles import PlainHandle
 from gostore.sim.latency import Draw, sampler_of
+from gostore.sim.placement import NodeSetting
 from gostore.sim.protocol_process import NodeWire, Parts, ProtocolNodeRecord
 from gostore.sim.sockets import SocketAddress
 from gostore.sim.world import SimNode
@@ -32,20 +31,12 @@ EXPECTED: Final = (
 )
 
 
-class ServiceTimes:
-    """The parsed argument ``service_time``. Raises :class:`ConfigError` for an invalid form or an unknown name."""
+class ServiceTimes(NodeSetting):
+    """The argument ``service_time``, whose values are sampling functions. Raises :class:`ConfigError`."""
 
     def __init__(self, given: Any, nodes: Sequence[str], roles: Sequence[str]) -> None:
-        by_name = given if isinstance(given, Mapping) else {None: given}
-        if isinstance(given, Mapping) and (unknown := [name for name in given if name not in (*nodes, *roles)]):
-            known = ", ".join(dict.fromkeys([*roles, *nodes[:20]]))
-            raise ConfigError(f"service_time: {unknown[0]!r} is no node or role; existing ones: {known}")
-        self._roles = roles
-        self._samplers = {name: sampler_of(one, "service_time", ARGUMENTS, EXPECTED) for name, one in by_name.items()}
-
-    def of(self, node: str) -> Draw | None:
-        """Return the function that samples a node's service times, or None if the node has none."""
-        return self._samplers.get(node) or self._samplers.get(role_of(node, self._roles)) or self._samplers.get(None)
+        super().__init__("service_time", given, nodes, roles)
+        self.values = {name: sampler_of(one, "service_time", ARGUMENTS, EXPECTED) for name, one in self.values.items()}
 
 
 class ServingWire(NodeWire):
@@ -59,6 +50,10 @@ class ServingWire(NodeWire):
     def _serve(self, callback: str, message: Any, *call: Any) -> None:
         seconds = self._sample(self._rng, self._place.name, callback, lambda: message)
         self._loop.run_after_work(seconds, PlainHandle(call, self._context))
+
+    def _waiting_for(self, method: str) -> list[tuple[Any, ...]]:
+        in_service = self._loop.waiting_for(getattr(super(), method))
+        return in_service + super()._waiting_for(method)
 
     def take_request(self, number: int, operation: int, kind: str, args: tuple[Any, ...], data: bytes) -> None:
         self._serve("on_request", kind, super().take_request, number, operation, kind, args, data)

@@ -110,14 +110,14 @@ class Flow:
     def _depart(self, segment: Segment) -> bool:
         """Put a segment on the network and schedule its arrival. Return False if the segment is lost."""
         scheduler, host = self.net.scheduler, self.source.host
-        size = len(segment[1])
         if self.local:
             when = scheduler.now + self.net.config.loopback_latency_s
         else:
             link = self.net.links.get(host.name, self.target.host.name)
-            if not self._passes() or (link.loss and host.rng.random() < link.loss):
+            if not self._passes() or self.net.loses(link, host, self.target.host, segment[1]):
                 return False
-            when = host.departs_at(scheduler.now, size) + self.net.draw_s(link, host, self.target.host)
+            departs, latency_s = self.net.transit(link, host, self.target.host, segment[1])
+            when = departs + latency_s
         self._last_arrival = when = max(when, self._last_arrival)
         scheduler.at(when, self._arrive, segment)
         return True

@@ -8,7 +8,7 @@ import math
 import weakref
 from abc import abstractmethod
 from collections import deque
-from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from functools import partial
@@ -174,13 +174,19 @@ class ProtocolCluster(GraphCluster):
     # requests
 
     async def ask(
-        self, node: Hashable, kind: str, *args: Any, timeout_s: float = ASK_TIMEOUT_S, client: str | None = None
+        self,
+        node: Hashable,
+        kind: str,
+        *args: Any,
+        timeout_s: float = ASK_TIMEOUT_S,
+        client: str | None = None,
+        region: str | None = None,
     ) -> Any:
         """Send a request to a node's ``on_request`` and return its reply. Both are recorded in :attr:`history`.
 
         ``await cluster.ask("n1", "put", "x", 1)`` arrives with ``request.kind == "put"`` and ``request.args == ("x",
         1)``. ``client`` names the client in the history. The default is the name of the node, and ``n1/2``, ``n1/3``,
-        ... for simultaneous requests to it.
+        ... for simultaneous requests to it. In a simulation whose ``latency`` is a table, ``region`` places the client.
 
         Raises :class:`RequestFailed` if the node calls ``request.fail``, and :class:`Unavailable` if it is not running.
         Raises :class:`Timeout` if no reply arrives within ``timeout_s`` seconds; the request may still take effect.
@@ -192,11 +198,12 @@ class ProtocolCluster(GraphCluster):
             raise BadRequest(f"ask({node!r}, {kind!r}): the kind of a request is a string, such as 'enter'")
         check_number("timeout_s", timeout_s)
         self._check_running()
+        send = self._ask if region is None else self._asker_in(region)
         operation = self._recorder.invoke(self.history, node, kind, args, client)
         if self.backend != "simulation":  # a process reports its events late, or not at all if it is killed
             self._unconfirmed[operation.id] = self._delivered_total
         try:
-            result = await self._ask(node, operation.id, kind, args, timeout_s)
+            result = await send(node, operation.id, kind, args, timeout_s)
         except BaseException as error:
             self.history.raised(operation, error)
             if isinstance(error, GoStoreError):
@@ -208,6 +215,10 @@ class ProtocolCluster(GraphCluster):
         return result
 
     ask_sync = sync_twin(ask)
+
+    def _asker_in(self, region: str) -> Callable[..., Awaitable[Any]]:
+        """Return the variant of :meth:`_ask` for a client in ``region``."""
+        raise NotSupported(f"region = {region!r:.80}: real processes have no regions; leave it out, or use gs.simulate")
 
     def _expects_errors(self) -> bool:
         """Return whether requests may fail without a bug, so that a caller who catches their errors learns nothing."""
@@ -275,11 +286,19 @@ class ProtocolCluster(GraphCluster):
         """Return the nodes' statistics, such as message counts, summed over all nodes; see :meth:`statistics`.
 
         With synchronous channels, ``rounds`` is the number of rounds that have ended.
+
+        A simulation includes the removed nodes, and accounts for every message: ``sent + duplicated`` equals
+        ``received + in_flight + sum(dropped.values())``. The reasons in ``dropped`` are ``loss``, ``cut`` (a partition
+        or a failed link), ``down`` (the receiver), ``sender crashed``, ``buffer full`` and ``fault`` (dropped by hand).
         """
         rounds = {"rounds": self.rounds} if self.channels == SYNCHRONOUS else {}
-        return sum_statistics((await self.statistics()).values()) | rounds
+        return sum_statistics([*(await self.statistics()).values(), *self._other_statistics()]) | rounds
 
     totals_sync = sync_twin(totals)
+
+    def _other_statistics(self) -> list[dict[str, Any]]:
+        """Return the parts of :meth:`totals` that no present node has counted."""
+        return []
 
     async def attributes(self) -> dict[str, dict[str, str]]:
         """Return the attributes of the user's protocol object on every node, as short strings."""

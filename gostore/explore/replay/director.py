@@ -80,6 +80,8 @@ class ManualNetwork:
 
     def deliver(self, sender: str, place: int, *, keeps_copy: bool = False) -> None:
         source, target, data = self.sent[sender][place]
+        if keeps_copy or (sender, place) in self.consumed:
+            source.net.duplicated += 1
         if not keeps_copy:
             self.consumed.add((sender, place))
         deliver(target, source, data)
@@ -349,6 +351,8 @@ class Director:
                 if self.found.invariants.reads_messages or self.found.channels == SYNCHRONOUS:
                     source, target, data = self._carrier.sent[self.names[sent[0]]][sent[1]]
                     cluster.sim.net.dropped("loss", source.index, target.index, data)
+                else:
+                    cluster.sim.net.discarded["loss"] += 1
             case "timer":
                 await asyncio.sleep(max(self.due[name, step.what] - cluster.sim.now, 0.0))
                 cluster.fire(name, step.what)

@@ -1,0 +1,66 @@
+"""Network faults as rules over groups of nodes, so that a fault among n nodes is not stored for n² links. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import reduce
+from itertools import product
+from typing import Final
+
+from gostore.core.link_fault import NO_FAULT, LinkFault, combine_faults
+
+OTHERS: Final = -1
+"""The group of the nodes that a rule does not name."""
+
+
+class LinkRule(Mapping[tuple[str, str], LinkFault]):
+    """One fault's ``effect`` and the links that it covers. As a mapping, it lists these (source, target) on demand.
+
+    ``groups`` numbers the group of each named node, and ``joins(a, b)`` says whether the links from group a to group b
+    are covered. Only ``nodes`` are affected, which excludes clients; the injector adds the nodes that join later.
+    """
+
+    def __init__(
+        self, effect: LinkFault, nodes: dict[str, None], groups: Mapping[str, int], joins: Callable[[int, int], bool]
+    ) -> None:
+        self.effect = effect
+        self.nodes = nodes
+        self._groups = groups
+        self._joins = joins
+
+    def group_of(self, node: str) -> int | None:
+        """Return the group of a node, or None if the rule does not apply to it."""
+        return self._groups.get(node, OTHERS) if node in self.nodes else None
+
+    def covers(self, source: str, target: str) -> bool:
+        """Return whether the fault affects messages from ``source`` to ``target``."""
+        sending, receiving = self.group_of(source), self.group_of(target)
+        if source == target or sending is None or receiving is None:
+            return False
+        return self._joins(sending, receiving)
+
+    def _joined_groups(self) -> Iterator[tuple[list[str], list[str]]]:
+        members: dict[int, list[str]] = {}
+        for node in self.nodes:
+            members.setdefault(self._groups.get(node, OTHERS), []).append(node)
+        for sending, receiving in product(members, repeat=2):
+            if self._joins(sending, receiving):
+                yield members[sending], members[receiving]
+
+    def __getitem__(self, link: tuple[str, str]) -> LinkFault:
+        if not self.covers(*link):
+            raise KeyError(link)
+        return self.effect
+
+    def __iter__(self) -> Iterator[tuple[str, str]]:
+        for sources, targets in self._joined_groups():
+            yield from ((source, target) for source, target in product(sources, targets) if source != target)
+
+    def __len__(self) -> int:
+        return sum(len(sources) * (len(targets) - (sources is targets)) for sources, targets in self._joined_groups())
+
+
+def effect_on(rules: Iterable[LinkRule], source: str, target: str) -> LinkFault:
+    """Return the combined effect of ``rules`` on the link from ``source`` to ``target``."""
+    effects = [rule.effect for rule in rules if rule.covers(source, target)]
+    return reduce(combine_faults, effects) if effects else NO_FAULT

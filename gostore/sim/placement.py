@@ -1,0 +1,142 @@
+"""The region and the bandwidth of each simulated node: the arguments ``regions`` and ``bandwidth`` of ``gs.simulate``.
+
+The most specific statement about a node wins: an argument's entry for the node, that for its role, the node's attribute
+in the graph, and then the default. By default, a region that has the name of a node or role holds only those nodes, and
+the other nodes take the remaining regions in turn.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from gostore.core.errors import ConfigError
+from gostore.core.user_arguments import from_numpy_scalar
+from gostore.protocol.roles import role_of
+from gostore.protocol.topology import topology_in
+
+_NUMBERED: Final = re.compile(r"n(\d+)")
+"""Matches the default names of nodes: n1, n2 and so on."""
+
+
+def checked_bandwidth(value: Any, where: str) -> float:
+    """Return a bandwidth in bytes per second. Raises :class:`ConfigError`, which names the value as ``where``."""
+    value = from_numpy_scalar(value)
+    if isinstance(value, bool) or not isinstance(value, int | float) or not value > 0:
+        raise ConfigError(f"{where} = {value!r:.80}: expected bytes per second above 0, such as 2.5e6 for 20 Mbit/s")
+    return float(value)
+
+
+class NodeSetting:
+    """An argument that has one value for all nodes, or a dictionary of values by node or role.
+
+    Raises :class:`ConfigError` for a key that is none of ``nodes`` and ``roles``.
+    """
+
+    def __init__(self, argument: str, given: Any, nodes: Sequence[str], roles: Sequence[str]) -> None:
+        self._roles = roles
+        self.values: dict[str | None, Any] = {}
+        """The values by node or role. The key None stands for all nodes."""
+        if isinstance(given, Mapping):
+            known, topology = {*nodes, *roles}, topology_in(nodes)
+            for key, value in given.items():
+                name = key if topology is None else topology.name_of(key)
+                if name not in known:
+                    examples = ", ".join(dict.fromkeys([*roles, *nodes[:20]]))
+                    raise ConfigError(f"{argument}: {name!r} is no node or role; existing ones: {examples}")
+                self.values[name] = value
+        elif given is not None:
+            self.values[None] = given
+
+    def of(self, node: str, attribute: Any = None) -> Any:
+        """Return the value for a node, or None. ``attribute`` takes precedence over the value for all nodes."""
+        if not self.values:
+            return attribute
+        for name in (node, role_of(node, self._roles)):
+            if name is not None and name in self.values:
+                return self.values[name]
+        return self.values.get(None) if attribute is None else attribute
+
+
+class NodePlacement:
+    """Assigns a region and a bandwidth to each node. ``table`` names the regions between which latencies are given.
+
+    ``nodes`` are placed at once, and later ones by :meth:`place`. Both raise :class:`ConfigError`.
+    """
+
+    def __init__(
+        self,
+        table: Sequence[str] = (),
+        nodes: Sequence[str] = (),
+        roles: Sequence[str] = (),
+        *,
+        regions: Any = None,
+        bandwidth: Any = None,
+    ) -> None:
+        self.regions: dict[str, str] = {}
+        """The region of each node; empty without a table."""
+        self.bandwidths: dict[str, float] = {}
+        """The bytes per second of the nodes that do not have the network's default."""
+        self._table = dict.fromkeys(table)
+        self._roles = roles
+        self._given_regions = NodeSetting("regions", regions, nodes, roles)
+        self._given_bandwidths = NodeSetting("bandwidth", bandwidth, nodes, roles)
+        for name, value in self._given_regions.values.items():
+            self.checked_region(value, f"regions[{name!r}]" if name else "regions")
+        for name, value in self._given_bandwidths.values.items():
+            checked_bandwidth(value, f"bandwidth[{name!r}]" if name else "bandwidth")
+        reserved = {*nodes, *roles}
+        self._shared = [name for name in table if name not in reserved and not _NUMBERED.fullmatch(name)]
+        self._turn = 0
+        topology = topology_in(nodes)
+        for node in nodes:
+            data = {} if topology is None else topology.data[node]
+            self.place(node, data.get("region"), data.get("bandwidth"))
+
+    def checked_region(self, region: Any, where: str) -> str:
+        """Return the name of a region of the table. Raises :class:`ConfigError`, which names it as ``where``."""
+        if not self._table:
+            raise ConfigError(
+                f"{where} = {region!r:.80} needs the times between regions, as in "
+                "gs.simulate(..., latency={'eu': {'eu': 0.001, 'us': 0.045}, 'us': {'us': 0.001}})"
+            )
+        if str(region) not in self._table:
+            raise ConfigError(f"{where} = {region!r:.80}: the regions of latency= are {', '.join(self._table)}")
+        return str(region)
+
+    def place(self, node: str, region: Any = None, bandwidth: Any = None) -> None:
+        """Record a node's region and bandwidth, unless it has been placed. The arguments are its own attributes."""
+        if node in self.regions or node in self.bandwidths:
+            return
+        if (bandwidth := self._given_bandwidths.of(node, bandwidth)) is not None:
+            self.bandwidths[node] = checked_bandwidth(bandwidth, f"the bandwidth of {node}")
+        if (region := self._given_regions.of(node, region)) is not None and self._table:
+            self.regions[node] = self.checked_region(region, f"the region of {node}")
+        elif self._table:
+            self.regions[node] = self._default_region(node)
+
+    def place_new(self, node: str, region: Any, bandwidth: Any) -> None:
+        """Place a node that joins. The arguments of ``add_node``, unless None, override those of the cluster."""
+        if bandwidth is not None:
+            checked_bandwidth(bandwidth, "bandwidth")
+        if region is not None:
+            self._given_regions.values[node] = self.checked_region(region, "region")
+        if bandwidth is not None:
+            self._given_bandwidths.values[node] = bandwidth
+        self.place(node)
+
+    def _default_region(self, node: str) -> str:
+        for name in (node, role_of(node, self._roles)):
+            if name in self._table:
+                return name
+        if numbered := _NUMBERED.fullmatch(node):
+            choices = self._shared or list(self._table)
+            return choices[(int(numbered[1]) - 1) % len(choices)]
+        if not self._shared:
+            raise ConfigError(
+                f"{node} has no region, because each region of latency= holds only the node or role of its name; "
+                f"add regions={{{role_of(node, self._roles) or node!r}: {next(iter(self._table))!r}}}"
+            )
+        self._turn += 1
+        return self._shared[(self._turn - 1) % len(self._shared)]
