@@ -286,7 +286,7 @@ class DbHandle(ObjectReader):
 
     async def transact(
         self,
-        body: Callable[[TransactionHandle], Awaitable[T] | T],
+        body: Callable[[TransactionHandle], Awaitable[T]] | Callable[[TransactionHandle], T],
         *,
         attempts_max: int = TRANSACTION_ATTEMPTS_MAX,
         via: str | None = None,
@@ -304,7 +304,7 @@ class DbHandle(ObjectReader):
 
     def transact_sync(
         self,
-        body: Callable[[TransactionHandle], Awaitable[T] | T],
+        body: Callable[[TransactionHandle], Awaitable[T]] | Callable[[TransactionHandle], T],
         *,
         attempts_max: int = TRANSACTION_ATTEMPTS_MAX,
         via: str | None = None,

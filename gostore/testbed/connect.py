@@ -93,13 +93,13 @@ class Client(StoreClient):
 
     snapshot_sync = sync_twin(snapshot)
 
-    async def call(self, node: str, service: str, function: str, *args: Any, **options: Any) -> Any:
+    async def call(self, /, node: str, service: str, function: str, *args: Any, **options: Any) -> Any:
         """Call a remote function of a service on one node, like ``cluster.call``."""
         return await (await self.attach()).call(node, service, function, *args, **options)
 
     call_sync = sync_twin(call)
 
-    async def call_owner(self, key: str, service: str, function: str, *args: Any, **options: Any) -> Any:
+    async def call_owner(self, /, key: str, service: str, function: str, *args: Any, **options: Any) -> Any:
         """Call a remote function of a service on the owner of ``key``, like ``cluster.call_owner``."""
         return await (await self.attach()).call_owner(key, service, function, *args, **options)
 

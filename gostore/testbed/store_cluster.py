@@ -7,11 +7,11 @@ is the same in real and simulated clusters.
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.check.history import History
+from gostore.check.history import History, Operation
 from gostore.client.connection import BUILT_IN_SERVICES, TIMEOUT_S
 from gostore.client.decommission import retire
 from gostore.client.files import FsHandle
@@ -26,6 +26,7 @@ from gostore.core.errors import BadRequest, GoStoreError, NotSupported, Timeout,
 from gostore.core.events import Event, Events
 from gostore.core.policy_slots import SERVICE_PREFIX
 from gostore.core.sync_wrappers import Runner, sync_twin
+from gostore.lazy_views import load_view
 from gostore.tab_completion import hidden_members
 from gostore.testbed import write_following
 from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, UNCAUGHT_MAX, WAIT_STATUS_TIMEOUT_S_MAX, Cluster
@@ -206,6 +207,7 @@ class Testbed(Cluster):
 
     async def call(
         self,
+        /,
         node: str,
         service: str,
         function: str,
@@ -231,7 +233,7 @@ class Testbed(Cluster):
     call_sync = sync_twin(call)
 
     async def call_owner(
-        self, key: str, service: str, function: str, *args: Any, timeout_s: float | None = None, **keywords: Any
+        self, /, key: str, service: str, function: str, *args: Any, timeout_s: float | None = None, **keywords: Any
     ) -> Any:
         """Call a remote function like :meth:`call`, on the node that owns ``key`` on the consistent-hashing ring.
 
@@ -256,6 +258,13 @@ class Testbed(Cluster):
             raise TooLarge("the history of calls was discarded when it reached 128 MiB; check a shorter run")
         self._service_client.history.run = self
         return self._service_client.history
+
+    def explain(self, sentence: str, time_s: float | None = None, about: Iterable[Any] = (), **options: Any) -> Any:
+        """Draw a failure. Conflicting calls of services get one row per client; anything else a space-time diagram."""
+        facts = tuple(about)
+        if facts and not options and all(isinstance(fact, Operation) for fact in facts):
+            return load_view("HistoryDiagram", "explain")(sentence, facts, ())
+        return super().explain(sentence, time_s, facts, **options)
 
     def instances(self, service: str | None = None) -> dict[str, Any]:
         """Return the objects of a service on the running nodes, by node. Only a simulation supports this."""

@@ -54,7 +54,7 @@ class ServiceHost:
 
     def status(self) -> dict[str, Any]:
         """Return the services' names and attributes, in the form in which a protocol's node reports its own."""
-        state = {}
+        state: dict[str, Any] = {}
         for name, life in self.lives.items():
             prefix = f"{name}." if len(self.lives) > 1 else ""
             state |= {prefix + key: value for key, value in _state_of(life.app).items()}

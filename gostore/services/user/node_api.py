@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import logging
 from collections.abc import Coroutine
 from contextvars import ContextVar
@@ -20,6 +21,7 @@ from gostore.cluster.watchers import Watchers
 from gostore.comm import Endpoint, current_call
 from gostore.config import NodeConfig
 from gostore.core.errors import BadRequest, Unavailable
+from gostore.core.keyvalue import RequestIds
 from gostore.env import Env
 from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.value_classes import ClassTable
@@ -110,9 +112,10 @@ class NodeLoopRunner:
         self._life = life
 
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
-        if coroutine.__name__ not in _READS:
+        owner, _, method = getattr(coroutine, "__qualname__", "").rpartition(".")  # An aclose() has no name.
+        if method not in _READS:
             _note_effect()
-        is_request = not coroutine.__qualname__.startswith(f"{Watch.__name__}.")  # A watch may wait for ever.
+        is_request = owner != Watch.__name__  # A watch may wait for ever.
         self._life.store_requests += is_request
         try:
             if current_call.get() is None:
@@ -120,7 +123,8 @@ class NodeLoopRunner:
             return await coroutine
         finally:
             self._life.store_requests -= is_request
-            coroutine.close()
+            if inspect.iscoroutine(coroutine):
+                coroutine.close()  # It has not begun if the wait was cancelled.
 
     def run_sync(self, coroutine: Coroutine[Any, Any, T], /) -> T:
         coroutine.close()
@@ -132,6 +136,8 @@ class InNodeConnection(Connection):
 
     def __init__(self, env: Env, endpoint: Endpoint, config: NodeConfig, membership: Membership) -> None:
         super().__init__(env, cluster=config.cluster, secret=config.secret, endpoint=endpoint, direct=False)
+        # The node's database numbers its own commits, and a shard would take equal ids for retries of one commit.
+        self.requests = RequestIds(f"{self.requests.client}.services")
         self._membership = membership
 
     def _order(self, first: str | None = None) -> list[str]:

@@ -147,6 +147,7 @@ def test_the_history_can_be_checked(cluster: Any) -> None:
     ask(cluster, "n2", "read")
     result = gs.check(cluster.history, "register")
     assert result.outcome == "violated"
+    assert "read" in result.space_time().svg()
 
 
 def test_state_is_visible(cluster: Any) -> None:

@@ -49,6 +49,12 @@ class Shop:
         raise Unavailable("closed", definite=None if how == "plain" else True)
 
     @gs.remote
+    async def count(self):
+        await self.node.db.add("shop", "calls", 1)
+        async with self.node.db.lock("keys"):
+            return [key async for key in self.node.db.keys("shop")]
+
+    @gs.remote
     async def cast_badly(self):
         self.node.cast(self.node.name, "where", "k", seconds="long")
 
@@ -66,6 +72,14 @@ def test_keywords_are_checked_and_ordered_in_the_history() -> None:
             with pytest.raises(BadRequest):
                 cluster.call_sync("n1", "shop", "where", "k", **keywords)
         assert runs(cluster) == 1
+
+
+def test_a_write_is_not_taken_for_a_retry_of_the_nodes_own_commit() -> None:
+    with simulate(1, Shop) as cluster:
+        for number in range(3):
+            assert cluster.call_sync("n1", "shop", "count") == ["calls"]
+            cluster.db.create_container_sync(f"other{number}")
+        assert cluster.db.get_sync("shop", "calls") == 3
 
 
 def test_ring_changes_are_announced() -> None:
