@@ -47,7 +47,7 @@ class Steps(Debugger):
             raise BadRequest("this journal has no events of nodes, so there is nothing to play")
         steps = plural(max(row.step for row in run.rows), "step")
         diagram = replace(diagram, title=title or f"Recorded run · {plural(len(self.names), 'node')}, {steps}")
-        self._journal = journal
+        self._journal: Journal | None = journal
         # Skip the start-up of the nodes, which shows nothing of interest.
         self.first = max(next((index for index, row in enumerate(run.rows) if row.kind != "node_started"), 0) - 1, 0)
         """The index of the row that is shown initially."""
@@ -56,7 +56,12 @@ class Steps(Debugger):
     @cached_property
     def frames(self) -> list[dict[str, Any]]:
         """The latest :data:`STEPS_MAX` steps as plain data; see :func:`frames_of`."""
-        return list(frames_of(self._run.causality, self._journal.attributes, self._run.rows))[-STEPS_MAX:]
+        changes = [] if self._journal is None else self._journal.attributes
+        return list(frames_of(self._run.causality, changes, self._run.rows))[-STEPS_MAX:]
+
+    def close(self) -> None:
+        self._journal = None
+        super().close()
 
     def __repr__(self) -> str:
         return f"<Steps: {self.title}>"

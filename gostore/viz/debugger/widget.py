@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from abc import abstractmethod
+from dataclasses import replace
 from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -15,6 +16,7 @@ from gostore.system.files.output_files import FileKind, write_output
 from gostore.system.gc_tuning import collection_paused
 from gostore.viz.assets import build_widget_module
 from gostore.viz.debugger.document import Document, packed
+from gostore.viz.spacetime.open_debuggers import forget_debugger
 from gostore.viz.static_image import live_image
 from gostore.viz.svg_colors import printable
 from gostore.viz.widget_base import FallbackWidget
@@ -196,6 +198,17 @@ class Debugger(DebuggerWidget):
             if point.marked_step is None and len(run.rows) > ANALYSED_ROWS:  # the user has asked, and gets no mark
                 self._note = point.sentence
             self._build()
+
+    def close(self) -> None:
+        """Release the run and its cluster. Only the static diagram remains."""
+        if self.comm is not None:
+            forget_debugger(self)
+            if self.game is not None:
+                self.game.close()
+            self.game, self._diagram = None, replace(self._diagram, run=None)
+            self._run = self._diagram.whole_run()
+            self._build()
+        super().close()
 
     def still(self) -> str:
         return live_image(self.place, self.svg, f"{self._diagram.title}. {self._diagram.note}")

@@ -97,6 +97,7 @@ class ProtocolWatch:
         """Use other encodings from the next snapshot on."""
         with self._lock:
             self._state.encode(encodings)
+            self._progress = None
             self._errors.clear()
             self._observed.clear()
 
@@ -204,7 +205,8 @@ class ProtocolWatch:
     def _read_snapshot(self) -> dict[str, Any]:
         if self.control is not None:
             with self.control.lock:
-                self.read()
+                if self.is_behind or len(self._names) <= OBSERVED_NODES_MAX:
+                    self.read()
                 return self.control.snapshot()
         snapshot: dict[str, Any] = self.cluster.snapshot_sync()
         outlines = reported_outlines(self.cluster)

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 __all__ = ["ClusterView", "GraphView", "PictureView"]
 
-NOT_LIVE: Final = "<p><i>Not live: this is a saved picture. Run the cell for the live view.</i></p>"
+NOT_LIVE: Final = "<p data-saved-view><i>Not live: this is a saved picture. Run the cell for the live view.</i></p>"
 
 
 class PictureView(FallbackWidget):
@@ -68,14 +68,17 @@ class PictureView(FallbackWidget):
 
     def _bundle(self) -> dict[str, Any]:
         # A notebook shows the HTML. An export to PDF cannot, and takes the SVG.
-        return {**super()._bundle(), "image/svg+xml": svg_of(self.picture, self.ring, stable=True)}
+        return {**super()._bundle(), "image/svg+xml": self._exported_svg()}
+
+    def _exported_svg(self) -> str:
+        return svg_of(self.picture, self.ring, stable=True)
 
     def _repr_mimebundle_(self, **kwargs: Any) -> tuple[dict[str, Any], dict[str, Any]] | None:
         bundle = super()._repr_mimebundle_(**kwargs)
         if bundle is None:
             return None
         data, metadata = bundle
-        return {**data, "image/svg+xml": svg_of(self.picture, self.ring, stable=True)}, metadata
+        return {**data, "image/svg+xml": self._exported_svg()}, metadata
 
 
 class ClusterView(PictureView, LiveViewController):
@@ -148,6 +151,9 @@ class ClusterView(PictureView, LiveViewController):
     def still(self) -> str:
         return live(self.place, image(self._moving(), picture_alt_text(self.picture)) + NOT_LIVE)
 
+    def _exported_svg(self) -> str:
+        return super()._exported_svg().replace("<svg ", '<svg data-saved-view="" ', 1)  # see nbval_plugin
+
     def _show_debugger(self, debugger: Any) -> None:
         if not can_be_replaced():
             super()._show_debugger(debugger)
@@ -185,7 +191,12 @@ class ClusterView(PictureView, LiveViewController):
         super()._keep()
 
     def _moving(self) -> str:
-        return svg_of(self.picture, self.ring, before=self._moments.before())
+        # The load of the machine that saved a notebook says nothing to its readers.
+        *before, (picture, ring) = (
+            (picture | {"chips": [chip for chip in picture["chips"] if chip[0] != "busy"]}, ring)
+            for picture, ring in (*self._moments.before(), (self.picture, self.ring))
+        )
+        return svg_of(picture, ring, before=before)
 
     def close(self) -> None:
         """Stop updating the live view, and release its cluster, which keeps running. The last image stays."""

@@ -27,7 +27,7 @@ LABELLED_MAX: Final = 12
 """More nodes have little room for labels, so an attribute colours them if they have no roles."""
 FAULTS_DRAWN_MAX: Final = 300
 """Without a graph, more faulty links than this would hide the nodes, and are only counted."""
-TABLE_COLUMNS_MAX: Final = 80
+TABLE_COLUMNS_MAX: Final = 200
 
 
 class Change(NamedTuple):
@@ -141,7 +141,7 @@ class StatePicture:
             node["labels"] = [[names[one.path], one.text] for one in choices[name].labels]
             node["values"] = [texts.get(path, "") for path in columns]
             counters = [fact for fact in node["facts"] if fact[0] in ("sent", "received", "saves", "delivered")]
-            node["facts"] = [["node", process], *([names[path], text] for path, text in texts.items()), *counters]
+            node["facts"] = [["node", process], *counters]
         picture["columns"] = [names[path] for path in columns]
         picture["logs"] = log_tables(choices)
         if not picture["logs"] and self.encodings.names("log") is None:

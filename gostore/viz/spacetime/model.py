@@ -31,6 +31,7 @@ from gostore.viz import static_image
 from gostore.viz.spacetime.bands import BOTH, Band, bands_of
 from gostore.viz.spacetime.event_selection import select_explanation
 from gostore.viz.spacetime.labels import PROTOCOL, describe_diagram_event
+from gostore.viz.spacetime.open_debuggers import close_debuggers, open_debugger
 from gostore.viz.spacetime.run import Run
 from gostore.viz.spacetime.value_origins import ValueTracer
 
@@ -149,12 +150,16 @@ class SpaceTime:
         """Return a new :class:`~gostore.viz.debugger.widget.Debugger` widget for this diagram's run."""
         return viz.Debugger(self)
 
+    def close(self) -> None:
+        """Close the debuggers in which this diagram is displayed, so that they no longer keep its run in memory."""
+        close_debuggers(self)
+
     def _ipython_display_(self) -> None:
-        self.debugger()._ipython_display_()
+        open_debugger(self)._ipython_display_()
 
     def _repr_html_(self) -> str:
         """Return the static image, which the debugger replaces on screen if a kernel can serve it."""
-        return str(self.debugger().still()) if static_image.can_be_replaced() else self.image()
+        return str(open_debugger(self).still()) if static_image.can_be_replaced() else self.image()
 
     def __repr__(self) -> str:
         return f"<{self.title}: {plural(len(self.rows), 'event')} of {plural(len(self.nodes), 'node')}>"

@@ -8,7 +8,9 @@ export class EncodingMenu {
   constructor(send) {
     this.send = send;
     this.element = html("div", { class: "gs-encodings", role: "group", "aria-label": "What to show", hidden: "" });
-    this.toggle = button("gs-to-encodings", "Show…", () => this.setOpen(this.element.hidden), { "aria-expanded": false });
+    this.toggle = button("gs-to-encodings", "Show…", () => this.setOpen(this.element.hidden), {
+      "aria-expanded": false,
+    });
     this.element.addEventListener("keydown", (event) => {
       event.stopPropagation(); // a letter chooses an option here, and must not kill a node
       if (event.key !== "Escape") return;

@@ -54,12 +54,14 @@ export class LinkLayer {
     const ends = this.endsOf(links);
     const opacity = this.topology ? Math.max(0.12, Math.min(0.85, 12 / Math.sqrt(links.length))) : 0.3;
     const heads = this.topology?.directed ? ends.map((pair) => arrow(...pair, radius, 3 + radius / 3).head) : [];
-    const labels = links.filter(([, , , label]) => label).flatMap((link) =>
-      this.endsOf([link]).map((pair) => {
-        const { x, y } = between(...pair, radius, this.topology?.directed ? 0.65 : 0.5);
-        return svg("text", { class: "gs-edge-label", x: px(x), y: px(y + 4), "text-anchor": "middle" }, link[3]);
-      }),
-    );
+    const labels = links
+      .filter(([, , , label]) => label)
+      .flatMap((link) =>
+        this.endsOf([link]).map((pair) => {
+          const { x, y } = between(...pair, radius, this.topology?.directed ? 0.65 : 0.5);
+          return svg("text", { class: "gs-edge-label", x: px(x), y: px(y + 4), "text-anchor": "middle" }, link[3]);
+        }),
+      );
     return [
       svg("path", { class: "gs-graph-links", d: lines(ends), "stroke-opacity": opacity, "data-count": ends.length }),
       svg("path", { class: "gs-tip-of-edge", d: heads.join("") }),
@@ -70,7 +72,8 @@ export class LinkLayer {
   /** @param {Picture} picture @param {number} radius */
   faults(picture, radius) {
     /** @param {string} wanted */
-    const injected = (wanted) => this.endsOf(picture.links.filter(({ look }) => look === wanted).map(({ a, b }) => [a, b]));
+    const injected = (wanted) =>
+      this.endsOf(picture.links.filter(({ look }) => look === wanted).map(({ a, b }) => [a, b]));
     const failed = this.endsOf(this.topology?.links.filter(([, , hasFailed]) => hasFailed) ?? []);
     const blocked = picture.walls.length ? [] : injected("blocked");
     // The cross of a blocked direction is nearer to the receiver.
@@ -100,7 +103,12 @@ export class LinkLayer {
     return svg(
       "g",
       { class: "gs-pointers", style: `color: ${ARROW_COLORS[index]}`, "data-name": name, "data-count": arrows.length },
-      svg("path", { d: arrows.map(({ shaft }) => shaft).join(""), fill: "none", stroke: "currentColor", "stroke-width": width }),
+      svg("path", {
+        d: arrows.map(({ shaft }) => shaft).join(""),
+        fill: "none",
+        stroke: "currentColor",
+        "stroke-width": width,
+      }),
       svg("path", { d: arrows.map(({ head }) => head).join(""), fill: "currentColor" }),
     );
   }

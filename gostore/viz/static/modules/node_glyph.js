@@ -74,7 +74,9 @@ export class NodeGlyph {
     }
     if (data.requests.length && radius >= NAMED_PX) {
       const text = `${clip(data.requests[0], 12)}…${data.requests.length > 1 ? ` ×${data.requests.length}` : ""}`;
-      parts.push(svg("text", { class: "gs-requests", y: px(isLabelAbove ? 1.3 * radius + 12 : -1.3 * radius - 4) }, text));
+      parts.push(
+        svg("text", { class: "gs-requests", y: px(isLabelAbove ? 1.3 * radius + 12 : -1.3 * radius - 4) }, text),
+      );
     }
     return parts;
   }

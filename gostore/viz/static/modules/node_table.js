@@ -45,7 +45,13 @@ export class NodeTable {
     const { nodes, columns } = this.picture;
     const names = ["", ...columns];
     rebuild(this.head, names, () =>
-      names.map((name) => html("th", { scope: "col" }, button("gs-sort", name || "node", () => this.sortBy(name)))),
+      names.map((name) =>
+        html(
+          "th",
+          { scope: "col" },
+          button("gs-sort", name || "node", () => this.sortBy(name)),
+        ),
+      ),
     );
     const direction = this.order.direction > 0 ? "ascending" : "descending";
     names.forEach((name, index) => {
@@ -53,14 +59,17 @@ export class NodeTable {
     });
     const rowPx = this.body.rows[1]?.getBoundingClientRect().height || 20;
     const first = Math.max(0, Math.min(Math.floor(this.element.scrollTop / rowPx) - 10, nodes.length - ROWS_DRAWN));
-    const rows = sortNodes(nodes, columns.indexOf(this.order.name), this.order.direction).slice(first, first + ROWS_DRAWN);
+    const rows = sortNodes(nodes, columns.indexOf(this.order.name), this.order.direction).slice(
+      first,
+      first + ROWS_DRAWN,
+    );
     /** @param {number} count */
     const spacer = (count) => html("tr", { "aria-hidden": true, style: `height: ${count * rowPx}px` });
-    rebuild(this.body, [first, nodes.length, rows.map(({ id, state, color, values }) => [id, state, color, values])], () => [
-      spacer(first),
-      ...rows.map((node) => this.row(node)),
-      spacer(nodes.length - first - rows.length),
-    ]);
+    rebuild(
+      this.body,
+      [first, nodes.length, rows.map(({ id, state, color, values }) => [id, state, color, values])],
+      () => [spacer(first), ...rows.map((node) => this.row(node)), spacer(nodes.length - first - rows.length)],
+    );
   }
 
   /** @param {NodeData} node */

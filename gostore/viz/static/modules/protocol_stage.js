@@ -249,7 +249,10 @@ export class ProtocolStage {
 
   listenToPointer() {
     const background = this.links.element;
-    let [pressed, last] = [{ x: 0, y: 0 }, { x: 0, y: 0 }];
+    let [pressed, last] = [
+      { x: 0, y: 0 },
+      { x: 0, y: 0 },
+    ];
     background.addEventListener("pointerdown", (event) => (pressed = last = this.pointerOf(event)));
     background.addEventListener("pointerleave", () => this.pointAt(null));
     background.addEventListener("pointermove", (event) => {

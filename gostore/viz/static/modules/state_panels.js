@@ -67,7 +67,9 @@ export class StatePanels {
     const hadFocus = this.notices.contains(document.activeElement);
     rebuild(this.notices, notices, () =>
       notices.map(({ kind, text, actions }) => {
-        const buttons = actions.map(([label, message]) => button("", label, () => this.send(message), { "data-do": message.type }));
+        const buttons = actions.map(([label, message]) =>
+          button("", label, () => this.send(message), { "data-do": message.type }),
+        );
         return html("div", { "data-notice": kind }, html("span", {}, text), ...buttons);
       }),
     );
@@ -83,7 +85,10 @@ export class StatePanels {
       links.map((_, index) => button("gs-toggle-link", "", () => this.send(toggleLink(own()[index])))),
     );
     links.forEach(([a, b, hasFailed], index) => {
-      say(this.links.children[index], `${hasFailed ? "Restore" : "Cut"} ${a}${layer.topology?.directed ? "→" : "–"}${b}`);
+      say(
+        this.links.children[index],
+        `${hasFailed ? "Restore" : "Cut"} ${a}${layer.topology?.directed ? "→" : "–"}${b}`,
+      );
     });
   }
 }

@@ -38,7 +38,12 @@ export function drawChart(element, series, nowS) {
     });
     /** @param {string} className @param {string[]} ends */
     const axis = (className, ends) => html("div", { class: className }, ...ends.map((text) => html("span", {}, text)));
-    const plot = { viewBox: "0 0 100 100", preserveAspectRatio: "none", role: "img", "aria-label": `${series.name} over time` };
+    const plot = {
+      viewBox: "0 0 100 100",
+      preserveAspectRatio: "none",
+      role: "img",
+      "aria-label": `${series.name} over time`,
+    };
     return [
       html("header", {}, html("b", {}, series.name), ...latest),
       axis("gs-chart-y", [high, low].map(formatNumber)),

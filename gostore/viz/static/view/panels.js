@@ -103,6 +103,7 @@ class Detail {
     say(this.title, node ? node.label : picture.mode === "cluster" ? "Cluster" : "Nodes");
     this.element.style.setProperty("--c", node ? node.color : "transparent");
     let facts = node ? node.facts : picture.summary;
+    if (node?.values) facts = [facts[0], ...picture.columns.map((name, i) => [name, node.values[i]]).filter(([, value]) => value), ...facts.slice(1)];
     if (!node) facts = [...facts, ["nodes", picture.nodes.length ? "click a node, or use Tab and the arrow keys" : "none yet"]];
     const text = JSON.stringify(facts);
     if (text !== this.text) {
