@@ -27,6 +27,7 @@ from gostore.system.gc_tuning import collection_paused
 from gostore.trace import journal_file, tables
 from gostore.trace.causality import Causality
 from gostore.trace.event_buffer import EventBuffer, Message, event_of
+from gostore.trace.idle_traffic import IdleTrafficFilter
 
 EVENTS_KEPT_MAX: Final = 200_000
 """Maximum number of events in a journal; beyond it the oldest are dropped. A higher limit keeps a longer history and
@@ -98,7 +99,8 @@ class Journal(SyncTwins):
         self.captures: dict[str, Journal] = {}
         """The journals of temporary subscriptions, by name. Their events would be duplicates in this journal."""
         self.sampled = 0
-        """Number of message events that the nodes omitted because of a subscription's rate limit."""
+        """Number of message events omitted because of a subscription's rate limit, or by :attr:`idle_filter`."""
+        self.idle_filter: IdleTrafficFilter | None = None
         self.origin_s = 0.0
         """The ``time_s`` of an event at the cluster's start. It is 0 unless the nodes count the machine's uptime."""
         self.states: Callable[[], Any] | None = None
@@ -167,7 +169,10 @@ class Journal(SyncTwins):
 
     def append(self, event: Event) -> None:
         """Add a single event, such as a fault that this program injected, and notify the subscribers."""
-        self._kept.add(event)
+        if self.idle_filter is not None and self.idle_filter.omits(event):
+            self.sampled += 1
+        else:
+            self._kept.add(event)
         for subscriber in self._callbacks[event.kind]:
             subscriber(event)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import threading
 from collections.abc import Iterator
 from typing import Any
@@ -162,3 +163,16 @@ def test_a_played_journal_keeps_the_cuts_that_a_heal_does_not_end(cluster: Any) 
     cluster.faults.heal_sync(first)
     last = [frame["picture"] for frame in build_playback(cluster.events)["frames"] if "picture" in frame][-1]
     assert {(link["a"], link["b"]) for link in last["links"]} == set(cluster.faults.links())
+
+
+def test_an_idle_view_does_not_fill_the_journal(monkeypatch):
+    monkeypatch.setattr("gostore.trace.idle_traffic.KEPT_MAX", 20)
+    with gs.simulate(3, db={"shards": 1}) as cluster, contextlib.closing(cluster.view()):
+        cluster.sleep_sync(20)
+        kept = len(cluster.events)
+        cluster.sleep_sync(10)
+        assert len(cluster.events) == kept
+        assert not cluster.events.complete
+        cluster.watch_sync("message")
+        cluster.sleep_sync(10)
+        assert len(cluster.events) > kept + 20
