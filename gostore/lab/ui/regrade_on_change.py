@@ -1,20 +1,24 @@
 """Regrade a notebook's class whenever it changes, as ``gs.lab("07").watch(Turn)`` does.
 
 After each cell runs, the class of that name is captured again with its dependencies. If its source has changed, it is
-graded again, and the output of the cell that called ``watch`` is replaced.
+graded again, and the output of the cell that called ``watch`` is replaced. The live views of the class restart with
+the new code, and offer to play the first failed check.
 """
 
 from __future__ import annotations
 
 import secrets
+from functools import partial
 from html import escape
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from gostore.core.errors import GoStoreError
 from gostore.core.policy_slots import PolicySource
+from gostore.lab.ui.failed_run import load_failed_run
 from gostore.lab.ui.grade_table import NotebookGrade, Table
 from gostore.usercode.capture.from_object import policy_source
 from gostore.viz import static_image
+from gostore.viz.live.steering import OPEN_VIEWS, FailedCheck
 
 if TYPE_CHECKING:
     from gostore.lab.ui.notebook_interface import OpenLab
@@ -38,6 +42,7 @@ class GradeWatcher:
         self._source: PolicySource | None = None
         self._table: Table | None = None
         self._bundle: dict[str, Any] = {}
+        self._failed: FailedCheck | None = None
         self._shell: Any = None
         self._renew(cls)
         if (before := self._open.get(lab.lab.name)) is not None:
@@ -55,8 +60,11 @@ class GradeWatcher:
 
     def _look(self, *_: object) -> None:
         cls = self._shell.user_ns.get(self._name)
-        if isinstance(cls, type) and self._renew(cls):
+        has_changed = isinstance(cls, type) and self._renew(cls)
+        if has_changed:
             static_image.show(self._bundle, self._place, update=True)
+        for view in list(OPEN_VIEWS):
+            view.follow_grade(self._name, self._failed, restart=has_changed and self._source is not None)
 
     def _renew(self, cls: type) -> bool:
         """Regrade the student's class if its source has changed, and return whether the output needs updating."""
@@ -70,6 +78,10 @@ class GradeWatcher:
                 self._table.close()
             self._table = Table(marks)
             failed = next(filter(marks.way_to, marks.checks), None)
+            self._failed = None
+            if failed is not None:
+                load = partial(load_failed_run, self._lab, cls, failed.name, failed.seed)
+                self._failed = FailedCheck(self._lab.lab.check(failed.name).shown_name, load)
             diagram = marks.show(failed).debugger().still() if failed is not None else ""
             note = f"For speed, each check ran with one seed; grade() uses {self._lab.lab.seeds}."
             self._bundle = {
@@ -77,7 +89,7 @@ class GradeWatcher:
                 "text/html": f"{self._table.still()}<p>{escape(note)}</p>{diagram}",
             }
         except GoStoreError as error:  # the class may be unfinished
-            self._source = None
+            self._source = self._failed = None
             self._bundle = {"text/plain": error.message, "text/html": f"<pre>{escape(error.message)}</pre>"}
         return True
 

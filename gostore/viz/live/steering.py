@@ -91,13 +91,15 @@ class Steering:
         """
         self._navigate(RunNavigator.restart)
 
-    def follow_grade(self, class_name: str, failed: FailedCheck | None) -> None:
-        """If the view shows this class, restart it when it is outdated, and offer to play the check that it fails."""
-        changes = self._runs().changes
-        if changes.has_class(class_name):
-            self._failed_check = failed
-            changes.check()
-            self._perform("run", "", self.restart if changes.redefined else lambda: None)
+    def follow_grade(self, class_name: str, failed: FailedCheck | None, *, restart: bool) -> None:
+        """If the view shows a class that a lab has graded, offer to play the check that it fails, and restart it."""
+        if not self._runs().changes.has_class(class_name):
+            return
+        is_news, self._failed_check = failed != self._failed_check, failed
+        if restart:
+            self._perform("run", "", self.restart)
+        elif is_news:
+            self._show_now()
 
     def _check_open(self) -> None:
         if self._is_closed:
