@@ -18,7 +18,7 @@ NBVAL := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS) --dist loadfile --
   --nbval-cell-timeout 500 -p tests.support.kernel_sockets $(RECORDED)
 
 SETUPS := setup-core setup-test setup-dev setup-docs setup-mutation
-.PHONY: help demo lab test test-all test-rest docs pictures lint types platform-types windows windows-smoke macos macos-smoke spawn \
+.PHONY: help demo lab test test-all test-rest docs pictures lint types front-end platform-types windows windows-smoke macos macos-smoke spawn \
   pythons slow notebooks tab try-site try-tab bench kills soak mutation lock ledger-summary clean $(SETUPS)
 
 help:
@@ -27,6 +27,7 @@ help:
 	@echo 'make test      a short test of every package, real processes, the browser, a lab and notebooks'
 	@echo 'make test-all  that, the linter, the type check and all other tests but the slow ones'
 	@echo 'make slow      the slow tests: more seeds, every planted bug, real nodes killed under load, the other notebooks'
+	@echo 'make front-end ESLint, the type check and the unit tests of the JavaScript modules (needs npm)'
 	@echo 'make docs      the documentation as a website, in build/site'
 	@echo 'make pictures  draw the pictures of the manual and the labs again (needs Chromium and an idle machine; ONLY=PATH)'
 	@echo 'make tab       the course as static files that run in a browser, in build/tab: nothing to install for students'
@@ -74,6 +75,19 @@ lint: setup-dev
 
 types: setup-dev
 	$(BIN)/mypy
+
+FRONT_END := $(VENV)/front-end
+front-end: $(VENV)/.front-end
+	$(FRONT_END)/node_modules/.bin/eslint --config $(FRONT_END)/eslint.config.js gostore/viz/static/modules tests/front_end
+	$(FRONT_END)/node_modules/.bin/tsc --project tests/front_end
+	node --test tests/front_end/*.test.js
+
+# The slow browser tests take axe-core from here.
+$(VENV)/.front-end: $(addprefix tests/front_end/,package.json package-lock.json eslint.config.js) | setup-core
+	@command -v npm >/dev/null || { echo 'This needs npm. Debian and Ubuntu: sudo apt install npm; then run make again.'; exit 1; }
+	@mkdir -p $(FRONT_END); cp $^ $(FRONT_END)
+	@npm ci --prefix $(FRONT_END) --no-audit --no-fund --silent
+	@touch $@
 
 # Each platform needs its own cache, or the runs would invalidate each other's.
 platform-types: setup-dev
@@ -132,7 +146,7 @@ pythons: setup-core
 
 # EVERY=4 runs a quarter of the long notebooks and slow tests, and TURN says which quarter.
 EVERY ?= 1
-slow: setup-dev $(if $(shell command -v npm),$(VENV)/.tab $(VENV)/.hub)
+slow: setup-dev $(if $(shell command -v npm),$(VENV)/.tab $(VENV)/.hub $(VENV)/.front-end)
 	$(NBVAL) --one-in=$(EVERY) $(LATER)
 	$(PYTEST) $(RECORDED) --one-in=$(EVERY) -n $(WORKERS) --dist loadfile --no-loadscope-reorder -m slow tests
 

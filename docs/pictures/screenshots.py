@@ -17,6 +17,7 @@ from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any, Final
 
+import networkx as nx
 from PIL import Image
 from PIL.PngImagePlugin import PngInfo
 
@@ -49,6 +50,7 @@ def pictures() -> dict[str, Callable[[Path], None]]:
         "docs/images/live-view.gif": film_live_view,
         "docs/images/election.gif": film_election,
         "docs/images/protocol-view.png": photograph_protocol_view,
+        "docs/images/graph-view.png": photograph_graph_view,
     }
 
 
@@ -315,6 +317,21 @@ def save_screenshot(image: Image.Image, target: Path) -> None:
     metadata = PngInfo()
     metadata.add_text("comment", image.info["comment"])
     image.save(target, optimize=True, pnginfo=metadata)
+
+
+def photograph_graph_view(target: Path) -> None:
+    """Show the echo algorithm while its spanning tree grows on Zachary's karate club."""
+    from tests.support.view_gallery import Echo
+
+    with (
+        gs.simulate(Echo, nx.karate_club_graph(), seed=1, latency=[0.08, 0.1, 0.13]) as cluster,
+        closing(cluster.view(color="depth", edges="parent", label=False)) as view,
+    ):
+        view.step(0.27)
+        traits = {name: getattr(view, name) for name in TRAITS}
+    with open_page(script(), style(), traits, 1100, 800) as page:
+        page.click(".gs-to-table")
+        page.save(target)
 
 
 def save_animation(images: list[Image.Image], target: Path) -> None:

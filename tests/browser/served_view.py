@@ -11,7 +11,8 @@ from gostore.viz.assets import script, style
 from gostore.viz.live.controller import TRAITS
 from tests.browser.controls import Controls, set_window
 
-PAGE = """<!doctype html><html lang="en"><meta charset="utf-8"><title>View</title><style>%s</style>
+PAGE = """<!doctype html><html lang="en"><meta charset="utf-8"><title>View</title><style>%s
+[data-jp-theme-light=false] { --jp-layout-color0: #111; --jp-ui-font-color0: #fff; background: #111 }</style>
 <body data-jp-theme-light="true" style="margin: 63px auto; width: 900px"><main id="view"></main></html>"""
 """At 1366 x 768, the view has the size that it has in JupyterLab."""
 
@@ -51,9 +52,7 @@ class ServedView(Controls):
         super().__init__(tools, driver, name, self._set_theme)
 
     def _set_theme(self, dark: bool) -> None:
-        colors = "--jp-layout-color0: #111; --jp-ui-font-color0: #fff" if dark else ""
-        change = "document.documentElement.style = arguments[0]; document.body.dataset.jpThemeLight = !arguments[0]"
-        self.driver.execute_script(change, colors)
+        self.driver.execute_script("document.body.dataset.jpThemeLight = !arguments[0]", dark)
 
     def exchange(self) -> None:
         updates = [self._updates.popleft() for _ in range(len(self._updates))]

@@ -47,8 +47,9 @@ export class LinkLayer {
   /** @param {Picture} picture @param {number} radius */
   workingLinks(picture, radius) {
     const ids = picture.nodes.length <= MESH_MAX ? [...this.points.keys()] : [];
-    /** @type {Link[]} */
-    const all = this.topology?.links ?? ids.flatMap((a, index) => ids.slice(index + 1).map((b) => [a, b, false, ""]));
+    /** @type {(a: string, index: number) => Link[]} */
+    const toLater = (a, index) => ids.slice(index + 1).map((b) => [a, b, false, ""]);
+    const all = this.topology?.links ?? ids.flatMap(toLater);
     const blocked = new Set(picture.links.filter(({ look }) => look === "blocked").map(({ a, b }) => `${a} ${b}`));
     const links = all.filter(([a, b, hasFailed]) => !hasFailed && !blocked.has(`${a} ${b}`));
     const ends = this.endsOf(links);

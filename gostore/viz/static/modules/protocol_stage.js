@@ -33,6 +33,9 @@ export class ProtocolStage {
     this.palette = palette;
     this.listener = listener;
     this.id = `gs${Math.random().toString(36).slice(2)}`;
+    /** @type {Motion | null} */
+    this.motion = null;
+    this.arrangedFrom = "";
     this.zoom = 1;
     this.width = this.height = this.motionAtMs = 0;
     this.camera = { x: 0, y: 0, scale: 1 };
@@ -144,7 +147,7 @@ export class ProtocolStage {
     this.listener.onDrawn();
   }
 
-  /** Return each node's labels. The room for them never shrinks, so that the nodes keep still. @param {Picture} picture */
+  /** Return each node's labels. The room for them never shrinks, so the nodes keep still. @param {Picture} picture */
   measureLabels({ nodes }) {
     const { demand } = this;
     const hasLongNames = nodes.some(({ id }) => id.length > (nodes.length <= 8 ? 7 : 5) && !/^n[\d_]+$/.test(id));

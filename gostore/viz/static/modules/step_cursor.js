@@ -45,7 +45,7 @@ export class StepCursor {
     return typeof this.cursor?.last === "number";
   }
 
-  /** Take a picture's cursor. Return whether it is of another run, and whether it has jumped. @param {Picture} picture */
+  /** Take the cursor. Return whether it is of another run, and whether it has jumped. @param {Picture} picture */
   apply({ cursor, time_s: timeS }) {
     const [before, wasPast] = [this.cursor, this.isPast];
     this.cursor = cursor;
