@@ -213,7 +213,7 @@ def _on_graph_of(start: SimProtocolCluster | None, spec: Specification) -> Speci
     if start is None or not hasattr(start, "topology"):
         return spec
     given = topology_in(spec.names)
-    if given is not None and given not in (start.topology, start._first_topology):
+    if given is not None and given not in (start.topology, start.first_topology):
         raise ConfigError("start runs on another graph than the search; use the same graph in both")
     return spec if start.topology is None else spec.replace(nodes=start.topology)
 

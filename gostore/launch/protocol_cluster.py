@@ -54,6 +54,10 @@ if TYPE_CHECKING:
     from gostore.protocol import ProtocolArgument
 
 BEGIN_TIMEOUT_S: Final = 15.0
+POLL_TIMEOUT_S: Final = 1.0
+
+LOSS_S: Final = 0.5
+"""The time without any activity after which a datagram that has not arrived counts as lost, beyond injected delays."""
 
 
 class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
@@ -177,6 +181,25 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         """Return the running or paused nodes on which the protocol has started."""
         begun = (name for name in self.nodes if name in self._known and name not in self._unbegun)
         return [name for name in begun if self.process_state(name).alive]
+
+    async def _call_nodes(self, names: list[str], function: str, *args: Any) -> dict[str, Any]:
+        """Return each node's result of a function of its protocol service, or None if it has not answered."""
+
+        async def call(name: str) -> Any:
+            try:
+                reply = await self._connected().call_node(name, "protocol", function, *args, timeout_s=POLL_TIMEOUT_S)
+            except GoStoreError:
+                return None
+            return reply.value
+
+        return dict(zip(names, await asyncio.gather(*map(call, names)), strict=True))
+
+    def _datagram_lifetime_s(self, missing: int) -> float:
+        """Return how long a datagram may still arrive if the nodes have sent ``missing`` more than they received."""
+        if not missing and not self._recent_faults:  # duplicates and restarts can balance the counts by chance
+            return 0.0
+        delays = [arguments for (kind, arguments), _ in self._recent_faults if kind == "delay"]
+        return LOSS_S + sum(float(one["delay_s"] + one.get("jitter_s", 0.0)) for one in delays)
 
     async def _wait_quiet(self, timeout_s: float, *, timers: bool) -> list[str]:
         return await wait_quiet(self, timeout_s, timers=timers)

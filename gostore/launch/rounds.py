@@ -14,9 +14,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Hashable
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
-from gostore.core.errors import GoStoreError
 from gostore.protocol.driver import Timer
 from gostore.protocol.rounds import ROUND_S, ROUND_TIMER, HeldTimer
 
@@ -30,13 +29,9 @@ Fields = tuple[int, int, float, str, bytes]
 TIMER_S_MIN: Final = 0.001
 """The shortest timer. The handle that uvloop returns for a shorter one cannot tell when it is due."""
 
-CALL_TIMEOUT_S: Final = 1.0
 
 IDLE_S: Final = 0.05
 """The time between two polls of nodes that need no round."""
-
-LOSS_S: Final = 0.5
-"""The time without any activity after which a datagram that has not arrived counts as lost, beyond injected delays."""
 
 
 class NodeRounds:
@@ -117,15 +112,15 @@ async def run_rounds(cluster: ProtocolProcesses) -> None:
     """End one round after another whenever a node needs it, until the task is cancelled."""
     while True:
         await asyncio.sleep(ROUND_S)
-        reports = await _call_nodes(cluster, cluster._begun_nodes(), "activity", False)
+        reports = await cluster._call_nodes(cluster._begun_nodes(), "activity", False)
         if not any(report and report["needs_round"] for report in reports.values()):
             await asyncio.sleep(IDLE_S)
             continue
         await _complete(cluster, "close")
         await _complete(cluster, "flush")
-        cluster._note_round(has_ended=False)
+        cluster.note_round(has_ended=False)
         await _complete(cluster, "turn")
-        cluster._note_round(has_ended=True)
+        cluster.note_round(has_ended=True)
 
 
 async def _complete(cluster: ProtocolProcesses, phase: str) -> None:
@@ -133,7 +128,7 @@ async def _complete(cluster: ProtocolProcesses, phase: str) -> None:
     waiting = cluster._begun_nodes()
     while waiting:
         names = list(cluster.nodes) if phase == "turn" else cluster._begun_nodes()
-        results = await _call_nodes(cluster, waiting, "round", phase, names)
+        results = await cluster._call_nodes(waiting, "round", phase, names)
         if waiting := [name for name in cluster._begun_nodes() if name in results and not results[name]]:
             await asyncio.sleep(ROUND_S / 5)
 
@@ -147,38 +142,18 @@ async def wait_quiet(cluster: ProtocolProcesses, timeout_s: float, *, timers: bo
     now = asyncio.get_running_loop().time
     deadline_s, changed_s, before = now() + timeout_s, now(), None
     while True:
-        reports = await _call_nodes(cluster, cluster._begun_nodes(), "activity", timers)
+        reports = await cluster._call_nodes(cluster._begun_nodes(), "activity", timers)
         activities = [f"{name} does not answer" for name, report in reports.items() if report is None]
         answers = {name: report for name, report in reports.items() if report is not None}
         for name, report in answers.items():
             activities += report["activities"]
             activities += [f"{name} has messages for {to}" for to in report["receivers"] if to in reports]
+        missing = sum(report["sent"] - report["received"] for report in answers.values())
         if reports != before or cluster.is_within_round:
             before, changed_s = reports, now()
             activities.append("the nodes are still running callbacks")
-        elif cluster.channels == "lossy" and _may_have_datagrams(cluster, answers, now() - changed_s):
+        elif cluster.channels == "lossy" and now() - changed_s < cluster._datagram_lifetime_s(missing):
             activities.append("messages may be in flight")
         if not activities or now() >= deadline_s:
             return activities
         await asyncio.sleep(ROUND_S)
-
-
-def _may_have_datagrams(cluster: ProtocolProcesses, reports: dict[str, Any], quiet_s: float) -> bool:
-    # Duplicates and restarts can balance the counts by chance.
-    if not cluster._recent_faults and sum(report["sent"] - report["received"] for report in reports.values()) == 0:
-        return False
-    delays = [arguments for (kind, arguments), _ in cluster._recent_faults if kind == "delay"]
-    return bool(quiet_s < LOSS_S + sum(one["delay_s"] + one.get("jitter_s", 0.0) for one in delays))
-
-
-async def _call_nodes(cluster: ProtocolProcesses, names: list[str], function: str, *args: Any) -> dict[str, Any]:
-    """Return each node's result of a function of its protocol service, or None if it has not answered."""
-
-    async def call(name: str) -> Any:
-        try:
-            reply = await cluster._connected().call_node(name, "protocol", function, *args, timeout_s=CALL_TIMEOUT_S)
-        except GoStoreError:
-            return None
-        return reply.value
-
-    return dict(zip(names, await asyncio.gather(*map(call, names)), strict=True))

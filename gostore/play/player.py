@@ -556,7 +556,7 @@ def play(
         spec, timers, crashes = with_token(spec, parsed), max(timers, needed.timers), max(crashes, needed.crashes)
         if missing := parsed.properties.missing(spec):
             not_checked = "; ".join(filter(None, (not_checked, describe_missing(missing))))
-    if run is not None and (run.events.of_kind("altered") or run.rounds or run.topology is not run._first_topology):
+    if run is not None and (run.events.of_kind("altered") or run.rounds or run.topology is not run.first_topology):
         player = play_recording(run.recording_sync(), spec)
         if not player.game.now.wrong:
             raise BadRequest(player.view["note"] or NO_VIOLATION)

@@ -2,6 +2,9 @@
 
 :mod:`gostore.protocol.node` turns the callbacks of the class into actions, and :mod:`gostore.protocol.driver` performs
 them. ``prepare(Turn)`` compiles a class once so that many clusters can run it.
+
+The package is flat because its topics form no layers: the core needs values, roles and a node's neighbourhood, while
+the modules that prepare roles, describe values and report activities need the core.
 """
 
 from __future__ import annotations

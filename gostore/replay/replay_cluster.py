@@ -616,7 +616,7 @@ class RecordedCluster(SimProtocolCluster):
     def _replay_event(self, event: ExternalEvent) -> None:
         data = dict(event.data)
         if event.kind == "round":
-            self._note_round(has_ended=data["has_ended"])
+            self.note_round(has_ended=data["has_ended"])
             if self.is_within_round:
                 self.round_starts.append(self.taken)
             return

@@ -78,7 +78,9 @@ class SynchronousChannels:
         missed: set[Host] = set()
         chosen = self.last_receivers.get(source.name)
         for target, data in self._outboxes.pop(source, ()):
-            if target in missed or (source.rng.random() < 0.5 if chosen is None else target.name not in chosen):
+            is_unsent = source.rng.random() < 0.5 if chosen is None else target.name not in chosen
+            # As in the model checker, a message to a node that is down still lets the next round take place.
+            if (target in missed or is_unsent) and self._is_running(target):
                 missed.add(target)
                 self._net.dropped("sender crashed", source.index, target.index, data)
             else:
@@ -87,6 +89,10 @@ class SynchronousChannels:
             self._net.discarded["down"] += len(self._turns[source])
             self._turns[source] = []
             self._net.scheduler.after(0.0, self._end_turn, source)
+
+    def _is_running(self, host: Host) -> bool:
+        record = self._cluster._places.get(host.name)
+        return record is not None and record.driver is not None
 
     def _schedule(self) -> None:
         if not self._is_scheduled:
@@ -112,13 +118,13 @@ class SynchronousChannels:
         for source in sorted(self._outboxes, key=lambda host: host.index):
             for target, data in self._outboxes.pop(source):
                 scheduler.trace.message(scheduler.now, b"O", source.index, target.index, data)
-                if target.name in records and records[target.name].driver is not None:
+                if self._is_running(target):
                     inboxes.setdefault(target, []).append((source, data))
                 else:
                     self._net.dropped("down", source.index, target.index, data)
         self._turns = inboxes
         if inboxes:
-            cluster._note_round(has_ended=False)
+            cluster.note_round(has_ended=False)
         for host in sorted(inboxes, key=lambda host: host.index):
             cluster._post(host.name, self._take_turn, host)
 
@@ -134,6 +140,6 @@ class SynchronousChannels:
 
     def _end_turn(self, host: Host) -> None:
         if self._turns.pop(host, None) is not None and not self._turns:
-            self._cluster._note_round(has_ended=True)
+            self._cluster.note_round(has_ended=True)
             if self._cluster.has_invariants:
                 self._cluster.check_invariants()

@@ -13,6 +13,7 @@ from gostore.protocol.graph_conversion import plain_attributes, warn_of_unsendab
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.state_graph import plain_graph, pointer_graph, state_graph
 from gostore.protocol.topology import Topology
+from gostore.tab_completion import hidden_members
 from gostore.testbed.base import Cluster, check_number
 
 SETTLED_TIMEOUT_S: Final = 60.0
@@ -24,6 +25,7 @@ SHOWN_MAX: Final = 5
 """The number of activities that the error of :meth:`GraphCluster.wait_settled` lists."""
 
 
+@hidden_members("first_topology", "is_within_round", "note_round")
 class GraphCluster(Cluster):
     """The part of :class:`~gostore.testbed.protocol_cluster.ProtocolCluster` for graphs and synchronous rounds."""
 
@@ -32,7 +34,8 @@ class GraphCluster(Cluster):
     """The number of synchronous rounds that have ended."""
     is_within_round: bool = False
     """Whether only some nodes have ended the present round. Invariants are not evaluated then."""
-    _first_topology: Topology | None = None
+    first_topology: Topology | None = None
+    """The graph on which the cluster has started."""
     _round_ended: asyncio.Event | None = None
 
     @property
@@ -83,7 +86,7 @@ class GraphCluster(Cluster):
 
     def _set_topology(self, topology: Topology | None, ends: Sequence[str] = ()) -> None:
         """Replace the graph. ``ends`` are those of the link that has changed, if any."""
-        self._first_topology = self._first_topology or topology
+        self.first_topology = self.first_topology or topology
         self.nodes.topology = topology
         if topology is not None:
             self.faults.name_of = topology.name_of
@@ -147,7 +150,7 @@ class GraphCluster(Cluster):
             ended.clear()
             await ended.wait()
 
-    def _note_round(self, *, has_ended: bool) -> None:
+    def note_round(self, *, has_ended: bool) -> None:
         """Record that the nodes begin to take their turns of a round, or that all have taken them."""
         if self._faults_seen is not None:
             self._faults_seen.publish("round", number=self.rounds + 1, has_ended=has_ended)

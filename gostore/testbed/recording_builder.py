@@ -39,7 +39,7 @@ def recording_of(
     notes = tuple(notes)
     logged_nodes = {file.node for file in notes}
     names = tuple(dict.fromkeys([*cluster.nodes, *sorted(logged_nodes)]))
-    if (topology := cluster._first_topology) is not None:  # the changes of its links are among the faults
+    if (topology := cluster.first_topology) is not None:  # the changes of its links are among the faults
         names = topology.with_nodes(dict.fromkeys([*topology, *names]))
     ended = {name: cluster.why_ended(name) for name in cluster.nodes if cluster.process_state(name) in _ENDED}
     happened = [

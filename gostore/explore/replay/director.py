@@ -265,7 +265,7 @@ class Director:
             self.disks[name] = rules.nodes.states[world.nodes[step.node]].disk
             self.began.append(self.cluster.sim.now)
             if rules.is_round_step(world, step) and not self.cluster.is_within_round:
-                self.cluster._note_round(has_ended=False)
+                self.cluster.note_round(has_ended=False)
             if step.cut:
                 await self._take_cut(name, step, self.token.steps[number - 1][2], outcome.cuts[abs(step.cut) - 1])
             else:
@@ -293,7 +293,7 @@ class Director:
             nodes = (walk.rules.first() if step is None else walk.rules.after(walk.world, step)).nodes
             self.clocks |= zip(self.names, [walk.rules.nodes.states[one].clock_s for one in nodes], strict=True)
             if self.cluster.is_within_round and not walk.rules.is_restarting(nodes):
-                self.cluster._note_round(has_ended=True)
+                self.cluster.note_round(has_ended=True)
 
     def _observe(self, step: Step | None) -> None:
         """Evaluate ``sometimes`` and ``eventually`` after ``step``. The replies to ``peek`` are those of the model."""
