@@ -11,8 +11,11 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 import gostore as gs
-from gostore.check.deliveries import Delivered
+from gostore.check import Operation
+from gostore.check.broadcasts import BroadcastRun, Submission
+from gostore.check.deliveries import BYZANTINE_BROADCAST, Delivered
 from gostore.core.errors import GoStoreError
+from gostore.explore.model.monitors import DeliveredValue
 from gostore.lab import Wrong, asked, check, request_events, simplest
 from gostore.lab.adversary import FaultModel, Target, attack
 from gostore.lab.sandbox.client import RemoteProgram
@@ -132,12 +135,12 @@ def play(say, rng, said, faces=(), hint="", jitter_s=0.0, slow=(), twice=0.0, of
     said = dict(zip(swapped(said), said.values()))
     faces = [replace(face, says=swapped(face.says), supports=swapped(face.supports), name=swapped([face.name])[0])
              for face in faces]  # fmt: skip
-    others = {faulty: Liar(say, faces)} if faces else None
+    liars = {faulty: Liar(say, faces)} if faces else None
     turns = [[one] for one in said.items()] if in_turn else [said.items()]
     if any(face.is_late for face in faces):
         turns.append([(faulty, said[faulty])])
     callbacks_max = CALLBACKS_MAX * (4 * len(turns) - 3)  # periodic timers also expire during a pause
-    with say.simulate(4, rng, others=others, clocks_differ=True, callbacks_max=callbacks_max) as cluster:
+    with say.simulate(4, rng, byzantine=liars, clocks_differ=True, callbacks_max=callbacks_max) as cluster:
 
         async def ask(node, text):
             with suppress(GoStoreError):
@@ -175,65 +178,35 @@ def lied(say, rng, *args, **options):
     )
 
 
+RULE_HINTS = {
+    "format": "me.deliver([sender, text])",
+    "no duplication": "You have already delivered a text of this speaker. Do you remember that?",
+}
+
+
 def judge(cluster, said, honest, hint):
-    heard = {node: {} for node in honest}  # node -> speaker -> delivery
-    for delivery in cluster.deliveries:
-        if delivery.node not in heard:
-            continue
-        if not (isinstance(delivery.value, list | tuple) and len(delivery.value) == 2):
-            raise Wrong(f"{delivery.node} delivered {delivery.value!r}", hint="me.deliver([sender, text])",
-                        about=[delivery])  # fmt: skip
-        speaker, text = delivery.value
-        if speaker in heard[delivery.node]:
-            raise Wrong(f"{delivery.node} delivered two texts of {speaker}, the second is {text!r}",
-                        hint="You have already delivered a text of this speaker. Do you remember that?",
-                        about=[heard[delivery.node][speaker], delivery])  # fmt: skip
-        if speaker in honest and said.get(speaker) != text:
-            what = f"said {said[speaker]!r}" if speaker in said else "said nothing"
-            raise Wrong(f"{delivery.node} delivered {text!r} as a text of {speaker}, who {what}",
-                        hint=MIXED_UP if honest == NODES and text in said.values() else hint,
-                        about=[*(said_by(cluster, speaker) if speaker in said else ()), delivery])  # fmt: skip
-        heard[delivery.node][speaker] = delivery
-    for speaker in said:
-        found = [(node, heard[node].get(speaker)) for node in honest]
-        got = [(node, delivery) for node, delivery in found if delivery is not None]
-        missing = [node for node, delivery in found if delivery is None]
-        for node, delivery in got:
-            first, text = got[0][1].value[1], delivery.value[1]
-            if text != first:
-                raise Wrong(f"{got[0][0]} delivered {first!r} from {speaker}, but {node} delivered {text!r}",
-                            hint=hint, about=[got[0][1], delivery])  # fmt: skip
-        if missing and got:
-            raise Wrong(f"{got[0][0]} delivered a text of {speaker}; {', '.join(missing)} never did",
-                        hint=hint, about=[*said_by(cluster, speaker), got[0][1]])  # fmt: skip
-        if missing and speaker in honest:
-            raise Wrong(f"{speaker} said {said[speaker]!r}, and nobody delivered it", time_s=0.1, hint=hint,
-                        about=said_by(cluster, speaker))  # fmt: skip
-
-
-def said_by(cluster, speaker):
-    """The request to say something, so that a picture shows what became of it."""
-    return request_events(cluster, asked(cluster, speaker, "say"))
+    """Apply GoStore's property ``byzantine-broadcast``. A text counts as said even if its node refused the request."""
+    deliveries = [delivery for delivery in cluster.deliveries if delivery.node in honest]
+    texts = [Submission(node, (text,), 0, True, asked(cluster, node, "say")) for node, text in said.items()]
+    run = BroadcastRun(deliveries, texts, byzantine=[node for node in NODES if node not in honest])
+    violation = run.violation(BYZANTINE_BROADCAST) or run.missing(honest, BYZANTINE_BROADCAST)
+    if violation is None:
+        return
+    if violation.rule == "integrity" and honest == NODES and violation.about[-1].value[1] in said.values():
+        hint = MIXED_UP
+    about = []
+    for fact in violation.about:  # a request's events let the picture show what became of it
+        about += request_events(cluster, fact) if isinstance(fact, Operation) else [fact]
+    time_s = 0.1 if violation.rule == "validity" else None
+    raise Wrong(violation.text, hint=RULE_HINTS.get(violation.rule, hint), time_s=time_s, about=about)
 
 
 def honest_nodes_agree(delivered):
     """n1, n2 and n3 deliver at most one text of each speaker, the same one, and none that an honest node never said."""
-    texts = {}
-    for node in HONEST:
-        speakers = []
-        for value in delivered.get(node, []):
-            if not (isinstance(value, list | tuple) and len(value) == 2 and isinstance(value[0], str)):
-                return f"{node} delivered {value!r}; expected [speaker, text]"
-            speaker, text = value
-            if speaker in speakers:
-                return f"{node} delivered two texts of {speaker}, the second is {text!r}"
-            speakers.append(speaker)
-            if speaker != LIAR and ("say", text) not in SAID.get(speaker, []):
-                return f"{node} delivered {text!r} as a text of {speaker}, who did not say it"
-            first, other = texts.setdefault(speaker, (text, node))
-            if first != text:
-                return f"{other} delivered {first!r} from {speaker}, but {node} delivered {text!r}"
-    return None
+    deliveries = [DeliveredValue(node, value) for node in HONEST for value in delivered.get(node, [])]
+    texts = [Submission(node, request, 0, True) for node, requests in SAID.items() for request in requests]
+    violation = BroadcastRun(deliveries, texts, byzantine=[LIAR]).violation(BYZANTINE_BROADCAST)
+    return violation and violation.text
 
 
 # n4 equivocates: it says two texts, and the network chooses who hears which of them.
@@ -408,8 +381,8 @@ class Speakers(Target):
 
 def adversary_attacks(say, rng):
     for _ in range(6):
-        others = {LIAR: Liar(say, random_faces(rng))}
-        attack(say, rng, Speakers, nodes=[4], budget=250, others=others, callbacks_max=CALLBACKS_MAX)
+        liars = {LIAR: Liar(say, random_faces(rng))}
+        attack(say, rng, Speakers, nodes=[4], budget=250, byzantine=liars, callbacks_max=CALLBACKS_MAX)
 
 
 @check(
