@@ -82,6 +82,8 @@ class SearchCoverage:
         steps = (event for state, event, _ in self._rules.nodes.callbacks_run() if state >= 0 and event != _PEEK_EVENT)
         if any(self._config.asks) or self._observed.delivered or any(steps):
             return ""
+        if self._rules.nodes.topology is not None and self._rules.count == 1:
+            return ""  # on the smallest graph, an algorithm is complete after its start
         return "nothing happens without requests: name some, as in ask={'n1': ['enter', 'leave']}"
 
     def _no_operation(self) -> str:

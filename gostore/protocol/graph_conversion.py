@@ -60,7 +60,7 @@ def convert_graph(graph: NetworkxGraph) -> Topology:
     nodes = [(name, label, plain_attributes(graph.nodes[label])) for label, name in names.items()]
     edges = [(names[source], names[target], plain_attributes(data)) for source, target, data in links]
     warn_of_unsendable(data for _, _, data in (*nodes, *edges))
-    return Topology.build(nodes, edges, is_directed=graph.is_directed())
+    return Topology.build(nodes, edges, is_directed=graph.is_directed(), attributes=graph.graph)
 
 
 def plain_attributes(attributes: Attributes) -> Attributes:
@@ -145,7 +145,8 @@ def _with_roles(topology: Topology, roles: Mapping[str, Role]) -> Topology:
     names, numbers = {}, Counter[str]()
     for name, role in assigned.items():
         numbers[role] += 1
-        is_single = counts[role] == 1 and roles[role].count is None
+        # A number keeps the attribute's value, which a protocol may store, apart from the name of its node.
+        is_single = counts[role] == 1 and roles[role].count is None and "role" not in topology.data[name]
         names[name] = new = role if is_single else f"{role}{numbers[role]}"
         if new != name and topology.labels.get(new) == new:
             raise ConfigError(

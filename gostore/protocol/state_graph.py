@@ -14,6 +14,9 @@ if TYPE_CHECKING:
 DEPTH_MAX: Final = 8
 """The levels of nested collections in which node names are replaced by labels."""
 
+_GRAPHML_DEFAULTS: Final = ("node_default", "edge_default")
+"""The attributes that reading GraphML gives a graph. Its writer would fail if they were strings."""
+
 _COLLECTIONS: Final = (list, tuple, set, frozenset)
 
 
@@ -51,6 +54,7 @@ def with_graph(nodes: Mapping[str, Any], names: Collection[str]) -> Mapping[str,
 def state_graph(topology: Topology, objects: Mapping[str, Any]) -> nx.Graph:
     """Return the working links of a topology with the user's labels, and the attributes of the running ``objects``."""
     graph = _nodes_of(topology, objects, is_directed=topology.is_directed)
+    graph.graph.update(topology.attributes)
     labels = topology.labels
     graph.add_edges_from((labels[source], labels[target], data) for source, target, data in topology.edges())
     return graph
@@ -79,8 +83,9 @@ def plain_graph(graph: nx.Graph) -> nx.Graph:
     """Return ``graph`` with only numbers and strings as labels and attributes, as networkx's writers require."""
     import networkx as nx
 
-    for *_, data in (*graph.nodes(data=True), *graph.edges(data=True)):
-        plain = {str(key): _scalar(value) for key, value in data.items() if value is not None}
+    for *_, data in ((graph.graph,), *graph.nodes(data=True), *graph.edges(data=True)):
+        kept = {key: value for key, value in data.items() if value is not None and key not in _GRAPHML_DEFAULTS}
+        plain = {str(key): _scalar(value) for key, value in kept.items()}
         data.clear()
         data.update(plain)
     return nx.relabel_nodes(graph, _scalar)

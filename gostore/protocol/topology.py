@@ -35,6 +35,8 @@ class NetworkxGraph(Protocol):
     def nodes(self) -> Any: ...
     @property
     def edges(self) -> Any: ...
+    @property
+    def graph(self) -> Any: ...
     def is_directed(self) -> bool: ...
     def is_multigraph(self) -> bool: ...
 
@@ -43,6 +45,8 @@ class Topology(tuple[str, ...]):
     """The names of a graph's nodes, with their labels, attributes and links. A change returns a new topology."""
 
     is_directed: bool
+    attributes: Attributes
+    """The attributes of the whole graph, such as its name. They reach no node, token or recording file."""
     labels: dict[str, Hashable]
     data: dict[str, Attributes]
     successors: dict[str, dict[str, Attributes]]
@@ -59,17 +63,18 @@ class Topology(tuple[str, ...]):
         failed: Iterable[Edge] = (),
         *,
         is_directed: bool,
+        attributes: Attributes | None = None,
     ) -> Topology:
         """Create a topology from (name, label, attributes) for each node, and the working and the failed links."""
         nodes = list(nodes)
         topology = cls(name for name, _, _ in nodes)
-        topology.is_directed = is_directed
+        topology.is_directed, topology.attributes = is_directed, dict(attributes or {})
         topology.labels = {name: label for name, label, _ in nodes}
         topology.data = {name: data for name, _, data in nodes}
         topology.successors = {name: {} for name in topology}
         topology.predecessors = {name: {} for name in topology} if is_directed else topology.successors
-        for source, target, attributes in edges:
-            topology.successors[source][target] = topology.predecessors[target][source] = attributes
+        for source, target, data in edges:
+            topology.successors[source][target] = topology.predecessors[target][source] = data
         topology.failed = {(source, target): attributes for source, target, attributes in failed}
         return topology
 
@@ -183,7 +188,9 @@ class Topology(tuple[str, ...]):
 
         nodes = [(new, self.labels.get(old, old), self.data.get(old, {})) for old, new in names.items()]
         failed = [(*link, data) for link, data in self.failed.items()]
-        return self.build(nodes, kept(self.edges()), kept(failed), is_directed=self.is_directed)
+        return self.build(
+            nodes, kept(self.edges()), kept(failed), is_directed=self.is_directed, attributes=self.attributes
+        )
 
     # serialization
 

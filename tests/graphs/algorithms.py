@@ -22,6 +22,13 @@ class Echo:
             self.me.send(self.parent, "echo")
 
 
+class ImportCheckingEcho(Echo):
+    def on_request(self, request):
+        import sys
+
+        return [name for name in ("gostore.launch.protocol_node", "networkx") if name in sys.modules]
+
+
 class Routing:
     """Distance-vector routing, in which a distance of 60 is infinite."""
 

@@ -91,6 +91,7 @@ def test_echo_builds_a_tree_that_is_breadth_first_only_in_rounds():
     spec = gs.Specification(Echo, nx.cycle_graph(4), channels="reliable", always=spans)
     assert gs.explore(spec, eventually=lambda nodes: nodes[0].done).outcome == "holds"
     assert gs.explore(spec, always=is_breadth_first, channels="synchronous").outcome == "holds"
+    assert gs.explore(spec, nx.trivial_graph()).outcome == "holds"
     result = gs.explore(spec, always=is_breadth_first)
     replay = gs.replay(result.token, Echo, always=is_breadth_first)
     assert replay.reproduced

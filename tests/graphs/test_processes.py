@@ -4,17 +4,10 @@ import networkx as nx
 import pytest
 
 import gostore as gs
-from tests.graphs.algorithms import AwaitingFloodSet, Echo, FloodSet, Routing, in_lock_step
+from tests.graphs.algorithms import AwaitingFloodSet, FloodSet, ImportCheckingEcho, Routing, in_lock_step
 from tests.graphs.test_simulation import assert_shortest_paths
 
 pytestmark = pytest.mark.processes
-
-
-class ImportCheckingEcho(Echo):
-    def on_request(self, request):
-        import sys
-
-        return [name for name in ("gostore.launch.protocol_node", "networkx") if name in sys.modules]
 
 
 @pytest.mark.parametrize(

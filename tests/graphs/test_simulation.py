@@ -31,6 +31,7 @@ def test_echo_spans_the_karate_club():
         cluster.wait_settled_sync()
         assert cluster.totals_sync()["sent"] == 156
     assert nx.is_tree(cluster.graph(edges="parent"))
+    assert cluster.graph().name == nx.karate_club_graph().name
     assert cluster.graph().nodes[11].items() >= {"club": "Mr. Hi", "parent": 0, "name": "n11"}.items()
 
 
@@ -131,7 +132,7 @@ def test_roles_on_a_graph(by_attribute):
     for arguments in ((roles, graph), (gs.Specification(roles, graph),)):
         with gs.simulate(*arguments, others={3: Inspector}) as cluster:
             cluster.wait_settled_sync()
-            assert list(cluster.nodes) == ["hub", "leaf1", "leaf2", "leaf3"]
+            assert list(cluster.nodes) == ["hub1" if by_attribute else "hub", "leaf1", "leaf2", "leaf3"]
             assert set(cluster.graph(edges="parent").edges) == {(1, 0), (2, 0)}
 
 
