@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from gostore.client.connection import Connection
 from gostore.client.nodes import ProcessState
 from gostore.client.status.wait_conditions import successful_statuses
+from gostore.comm.peers import CASTS_WAITING_S_MAX
 from gostore.config import NodeConfig
 from gostore.core.errors import (
     BadRequest,
@@ -56,7 +57,7 @@ if TYPE_CHECKING:
 BEGIN_TIMEOUT_S: Final = 15.0
 POLL_TIMEOUT_S: Final = 1.0
 
-LOSS_S: Final = 0.5
+LOSS_S: Final = CASTS_WAITING_S_MAX + 0.5
 """The time without any activity after which a datagram that has not arrived counts as lost, beyond injected delays."""
 
 
@@ -249,6 +250,8 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
 
     async def _came_up(self) -> None:
         await super()._came_up()
+        if self.topology is not None and self.channels == "lossy":
+            await asyncio.gather(*(self._tell(name, "connect") for name in self._processes))
         await self._begin(list(self._processes))
         if self.channels == SYNCHRONOUS:
             self._rounds = self._connected().env.tasks.start(run_rounds(self), name="rounds")

@@ -138,6 +138,18 @@ class ProtocolService:
         self._node.meet(addresses, peers_from_wire(neighbourhood or list(peers)))
 
     @remote
+    async def connect(self, call: Call, peers: dict, neighbourhood: Any) -> None:  # type: ignore[type-arg]
+        """Complete the handshake with each neighbour before the protocol starts.
+
+        A datagram waits only briefly for a handshake, so it would be lost while the neighbour is loading its class.
+        """
+        node = self._node
+        node.meet({name: Address.from_wire(wire) for name, wire in peers.items()}, ())
+        await asyncio.gather(
+            *(node.endpoint.call(name, "admin", "statistics") for name in peers_from_wire(neighbourhood))
+        )
+
+    @remote
     async def hold(self, call: Call) -> None:
         """Queue arriving messages until the next ``meet``, because the other end may learn of a new link first."""
         self._node.held_since_s = self._node.env.clock.wall_s()
