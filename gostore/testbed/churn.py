@@ -1,0 +1,144 @@
+"""Churn: each node alternates between a session and a downtime of random lengths, independently of the others.
+
+This is the alternating renewal model of Yao et al., "Modeling heterogeneous user churn and local resilience of
+unstructured P2P networks", ICNP 2006. In the long run, a node is up for the fraction session / (session + downtime).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from random import Random
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.client.nodes import ProcessState
+from gostore.core.durations import waiting_time_of
+from gostore.core.errors import ConfigError, NotSupported
+from gostore.core.sync_wrappers import SyncTwins, sync_twin
+from gostore.testbed.sampling import import_pandas
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+    from gostore.testbed.base import Cluster
+
+FAULTS: Final = ("kill", "power_cut", "lose_disk", "pause", "replace")
+
+
+class Churn(SyncTwins):
+    """Churn that runs in the background until :meth:`stop`, or until its cluster stops. ``cluster.churn`` starts it."""
+
+    def __init__(self, cluster: Cluster, names: Sequence[str], session_s: Any, downtime_s: Any, fault: str) -> None:
+        if fault not in FAULTS:
+            raise ConfigError(f"fault = {fault!r:.60}: expected one of {', '.join(FAULTS)}")
+        if fault == "replace" and (cluster.nodes.topology is not None or not hasattr(cluster, "protocol")):
+            raise NotSupported("churn replaces only the nodes of a protocol without a graph; use fault='lose_disk'")
+        if fault == "power_cut" and cluster.backend != "simulation":
+            raise NotSupported(f"churn with {fault} needs a simulation; use fault='kill'")
+        if isinstance(session_s, int | float) and session_s <= 0:
+            raise ConfigError(f"session_s = {session_s!r}: expected seconds above 0")
+        self._session_s = waiting_time_of(session_s, "session_s", "node")
+        self._downtime_s = waiting_time_of(downtime_s, "downtime_s", "node")
+        self._cluster, self._runner, self._fault = cluster, cluster._runner, fault
+        self._rng: Random = cluster._new_rng("churn")
+        self._up = len(names)
+        self._changes: list[tuple[float, str, str, int]] = []
+        self._sleepers: dict[str, asyncio.Future[None]] = {}
+        self._is_stopping = False
+        self._error: Exception | None = None
+        # The first sessions are drawn here, so that an invalid function fails in the caller.
+        sessions = {name: self._session_s(self._rng, name) for name in names}
+        self._tasks = [asyncio.create_task(self._run(name, first_s)) for name, first_s in sessions.items()]
+        self._forget_stop = cluster.on_stop(self._cancel)
+
+    def __repr__(self) -> str:
+        return f"Churn({self._fault}: {self._up:,} of {len(self._tasks):,} nodes up, {len(self._changes):,} changes)"
+
+    def table(self) -> pd.DataFrame:
+        """Return the changes so far: ``time_s``, ``node``, ``change`` (leave or join), and ``nodes_up`` after it."""
+        return import_pandas().DataFrame(list(self._changes), columns=["time_s", "node", "change", "nodes_up"])
+
+    async def stop(self) -> None:
+        """End the churn, and bring back the nodes that it has taken down. Raises the error that ended it, if any."""
+        self._wake_all()
+        if self._cluster._running:
+            await asyncio.gather(*self._tasks)
+        self._forget_stop()
+        if self._error is not None:
+            raise self._error
+
+    stop_sync = sync_twin(stop)
+
+    async def _run(self, name: str, session_s: float) -> None:
+        try:
+            await self._sleep(name, session_s)
+            while not self._is_stopping and name in self._cluster.nodes:
+                if self._can_leave(name):
+                    await self._leave(name)
+                    await self._sleep(name, self._downtime_s(self._rng, name))
+                    name = await self._join(name)
+                await self._sleep(name, self._session_s(self._rng, name))
+        except Exception as error:  # as a failure of the cluster, it makes verdicts inconclusive and fails a sweep's row
+            if self._error is None:
+                self._error = error
+                self._cluster._report_exception("the churn", error)
+            self._wake_all()
+
+    def _can_leave(self, name: str) -> bool:
+        """Return False for a node that another fault or a bug has stopped, which the churn must not revive."""
+        return self._cluster.process_state(name) is ProcessState.RUNNING
+
+    async def _leave(self, name: str) -> None:
+        self._record(name, "leave", -1)
+        if self._fault != "replace":
+            await getattr(self._cluster.faults, self._fault)(name)
+        elif len(self._cluster.nodes) > 1:
+            await self._cluster.remove_node(name)
+        else:  # a cluster keeps its last node until the successor has joined
+            await self._cluster.faults.kill(name)
+
+    async def _join(self, name: str) -> str:
+        cluster = self._cluster
+        if self._fault == "replace":
+            role = cluster._role_of(name)
+            successor = await (cluster.add_node() if role is None else cluster.add_node(role=role))
+            if name in cluster.nodes:
+                await cluster.remove_node(name)
+            name = successor.name
+        elif name not in cluster.nodes:
+            return name
+        elif cluster.process_state(name) is ProcessState.PAUSED:
+            await cluster.faults.resume(name)
+        elif not cluster.process_state(name).alive:
+            await cluster.faults.restart(name)
+        self._record(name, "join", 1)
+        return name
+
+    def _record(self, name: str, change: str, difference: int) -> None:
+        self._up += difference
+        self._changes.append((self._cluster._time()[0], name, change, self._up))
+
+    async def _sleep(self, name: str, seconds: float) -> None:
+        """Wait for ``seconds`` or until the churn stops. Cancelling the task instead could interrupt a restart."""
+        if not self._is_stopping:
+            loop = asyncio.get_running_loop()
+            self._sleepers[name] = loop.create_future()
+            timer = loop.call_later(seconds, self._wake, name)
+            try:
+                await self._sleepers[name]
+            finally:
+                timer.cancel()
+
+    def _wake(self, name: str) -> None:
+        sleeper = self._sleepers.pop(name, None)
+        if sleeper is not None and not sleeper.done():
+            sleeper.set_result(None)
+
+    def _wake_all(self) -> None:
+        self._is_stopping = True
+        for name in list(self._sleepers):
+            self._wake(name)
+
+    def _cancel(self) -> None:
+        for task in self._tasks:
+            task.cancel()

@@ -1,0 +1,233 @@
+"""Open-loop and closed-loop clients for a protocol cluster (Schroeder et al., "Open versus closed", NSDI 2006).
+
+Open-loop clients arrive at a rate that does not depend on the replies, so an overloaded system builds a queue. A
+latency counts from the time at which its request was due, which avoids coordinated omission if the generator itself
+falls behind. Closed-loop clients wait for each reply, and so slow down with the system.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import math
+from collections.abc import Callable
+from dataclasses import dataclass
+from random import Random
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.check.history import OPERATIONS_MAX
+from gostore.core.durations import waiting_time_of
+from gostore.core.errors import BadRequest, ConfigError, RequestFailed, Timeout, Unavailable
+from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar
+from gostore.testbed.base import check_number
+from gostore.testbed.sampling import import_pandas
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+    from gostore.testbed.protocol_cluster import ProtocolCluster
+
+KEYS_MAX: Final = 10_000_000
+"""The most keys of a skewed distribution, whose weights are a table."""
+
+BACKOFF_S: Final = 0.1
+"""How long a closed-loop client waits after finding its node down, which takes no time in a simulation."""
+
+DRAWS_MAX: Final = 20
+"""How many random nodes a client tries before it lists the running ones, which takes time for each node."""
+
+COLUMNS: Final = ("time_s", "client", "region", "node", "kind", "key", "outcome", "latency_ms", "result")
+ARGUMENTS: Final = ("rng", "key", "number", "client", "region")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LoadOptions:
+    """The validated keyword arguments of :meth:`~gostore.testbed.protocol_cluster.ProtocolCluster.load`."""
+
+    seconds: float | None
+    count: int | None
+    rate: float | None
+    clients: int | None
+    think_s: Any
+    region: Any
+    keys: int
+    skew: float
+    warmup_s: float
+    timeout_s: float
+
+    def __post_init__(self) -> None:
+        if (self.rate is None) == (self.clients is None):
+            raise ConfigError("load needs either rate= (open loop, per second) or clients= (closed loop)")
+        if self.seconds is None and self.count is None:
+            raise ConfigError("load needs an end: seconds= or count=")
+        if self.rate is not None and self.think_s is not None:
+            raise ConfigError("think_s applies only to a closed loop; use clients= instead of rate=")
+        for name in ("seconds", "count", "rate", "clients", "keys", "timeout_s", "skew", "warmup_s"):
+            value = from_numpy_scalar(getattr(self, name))
+            if value is None or (name in ("skew", "warmup_s") and value == 0):
+                continue
+            check_number(name, value)
+            if name in ("count", "clients", "keys") and type(value) is not int:
+                raise ConfigError(f"{name} = {value!r}: expected a whole number")
+        if self.seconds is not None and self.warmup_s >= self.seconds:
+            raise ConfigError(f"warmup_s = {self.warmup_s!r}: expected less than seconds, which includes it")
+        if self.skew and self.keys > KEYS_MAX:
+            raise ConfigError(f"keys = {self.keys:,}: with skew, there are at most {KEYS_MAX:,} keys")
+        if isinstance(self.region, list | tuple) and not self.region:
+            raise ConfigError("region = []: expected at least one region")
+
+    def expected_requests(self) -> float:
+        """Return the number of requests, as far as it is known in advance."""
+        if self.seconds is None:
+            return self.count or 0
+        return min(self.count or math.inf, self.clients or self.seconds * (self.rate or 0))
+
+
+class LoadGenerator:
+    """Sends one load through ``cluster.ask``, and measures it. ``prefix`` begins the names of its clients."""
+
+    def __init__(self, cluster: ProtocolCluster, to: Any, request: Any, options: LoadOptions, prefix: str) -> None:
+        if len(cluster.history) + options.expected_requests() > OPERATIONS_MAX:
+            raise BadRequest(f"a history holds at most {OPERATIONS_MAX:,} requests; lower the rate or shorten the load")
+        self._pandas = import_pandas()
+        self._cluster, self._options, self._prefix = cluster, options, prefix
+        self._request = _as_function(request, "request")
+        self._to = to
+        self._choose_node = _as_function(to, "to") if callable(to) else None
+        self._candidates = [] if callable(to) else cluster._select_nodes(to)
+        self._joins_seen = cluster._joins
+        self._regions = options.region if isinstance(options.region, list | tuple) else [options.region]
+        self._think_s = waiting_time_of(0 if options.think_s is None else options.think_s, "think_s", "client")
+        ranks = range(1, options.keys + 1) if options.skew else ()
+        self._weights = list(itertools.accumulate(rank ** -float(options.skew) for rank in ranks))
+        # With separate generators, two protocols get the same arrivals and requests from the same seed.
+        self._timing, self._content, self._routing = (cluster._new_rng("load") for _ in range(3))
+        self._rows: list[dict[str, Any]] = []
+        self._started = 0
+        self._loop = asyncio.get_running_loop()
+        self._begin_s = self._loop.time()
+
+    async def run(self) -> pd.DataFrame:
+        """Send all requests, wait for their replies or timeouts, and return the table."""
+        options, error = self._options, None
+        try:
+            async with asyncio.TaskGroup() as group:
+                for index in range(min(options.clients or 0, options.count or OPERATIONS_MAX)):
+                    group.create_task(self._run_closed_client(index))
+                if options.rate is not None:
+                    await self._run_arrivals(group, options.rate)
+        except BaseExceptionGroup as errors:
+            error = errors.exceptions[0]
+        if error is not None:
+            raise error  # outside the handler, because IPython displays an error badly if a group is its context
+        return self._table()
+
+    def _now(self) -> float:
+        return self._loop.time() - self._begin_s
+
+    async def _wait_until(self, due_s: float) -> bool:
+        """Wait until ``due_s`` or the end of the load, and return whether another request may start."""
+        end_s = self._options.seconds or math.inf
+        if self._started != self._options.count:
+            await asyncio.sleep(max(0.0, min(due_s, end_s) - self._now()))
+        return due_s < end_s and self._started != self._options.count
+
+    async def _run_arrivals(self, group: asyncio.TaskGroup, rate: float) -> None:
+        due_s = self._timing.expovariate(rate)
+        while await self._wait_until(due_s):
+            group.create_task(self._send_all(self._draw(self._started), due_s))
+            due_s += self._timing.expovariate(rate)
+
+    async def _run_closed_client(self, index: int) -> None:
+        due_s = 0.0
+        while await self._wait_until(due_s):
+            drawn = self._draw(index)
+            outcome = await self._send_all(drawn, self._now())
+            backoff_s = BACKOFF_S if outcome == "unavailable" else 0.0
+            due_s = self._now() + max(self._think_s(self._timing, drawn["client"]), backoff_s)
+
+    def _draw(self, index: int) -> dict[str, Any]:
+        """Draw the key, the node and the requests that client ``index`` sends next."""
+        self._started += 1
+        rng, keys = self._content, self._options.keys
+        drawn = {
+            "rng": rng,
+            "key": rng.choices(range(keys), cum_weights=self._weights)[0] if self._weights else rng.randrange(keys),
+            "number": self._started,
+            "client": f"{self._prefix}{index + 1}",
+            "region": self._regions[index % len(self._regions)],
+        }
+        if self._choose_node is None:
+            node = self._draw_node(self._routing)
+        else:
+            node = self._cluster.nodes[self._choose_node(drawn)].name
+        return drawn | {"node": node, "requests": _requests_in(self._request(drawn))}
+
+    def _draw_node(self, rng: Random) -> str:
+        """Return a random running node among the targets, or any target if all are down."""
+        cluster = self._cluster
+        if self._joins_seen != cluster._joins:
+            self._joins_seen = cluster._joins
+            self._candidates = cluster._select_nodes(self._to, is_strict=False) or self._candidates
+
+        def is_up(name: str) -> bool:
+            return name in cluster.nodes and cluster.process_state(name).alive
+
+        for _ in range(DRAWS_MAX):
+            if is_up(name := rng.choice(self._candidates)):
+                return name
+        return rng.choice(list(filter(is_up, self._candidates)) or self._candidates)
+
+    async def _send_all(self, drawn: dict[str, Any], due_s: float) -> str:
+        """Send a client's requests one after another until one fails, and return the last outcome."""
+        outcome = "ok"
+        for request in drawn["requests"]:
+            row = {name: drawn.get(name) for name in COLUMNS} | {"time_s": due_s, "kind": request[0]}
+            self._rows.append(row)
+            outcome, result = await self._send(drawn, request)
+            latency_ms = 1000 * (self._now() - due_s) if outcome == "ok" else math.nan
+            row.update(outcome=outcome, result=result, latency_ms=latency_ms)
+            if outcome != "ok":
+                break
+            due_s = self._now()
+        return outcome
+
+    async def _send(self, drawn: dict[str, Any], request: tuple[Any, ...]) -> tuple[str, Any]:
+        cluster, node = self._cluster, drawn["node"]
+        cluster._check_running()
+        if node not in cluster.nodes:
+            return "unavailable", None
+        options = {"timeout_s": self._options.timeout_s, "client": drawn["client"], "region": drawn["region"]}
+        try:
+            return "ok", await cluster.ask(node, *request, **options)
+        except RequestFailed:
+            return "refused", None
+        except Timeout:
+            return "timeout", None
+        except Unavailable:
+            return "unavailable", None
+
+    def _table(self) -> pd.DataFrame:
+        warmup_s, end_s = self._options.warmup_s, min(self._options.seconds or math.inf, self._now())
+        rows = [row for row in self._rows if row["time_s"] >= warmup_s]
+        table = self._pandas.DataFrame(rows, columns=COLUMNS)
+        table["result"] = self._pandas.Series([row["result"] for row in rows], dtype=object)  # keeps integers exact
+        # Replies after the end do not count: draining a queue would make an overloaded system seem to keep up.
+        replies = sum(warmup_s <= round(row["time_s"] + row["latency_ms"] / 1000, 9) <= round(end_s, 9) for row in self._rows)
+        table.attrs["throughput"] = replies / (end_s - warmup_s) if end_s > warmup_s else math.nan
+        return table
+
+
+def _as_function(given: Any, where: str) -> Callable[[dict[str, Any]], Any]:
+    if not callable(given):
+        _requests_in(given)
+        return lambda _: given
+    names = accepted_arguments(given, ARGUMENTS, where)
+    return lambda offered: given(**{name: offered[name] for name in names})
+
+
+def _requests_in(given: Any) -> list[tuple[Any, ...]]:
+    requests = [(each,) if isinstance(each, str) else each for each in (given if isinstance(given, list) else [given])]
+    if not requests or not all(isinstance(each, tuple) and each and isinstance(each[0], str) for each in requests):
+        raise BadRequest(f"request = {given!r:.60}: expected 'get', a tuple such as ('put', 'x', 1), or a list of those")
+    return requests

@@ -1,0 +1,66 @@
+"""Samples a function of a cluster at regular times, and returns the time series as a DataFrame."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import dataclasses
+import inspect
+import math
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.core.errors import BadRequest, ConfigError, NotSupported
+from gostore.system.browser_stubs import refuse_without
+from gostore.system.extras import how_to_install
+from gostore.usercode.module_origin import imported
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+    from gostore.testbed.base import Cluster
+
+SAMPLES_MAX: Final = 1_000_000
+
+
+def import_pandas() -> Any:
+    """Return pandas, also inside a simulation. Raises :class:`NotSupported` if it is not installed."""
+    refuse_without("pandas", "A table", "read cluster.history and cluster.instances() here")
+    try:
+        return imported("pandas")
+    except ImportError:
+        raise NotSupported(f"a table needs pandas; {how_to_install('notebook')}") from None
+
+
+async def take_samples(cluster: Cluster, function: Callable[[Any], Any], seconds: float, every_s: float) -> pd.DataFrame:
+    """Implement :meth:`gostore.testbed.base.Cluster.sample`."""
+    if not callable(function):
+        raise ConfigError(f"sample({function!r:.60}): expected a function, such as lambda nodes: len(nodes)")
+    if not seconds / every_s < SAMPLES_MAX:
+        raise BadRequest(f"a table holds at most {SAMPLES_MAX:,} samples; use a larger every_s or fewer seconds")
+    pandas, loop = import_pandas(), asyncio.get_running_loop()
+    begin_s = loop.time()
+    rows = []
+    for number in range(math.floor(round(seconds / every_s, 9)) + 1):
+        # The nominal time is the same in every run, so that a plot can average runs.
+        time_s = round(number * every_s, 9)
+        await asyncio.sleep(max(0.0, begin_s + time_s - loop.time()))
+        is_missed = loop.time() > begin_s + time_s + every_s
+        subject = None if is_missed else await cluster._sampled_by(function)
+        result = None if subject is None else function(subject)
+        rows.append({"time_s": time_s, **_columns_of(await result if inspect.isawaitable(result) else result)})
+    await asyncio.sleep(max(0.0, begin_s + seconds - loop.time()))
+    return pandas.DataFrame(rows)
+
+
+def _columns_of(result: Any) -> dict[Any, Any]:
+    if result is None:
+        return {}
+    if dataclasses.is_dataclass(result) and not isinstance(result, type):
+        result = dataclasses.asdict(result)
+    elif hasattr(result, "_asdict"):
+        result = result._asdict()
+    columns = dict(result) if isinstance(result, Mapping) else {"value": result}
+    if "time_s" in columns:
+        raise BadRequest("the function returns 'time_s', which is already the name of a column; rename it")
+    return copy.deepcopy(columns)  # it may be a node's own list, which goes on changing
