@@ -77,11 +77,12 @@ def _check_step(step: Step, nodes: Collection[str]) -> None:
         elif name == "direction" and value not in ("in", "out", "both"):
             raise BadRequest(f"direction must be one of out, in, both, got {value!r}")
         elif name in ("node", "group", "source", "target") and value is not None:
-            _check_nodes([value] if isinstance(value, str) else value, nodes)
+            _check_nodes(value, nodes)
 
 
-def _check_nodes(named: Collection[str], nodes: Collection[str]) -> None:
-    for name in named:
+def _check_nodes(given: Any, nodes: Collection[str]) -> None:
+    is_group = isinstance(given, list | set) or (isinstance(given, tuple) and given not in nodes)  # a label may be one
+    for name in given if is_group else [given]:
         if name not in nodes:
             raise BadRequest(f"node {name!r} does not exist; existing nodes: {', '.join(nodes)}")
 

@@ -30,7 +30,10 @@ STEPS_MAX: Final = 200
 LASTING_S_MAX: Final = 120.0
 """The limits of a schedule that is graded. ``cluster.perform`` has only the limits of its simulation."""
 
-REQUEST_OPTIONS: Final = frozenset({"timeout_s", "client"})
+ACTIONS: Final = ("ask", *WORDS, "fail_link", "restore_link", "add_link")
+"""The actions of a tuple. A changed link of a graph is not a fault, and stays as it is at the end."""
+
+REQUEST_OPTIONS: Final = frozenset({"timeout_s", "client", "region"})
 CALM_S: Final = 5.0
 """The time that the nodes get to recover after the last step, once all faults are healed."""
 
@@ -73,9 +76,9 @@ def read_schedule(
                 f'step {number}, {given!r:.60}: expected (seconds, word, ...) such as (0.5, "ask", "n1", "enter"), '
                 f"or Step(at_s, until_s, word, arguments), within {lasting_s_max:.0f} s"
             )
-        if isinstance(step, PlannedStep) and step.word != "ask" and step.word not in WORDS:
+        if isinstance(step, PlannedStep) and step.word not in ACTIONS:
             raise BadRequest(
-                f"step {number}: the action {step.word!r} does not exist; existing actions: ask, {', '.join(WORDS)}"
+                f"step {number}: the action {step.word!r} does not exist; existing actions: {', '.join(ACTIONS)}"
             )
         steps.append(step)
     return sorted(steps, key=lambda step: step.at_s)
@@ -128,13 +131,17 @@ async def _perform(cluster: Any, steps: Sequence[PlannedStep | Step], poll: str)
             if step.word == "ask":
                 _check_request(cluster, *step.arguments)
                 asked.append(group.create_task(ask(*step.arguments, **step.options)))
-            else:
+            elif step.word in WORDS:
                 await getattr(cluster.faults, step.word)(*step.arguments, **step.options)
+            elif cluster.nodes.topology is None:
+                raise BadRequest("only a protocol on a graph has links to change; use a partition")
+            else:
+                await getattr(cluster, step.word)(*step.arguments, **step.options)
         except (TypeError, BadRequest) as error:
             raise BadRequest(f"step {number}, {step.word} at {step.at_s:g} s: {error}") from None
         if step.word in (*_DOWN, "restart"):
-            node = step.options.get("node") or step.arguments[0]
-            down[getattr(node, "name", node)] = step.word != "restart"
+            node = step.arguments[0] if step.arguments else step.options["node"]
+            down[cluster.nodes[getattr(node, "name", node)].name] = step.word != "restart"
 
     timeline: Timeline = nemesis.timeline()
     for number, step in enumerate(steps, 1):

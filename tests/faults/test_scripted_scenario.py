@@ -3,6 +3,7 @@
 import json
 from dataclasses import asdict
 
+import networkx as nx
 import pytest
 
 import gostore as gs
@@ -57,6 +58,13 @@ def test_a_long_random_schedule_can_be_extended_with_requests():
         cluster.perform_sync([(601, "ask", "n1", "put", 7), (602, "kill", {"node": "n2"}), *schedule])
         assert cluster.instances()["n1"].args == (7,)
         assert cluster.state_of("n2") == "running"
+
+
+def test_a_schedule_takes_the_labels_and_links_of_a_graph():
+    with gs.simulate(Recorder, nx.path_graph(3)) as cluster:
+        cluster.perform_sync([Step(0, 1, "kill", {"node": 1}), (2, "kill", {"node": 0}), (3, "fail_link", 1, 2)])
+        assert list(cluster.graph().edges) == [(0, 1)]
+        assert [cluster.instances()[name].me.life for name in ("n0", "n1", "n2")] == [2, 2, 1]
 
 
 def test_a_store_performs_faults_and_refuses_requests():
