@@ -78,7 +78,9 @@ class Churn(SyncTwins):
                     await self._sleep(name, self._downtime_s(self._rng, name))
                     name = await self._join(name)
                 await self._sleep(name, self._session_s(self._rng, name))
-        except Exception as error:  # as a failure of the cluster, it makes verdicts inconclusive and fails a sweep's row
+        except (
+            Exception
+        ) as error:  # as a failure of the cluster, it makes verdicts inconclusive and fails a sweep's row
             if self._error is None:
                 self._error = error
                 self._cluster._report_exception("the churn", error)

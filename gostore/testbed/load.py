@@ -213,7 +213,9 @@ class LoadGenerator:
         table = self._pandas.DataFrame(rows, columns=COLUMNS)
         table["result"] = self._pandas.Series([row["result"] for row in rows], dtype=object)  # keeps integers exact
         # Replies after the end do not count: draining a queue would make an overloaded system seem to keep up.
-        replies = sum(warmup_s <= round(row["time_s"] + row["latency_ms"] / 1000, 9) <= round(end_s, 9) for row in self._rows)
+        replies = sum(
+            warmup_s <= round(row["time_s"] + row["latency_ms"] / 1000, 9) <= round(end_s, 9) for row in self._rows
+        )
         table.attrs["throughput"] = replies / (end_s - warmup_s) if end_s > warmup_s else math.nan
         return table
 
@@ -229,5 +231,7 @@ def _as_function(given: Any, where: str) -> Callable[[dict[str, Any]], Any]:
 def _requests_in(given: Any) -> list[tuple[Any, ...]]:
     requests = [(each,) if isinstance(each, str) else each for each in (given if isinstance(given, list) else [given])]
     if not requests or not all(isinstance(each, tuple) and each and isinstance(each[0], str) for each in requests):
-        raise BadRequest(f"request = {given!r:.60}: expected 'get', a tuple such as ('put', 'x', 1), or a list of those")
+        raise BadRequest(
+            f"request = {given!r:.60}: expected 'get', a tuple such as ('put', 'x', 1), or a list of those"
+        )
     return requests

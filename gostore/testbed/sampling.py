@@ -32,7 +32,9 @@ def import_pandas() -> Any:
         raise NotSupported(f"a table needs pandas; {how_to_install('notebook')}") from None
 
 
-async def take_samples(cluster: Cluster, function: Callable[[Any], Any], seconds: float, every_s: float) -> pd.DataFrame:
+async def take_samples(
+    cluster: Cluster, function: Callable[[Any], Any], seconds: float, every_s: float
+) -> pd.DataFrame:
     """Implement :meth:`gostore.testbed.base.Cluster.sample`."""
     if not callable(function):
         raise ConfigError(f"sample({function!r:.60}): expected a function, such as lambda nodes: len(nodes)")

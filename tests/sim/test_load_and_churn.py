@@ -112,7 +112,24 @@ def test_a_load_does_not_hide_a_crash():
 
 @pytest.mark.parametrize(
     "change",
-    [{"rate": None}, {"clients": 2}, {"seconds": None}, {"rate": 1e9}, {"rate": math.nan}, {"seconds": math.inf}, {"count": 1.5}, {"skew": -1}, {"warmup_s": 1}, {"think_s": 1}, {"region": "mars"}, {"to": "n9"}, {"to": []}, {"request": 5}, {"request": lambda other: GET}, {"request": lambda: None}],
+    [
+        {"rate": None},
+        {"clients": 2},
+        {"seconds": None},
+        {"rate": 1e9},
+        {"rate": math.nan},
+        {"seconds": math.inf},
+        {"count": 1.5},
+        {"skew": -1},
+        {"warmup_s": 1},
+        {"think_s": 1},
+        {"region": "mars"},
+        {"to": "n9"},
+        {"to": []},
+        {"request": 5},
+        {"request": lambda other: GET},
+        {"request": lambda: None},
+    ],
 )
 def test_an_invalid_load_is_refused(change):
     with gs.simulate(Store, 1) as cluster, pytest.raises((BadRequest, ConfigError)):

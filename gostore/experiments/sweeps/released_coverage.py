@@ -147,7 +147,9 @@ class ReleasedCoverage(ValueIdentity):
     def _is_builtin_named(self, value: object, name: str) -> bool:
         """Return whether a variable is a built-in function under its own name, as after ``from math import sqrt``."""
         return (
-            isinstance(value, types.BuiltinFunctionType) and value.__name__ == name and value.__module__ in _COMPUTING
+            isinstance(value, types.BuiltinFunctionType)
+            and value.__name__ == name
+            and str(value.__module__).lstrip("_") in _COMPUTING
         )
 
     def _class(self, cls: type) -> tuple[Any, ...]:
