@@ -25,3 +25,9 @@ def test_the_rows_of_an_earlier_release_count(tmp_path: Path) -> None:
         more = study.sweep(file, seeds=3)
     assert more["version"].str.contains("9659c0beb1e8").sum() == 16
     assert list(more["seed"][~more["version"].str.contains("9659c0beb1e8")]) == [3] * 8
+
+
+@pytest.mark.filterwarnings("ignore:.*rows of other versions")
+def test_rows_that_record_their_inputs_are_reused(tmp_path: Path) -> None:
+    file = shutil.copy(HERE / "rows_with_inputs.jsonl", tmp_path)
+    assert load(HERE / "study.py").sweep(file).attrs["reused"] == 16
