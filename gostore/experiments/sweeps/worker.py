@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import dataclasses
+import gc
 import importlib
 import inspect
 import io
@@ -39,6 +40,10 @@ PRINTED_MAX: Final = 2_000
 
 FAILURES_MAX: Final = 3
 """Maximum number of node failures caused by user code that one row lists."""
+
+GARBAGE_BYTES_MAX: Final = 64 << 20
+"""The unpickled bytes after which a worker collects garbage. The copies of earlier rows are in reference cycles, and
+Python schedules collections by the number of objects, not by their size."""
 
 Outcome = dict[str, Any]
 """The result of computing one row, with the keys ``values`` (a dictionary), ``error`` (empty on success) and ``cpu_s``.
@@ -73,6 +78,7 @@ class _JobRunner:
     def __init__(self, parcel: PickledFunction) -> None:
         self._parcel = parcel
         self._recorder = InputRecorder()
+        self._garbage_bytes = 0
         self._folder = os.getcwd()
         self._seen_modules = set(sys.modules)
         self._own_modules: list[str] = []
@@ -100,6 +106,10 @@ class _JobRunner:
     def __call__(self, job: Job) -> Outcome:
         if self._is_changed:
             self._import_modules()
+        if self._garbage_bytes > GARBAGE_BYTES_MAX:
+            gc.collect()
+            self._garbage_bytes = 0
+        self._garbage_bytes += len(self._parcel.function) + len(job.settings)
         outcome = compute(*job.load(self._parcel), job.seed)
         os.chdir(self._folder)
         if self._recorder.has_set_variable:
