@@ -6,19 +6,12 @@ message takes the latency of its :class:`~gostore.sim.links.Link`.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Mapping
 from random import Random
 from typing import Any, Final
 
-from gostore.core.errors import BadRequest, ConfigError
-from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar
-
-Draw = Callable[[Random, str, str, Callable[[], Any]], float]
-"""A function ``draw(rng, sender, receiver, message)`` that samples the latency of one message, in seconds.
-
-Calling ``message()`` returns the message's value.
-"""
+from gostore.core.durations import Draw, sampler_of
+from gostore.core.errors import ConfigError
 
 ARGUMENTS: Final = ("rng", "sender", "receiver", "message")
 
@@ -41,51 +34,6 @@ def latency_of(given: Any, regions: Mapping[str, str]) -> Draw:
 
 def _sampler(given: Any, where: str) -> Draw:
     return sampler_of(given, where, ARGUMENTS, EXPECTED)
-
-
-def sampler_of(given: Any, where: str, arguments: tuple[str, ...], expected: str) -> Draw:
-    """Convert a number, a list of measurements, a distribution or a function to a function that samples seconds.
-
-    ``arguments`` has the names by which the user's function can ask for the four arguments of a :data:`Draw`. ``where``
-    and ``expected`` name the user's argument and its forms in a :class:`ConfigError`.
-    """
-    given = from_numpy_scalar(given)
-    if isinstance(given, int | float) and not isinstance(given, bool):
-        seconds = _checked(given, where, expected)
-        return lambda rng, sender, receiver, message: seconds
-    if isinstance(given, list | tuple) or (type(given).__module__ == "numpy" and getattr(given, "ndim", 0) == 1):
-        measured = [_checked(value, where, expected) for value in given]
-        if not measured:
-            raise ConfigError(f"{where} = {given!r}: expected at least one measured time")
-        return lambda rng, sender, receiver, message: measured[int(rng.random() * len(measured))]
-    # scipy.stats and statistics.NormalDist provide a quantile function, so samples can come from the seeded generator.
-    quantile = getattr(given, "ppf", None) or getattr(given, "inv_cdf", None)
-    if quantile is not None:
-        return lambda rng, sender, receiver, message: max(0.0, float(quantile(rng.random() or 0.5)))
-    if not callable(given):
-        raise ConfigError(f"{where} = {given!r:.80}: {expected}")
-    try:
-        names = accepted_arguments(given, arguments, where)
-    except BadRequest as error:
-        raise ConfigError(error.message) from None
-    function: Callable[..., Any] = given
-
-    def draw(rng: Random, sender: str, receiver: str, message: Callable[[], Any]) -> float:
-        offered = dict(zip(arguments, (rng, sender, receiver, message() if "message" in names else None), strict=True))
-        place = f"{where} from {sender} to {receiver}" if arguments is ARGUMENTS else f"{where} of {sender}"
-        return _checked(function(**{name: offered[name] for name in names}), place, expected)
-
-    return draw
-
-
-def _checked(value: Any, where: str, expected: str) -> float:
-    try:
-        seconds = float(value)
-    except (TypeError, ValueError):
-        raise ConfigError(f"{where} = {value!r:.80}: {expected}") from None
-    if isinstance(value, str) or not 0 <= seconds < math.inf:
-        raise ConfigError(f"{where} = {value!r}: expected seconds, 0 or more")
-    return seconds
 
 
 class RegionLatencies:

@@ -10,11 +10,11 @@ from collections.abc import Callable, Hashable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.core.durations import Draw, sampler_of
 from gostore.protocol.call_messages import CALL, is_call_message
 from gostore.protocol.driver import Timer
 from gostore.protocol.values import unpack
 from gostore.sim.handles import PlainHandle
-from gostore.sim.latency import Draw, sampler_of
 from gostore.sim.placement import NodeSetting
 from gostore.sim.protocol_process import NodeWire, Parts, ProtocolNodeRecord
 from gostore.sim.sockets import SocketAddress

@@ -43,7 +43,8 @@ class Churn(SyncTwins):
         self._rng: Random = cluster._new_rng("churn")
         self._up = len(names)
         self._changes: list[tuple[float, str, str, int]] = []
-        self._sleepers: dict[str, asyncio.Future[None]] = {}
+        self._sleepers: dict[asyncio.Future[None], None] = {}
+        self._kept: set[str] = set()
         self._is_stopping = False
         self._error: Exception | None = None
         # The first sessions are drawn here, so that an invalid function fails in the caller.
@@ -71,13 +72,13 @@ class Churn(SyncTwins):
 
     async def _run(self, name: str, session_s: float) -> None:
         try:
-            await self._sleep(name, session_s)
+            await self._sleep(session_s)
             while not self._is_stopping and name in self._cluster.nodes:
                 if self._can_leave(name):
                     await self._leave(name)
-                    await self._sleep(name, self._downtime_s(self._rng, name))
+                    await self._sleep(self._downtime_s(self._rng, name))
                     name = await self._join(name)
-                await self._sleep(name, self._session_s(self._rng, name))
+                await self._sleep(self._session_s(self._rng, name))
         except (
             Exception
         ) as error:  # as a failure of the cluster, it makes verdicts inconclusive and fails a sweep's row
@@ -97,6 +98,7 @@ class Churn(SyncTwins):
         elif len(self._cluster.nodes) > 1:
             await self._cluster.remove_node(name)
         else:  # a cluster keeps its last node until the successor has joined
+            self._kept.add(name)
             await self._cluster.faults.kill(name)
 
     async def _join(self, name: str) -> str:
@@ -104,7 +106,8 @@ class Churn(SyncTwins):
         if self._fault == "replace":
             role = cluster._role_of(name)
             successor = await (cluster.add_node() if role is None else cluster.add_node(role=role))
-            if name in cluster.nodes:
+            if name in self._kept:
+                self._kept.remove(name)
                 await cluster.remove_node(name)
             name = successor.name
         elif name not in cluster.nodes:
@@ -120,26 +123,27 @@ class Churn(SyncTwins):
         self._up += difference
         self._changes.append((self._cluster._time()[0], name, change, self._up))
 
-    async def _sleep(self, name: str, seconds: float) -> None:
+    async def _sleep(self, seconds: float) -> None:
         """Wait for ``seconds`` or until the churn stops. Cancelling the task instead could interrupt a restart."""
         if not self._is_stopping:
             loop = asyncio.get_running_loop()
-            self._sleepers[name] = loop.create_future()
-            timer = loop.call_later(seconds, self._wake, name)
+            sleeper = loop.create_future()
+            self._sleepers[sleeper] = None
+            timer = loop.call_later(seconds, self._wake, sleeper)
             try:
-                await self._sleepers[name]
+                await sleeper
             finally:
                 timer.cancel()
 
-    def _wake(self, name: str) -> None:
-        sleeper = self._sleepers.pop(name, None)
-        if sleeper is not None and not sleeper.done():
+    def _wake(self, sleeper: asyncio.Future[None]) -> None:
+        self._sleepers.pop(sleeper, None)
+        if not sleeper.done():
             sleeper.set_result(None)
 
     def _wake_all(self) -> None:
         self._is_stopping = True
-        for name in list(self._sleepers):
-            self._wake(name)
+        for sleeper in list(self._sleepers):
+            self._wake(sleeper)
 
     def _cancel(self) -> None:
         for task in self._tasks:

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable,
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.broadcasts import Restart, Submission
 from gostore.check.history import History, Outcome
@@ -36,7 +36,9 @@ from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.lazy_views import load_view
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.role_programs import RolePrograms
+from gostore.protocol.roles import role_of
 from gostore.protocol.rounds import SYNCHRONOUS
+from gostore.protocol.state_graph import with_graph
 from gostore.protocol.value_classes import ClassTable
 from gostore.recordings.recording import Recording
 from gostore.tab_completion import hidden_members
@@ -44,9 +46,14 @@ from gostore.testbed.base import STATUS_TIMEOUT_S, WAIT_STATUS_TIMEOUT_S_MAX, ch
 from gostore.testbed.cluster_origin import ClusterOrigin
 from gostore.testbed.eventual_condition import ConditionWait
 from gostore.testbed.graph_cluster import GraphCluster
+from gostore.testbed.load import LoadGenerator, LoadOptions
 from gostore.testbed.run_records import PRINTED_MAX as PRINTED_MAX  # noqa: PLC0414
 from gostore.testbed.run_records import RequestRecorder, copy_for_history, show_note
+from gostore.usercode.copied_names import refuse_copied_names
 from gostore.usercode.runtime.error_reports import line_below
+
+if TYPE_CHECKING:
+    import pandas as pd
 
 ASK_TIMEOUT_S: Final = 10.0
 
@@ -153,6 +160,7 @@ class ProtocolCluster(GraphCluster):
         self._handled: dict[int, int] = {}
         """For each request that has reached its node, by its id in the history, the number of deliveries before it."""
         self._restarts: list[Restart] = []
+        self._loads = 0
         self.printed = 0
         """Number of the nodes' ``print`` outputs shown so far. Set it to :data:`PRINTED_MAX` to show no more."""
         self._recorder = RequestRecorder()
@@ -216,18 +224,84 @@ class ProtocolCluster(GraphCluster):
 
     ask_sync = sync_twin(ask)
 
+    async def load(
+        self,
+        to: Any,
+        request: Any,
+        *,
+        rate: float | None = None,
+        clients: int | None = None,
+        seconds: float | None = None,
+        count: int | None = None,
+        think_s: Any = None,
+        region: str | Sequence[str] | None = None,
+        keys: int = 1000,
+        skew: float = 0.0,
+        warmup_s: float = 0.0,
+        timeout_s: float = ASK_TIMEOUT_S,
+    ) -> pd.DataFrame:
+        """Send requests through :meth:`ask`, and return a table with one row for each::
+
+            table = await cluster.load("n1", lambda key, number: ("put", key, number), rate=500, seconds=10)
+
+        - ``to``: a node, a role, a list of those, or None for all. Each request goes to a random running one.
+        - ``request``: a kind, or a tuple of the kind and its arguments. A list of those is sent in order until one
+          fails, and counts once. ``to`` and ``request`` may be functions of ``rng``, ``key``, ``number`` (1, 2, ...),
+          ``client`` or ``region``.
+        - ``rate``: an open loop, with this many Poisson arrivals per second, each from a new client.
+        - ``clients``: a closed loop. After a reply, a client waits for ``think_s``, a duration as for :meth:`churn`.
+        - ``seconds``, ``count``: when to stop sending. Outstanding requests then still get their ``timeout_s``.
+        - ``region``: the clients' region, or a list of regions that they take in turn.
+        - ``keys``, ``skew``: ``key`` is below ``keys``, with the Zipf weight ``1 / (key + 1) ** skew``.
+        - ``warmup_s``: the first part of ``seconds``, which is in the history but not in the results.
+
+        The columns are ``time_s`` (since this call), ``client``, ``region``, ``node``, ``kind``, ``key``, ``outcome``
+        (ok, refused, timeout or unavailable), ``latency_ms`` (NaN unless ok) and ``result``.
+        ``table.attrs["throughput"]`` is the number of successful replies per second between ``warmup_s`` and
+        ``seconds``. Raises :class:`ConfigError` or :class:`BadRequest` for invalid arguments.
+        """
+        options = LoadOptions(
+            seconds=seconds,
+            count=count,
+            rate=rate,
+            clients=clients,
+            think_s=think_s,
+            region=region,
+            keys=keys,
+            skew=skew,
+            warmup_s=warmup_s,
+            timeout_s=timeout_s,
+        )
+        self._check_running()
+        self._loads += 1
+        return await LoadGenerator(self, to, request, options, f"load{self._loads}-").run()
+
+    load_sync = sync_twin(load)
+
+    def _role_of(self, name: str) -> str | None:
+        return None if self._roles is None else role_of(name, tuple(self._roles.roles))
+
+    async def _sampled_by(self, function: Callable[[Any], Any]) -> Any:
+        if (nodes := await self._node_objects()) is None:
+            return None
+        refuse_copied_names(function, nodes)
+        return with_graph(nodes, self.nodes)
+
     def _asker_in(self, region: str) -> Callable[..., Awaitable[Any]]:
         """Return the variant of :meth:`_ask` for a client in ``region``."""
         raise NotSupported(f"region = {region!r:.80}: real processes have no regions; leave it out, or use gs.simulate")
 
     def _expects_errors(self) -> bool:
         """Return whether requests may fail without a bug, so that a caller who catches their errors learns nothing."""
-        return bool(self._recent_faults)
+        return bool(self._recent_faults or self._loads)
 
     def _unanswered(self, node: str, kind: str, timeout_s: float) -> Timeout:
         why = self._trouble()
-        healthy = not self.faults.active and all(
-            self.process_state(name) is ProcessState.RUNNING for name in self.nodes
+        # The hint searches the journal, which is too slow for the many timeouts of an overload.
+        healthy = (
+            not self._loads
+            and not self.faults.active
+            and all(self.process_state(name) is ProcessState.RUNNING for name in self.nodes)
         )
         if not why and healthy and not self.events.of_kind("send", node=node):
             why = "`return None` in on_request does not send a reply; call request.reply() to reply with None"

@@ -136,6 +136,7 @@ def test_an_invalid_load_is_refused(change):
         cluster.load_sync(**{"to": "n1", "request": GET, "rate": 100, "seconds": 1} | change)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["kill", "power_cut", "lose_disk", "pause", "replace"])
 def test_churn_keeps_the_expected_share_of_nodes_up(fault):
     with gs.simulate({"seed": Store, "peer": gs.role(Store, 40)}) as cluster:

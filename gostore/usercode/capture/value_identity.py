@@ -40,6 +40,7 @@ ATOMS: Final = frozenset({bool, int, float, complex, str, bytes, type(None), typ
 
 _BOOKKEEPING: Final = frozenset(
     {"__dict__", "__weakref__", "__module__", "__firstlineno__", "__static_attributes__", "__slotnames__", "_abc_impl"}
+    | {"__annotate_func__", "__annotations_cache__"}
 )
 """The attributes that Python adds to a class, some of them on first use."""
 
@@ -156,7 +157,7 @@ class ValueIdentity:
     def _members(self, cls: type) -> Iterator[tuple[str, Any]]:
         for name, member in sorted(vars(cls).items()):
             # Reading a class's annotations stores an empty dictionary in it.
-            if name not in _BOOKKEEPING and (not name.startswith("__annotat") or member):
+            if name not in _BOOKKEEPING and (name != "__annotations__" or member):
                 yield name, member
 
     def _definition(self, cls: type) -> tuple[Any, ...]:

@@ -1,0 +1,78 @@
+"""Converts the forms in which a user gives a random duration, such as a latency, to one kind of sampling function."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from random import Random
+from typing import Any
+
+from gostore.core.errors import BadRequest, ConfigError
+from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar
+
+Draw = Callable[[Random, str, str, Callable[[], Any]], float]
+"""A function ``draw(rng, sender, receiver, message)`` that samples the latency of one message, in seconds.
+
+Calling ``message()`` returns the message's value.
+"""
+
+
+def sampler_of(given: Any, where: str, arguments: tuple[str, ...], expected: str) -> Draw:
+    """Convert a number, a list of measurements, a distribution or a function to a function that samples seconds.
+
+    ``arguments`` has the names by which the user's function can ask for the four arguments of a :data:`Draw`. ``where``
+    and ``expected`` name the user's argument and its forms in a :class:`ConfigError`.
+    """
+    given = from_numpy_scalar(given)
+    if isinstance(given, int | float) and not isinstance(given, bool):
+        seconds = _checked(given, where, expected)
+        return lambda rng, sender, receiver, message: seconds
+    if isinstance(given, list | tuple) or (type(given).__module__ == "numpy" and getattr(given, "ndim", 0) == 1):
+        measured = [_checked(value, where, expected) for value in given]
+        if not measured:
+            raise ConfigError(f"{where} = {given!r}: expected at least one measured time")
+        return lambda rng, sender, receiver, message: measured[int(rng.random() * len(measured))]
+    # scipy.stats and statistics.NormalDist provide a quantile function, so samples can come from the seeded generator.
+    quantile = getattr(given, "ppf", None) or getattr(given, "inv_cdf", None)
+    if quantile is not None:
+        return lambda rng, sender, receiver, message: max(0.0, float(quantile(rng.random() or 0.5)))
+    if not callable(given):
+        raise ConfigError(f"{where} = {given!r:.80}: {expected}")
+    try:
+        names = accepted_arguments(given, arguments, where)
+    except BadRequest as error:
+        raise ConfigError(error.message) from None
+    function: Callable[..., Any] = given
+
+    def draw(rng: Random, sender: str, receiver: str, message: Callable[[], Any]) -> float:
+        offered = dict(zip(arguments, (rng, sender, receiver, message() if "message" in names else None), strict=False))
+        place = f"{where} from {sender} to {receiver}" if "receiver" in arguments else f"{where} of {sender}"
+        return _checked(function(**{name: offered[name] for name in names}), place, expected)
+
+    return draw
+
+
+def _checked(value: Any, where: str, expected: str) -> float:
+    try:
+        seconds = float(value)
+    except (TypeError, ValueError):
+        raise ConfigError(f"{where} = {value!r:.80}: {expected}") from None
+    if isinstance(value, str) or not 0 <= seconds < math.inf:
+        raise ConfigError(f"{where} = {value!r}: expected seconds, 0 or more")
+    return seconds
+
+
+def waiting_time_of(given: Any, where: str, subject: str) -> Callable[[Random, str], float]:
+    """Like :func:`sampler_of`, but a number is the mean of an exponential distribution.
+
+    The result takes a generator and a name, for which the user's function can ask as ``rng`` and ``subject``.
+    """
+    expected = (
+        "expected mean seconds, a list of measured seconds, a distribution of scipy.stats, "
+        f"or a function of rng or {subject}"
+    )
+    if isinstance(from_numpy_scalar(given), int | float) and not isinstance(given, bool):
+        mean_s = _checked(given, where, expected)
+        return lambda rng, name: mean_s * rng.expovariate(1)
+    draw = sampler_of(given, where, ("rng", subject), expected)
+    return lambda rng, name: draw(rng, name, "", lambda: None)
