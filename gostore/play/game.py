@@ -349,11 +349,16 @@ class Game:
                     node, "restart", "crash and restart", Step("restart", node), "no more crashes in this game"
                 )
 
+    def message_of(self, rules: Rules, step: Step) -> tuple[str, str]:
+        """Return the sender and the text of the message that a step delivers or drops."""
+        message = rules.nodes.messages[step.what]
+        return self.names[message.sender], content_text(unpack(message.data))
+
     def _words(self, rules: Rules, world: GlobalState, step: Step) -> str:
         match step.kind:
             case "message" | "double" | "lose":
-                message = rules.nodes.messages[step.what]
-                return f"{content_text(unpack(message.data))} ← {self.names[message.sender]}"
+                sender, content = self.message_of(rules, step)
+                return f"{content} ← {sender}"
             case "timer":
                 return f"timer {step.what}"
             case "request":

@@ -15,6 +15,7 @@ from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import Event
 from gostore.core.plural import plural
 from gostore.explore.counterexample_token import Token, budget_of
+from gostore.explore.diagnosis.step_text import draws_text
 from gostore.explore.diagnosis.turning_point import TurningPoint, turning_point
 from gostore.explore.liveness.trace_verdict import CYCLE_LANDMARK, REACHED_LANDMARK
 from gostore.explore.model.fixed_random import BRANCHING
@@ -262,22 +263,24 @@ class Player(DebuggerWidget):
         now = game.now
         self._wrong = story.sentence() if now.wrong else ""
         steps = len(game.path()) - 1
-        says = now.words
+        summary = ""
         if now.cycle:
             self.landmarks[game.path()[-1 - now.cycle].number] = CYCLE_LANDMARK
         if not now.wrong and game.is_pruned:
             note = f"{note} No step follows, because prune= is true here.".strip()
         if now.wrong and steps and now.kind != "eventually":
             fewer = len(game.fewest())
-            says += f". You reached a violation in {plural(steps, 'move' if game.recorded else 'step')}." + (
+            summary = f"You reached a violation in {plural(steps, 'move' if game.recorded else 'step')}." + (
                 f" {fewer} are enough." if fewer < steps else " Each of them is needed."
             )
+        says = f"{now.words}. {summary}" if summary else now.words
         before = game.positions[now.parent] if now.parent is not None else now
         lights = lights_of(game, story)
         self.view = {
             "at": game.at, "steps": steps, "says": says, "note": note, "wrong": self._wrong,
             "nodes": self._nodes(game.attributes(now), story.events), "before": self._nodes(game.attributes(before)),
-            "flight": self._flight(),
+            "flight": self._flight(), "summary": summary,
+            "buttons": [self._button_text(option) for option in self._options],
             "options": [[o.node, o.kind, o.words, o.off] for o in self._options],
             "hints": [option.hint for option in self._options],
             "tree": [[p.parent, p.words, bool(p.wrong)] for p in game.positions],
@@ -319,8 +322,20 @@ class Player(DebuggerWidget):
         now = self.game.now
         if now.step is None or now.step.kind not in ("message", "double", "request"):
             return [None, None, ""]
-        text, _, sender = now.arrives.rpartition(" ← ") if " ← " in now.arrives else (now.arrives, "", "")
-        return [sender or None, self.names[now.step.node], text.removeprefix("request: ")]
+        if now.step.kind == "request":
+            ask = now.walk.rules.clients.next_request(now.before.clients, now.step.what)
+            return [None, self.names[now.step.node], " ".join([ask.kind, *map(str, ask.args)])]
+        sender, content = self.game.message_of(now.walk.rules, now.step)
+        return [sender, self.names[now.step.node], content]
+
+    def _button_text(self, option: Option) -> str:
+        """Return an option's label. A message's sender comes first, because the end of a long label is cut off."""
+        if option.kind != "message":
+            return option.words
+        walk = self.game.now.walk
+        sender, content = self.game.message_of(walk.rules, option.step)
+        draws = "" if option.off else draws_text(walk.rules.outcome(walk.world, option.step))
+        return f"from {sender}{draws}: {content}"
 
     # the static image that is saved in the notebook
 

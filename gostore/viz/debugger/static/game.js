@@ -35,7 +35,7 @@ class Moves {
     const column = hadFocus?.closest?.("[data-node]")?.dataset.node;
     this.drawBranches();
     const notice = (text, look = "gd-notice") => this.options.replaceChildren(make("p", { class: look, role: "status" }, text));
-    if (isCurrent && game.wrong) notice(`${game.wrong}. ${game.says.match(/You reached a violation in .*/)?.[0] ?? ""}`, "gd-wrong");
+    if (isCurrent && game.wrong) notice(`${game.wrong}. ${game.summary}`, "gd-wrong");
     else if (trace.offline) notice("This is a saved page. To choose further steps, open the debugger in the notebook.");
     else if (position < 0) notice("This step belongs to the recorded run, before you began to choose the steps.");
     else if (isCurrent) this.drawOptions();
@@ -48,8 +48,7 @@ class Moves {
     const columns = nodes.map((name, node) => make("div", { "data-node": node, role: "group", "aria-label": name }, make("b", {}, name), make("div")));
     const lines = new Map(); // a move -> its line, to which its variants are added
     game.options.forEach(([node, kind, words, off], option) => {
-      // The sender comes first, because the end of a long message is cut off.
-      const [sign, meaning] = VARIANTS[kind] ?? (kind === "message" ? [words.replace(/^(.*) ← (.*)$/s, "from $2: $1"), `deliver ${words}`] : [words, words]);
+      const [sign, meaning] = VARIANTS[kind] ?? (kind === "message" ? [game.buttons[option], `deliver ${words}`] : [words, words]);
       const key = `${node} ${game.subjects[option]} ${words}`;
       const title = game.hints[option] || meaning;
       const button = make("button", { "data-option": option, "data-kind": kind, title: off || title, "aria-label": VARIANTS[kind] ? `${title}: ${words}` : title }, sign);
