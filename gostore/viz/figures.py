@@ -15,9 +15,8 @@ from gostore.viz.cluster.svg import MARGIN_PX, MIDDLE, RING_PX, draw_log, svg_of
 from gostore.viz.cluster.view_model import Picture, cluster_picture, graph_picture, ring_of
 from gostore.viz.live.cluster_interface import with_process_states
 from gostore.viz.live.key_markers import file_mark, key_mark, shown_mark
-from gostore.viz.live.protocol_watch import ProtocolWatch
+from gostore.viz.live.service_watch import watch_of
 from gostore.viz.palette import INK
-from gostore.viz.protocol_state.encodings import Encodings, refuse_encodings
 from gostore.viz.saving import draw
 from gostore.viz.svg_colors import printable
 
@@ -45,8 +44,10 @@ def plot_cluster(
     cluster: Any, ax: Axes | None = None, *, key: str | None = None, file: str | None = None, **encodings: Any
 ) -> Axes:
     """Draw a cluster; see :meth:`gostore.testbed.base.Cluster.plot`."""
-    if not isinstance(cluster, ProtocolCluster):
-        refuse_encodings({name: value for name, value in encodings.items() if name != "layout"})
+    if not isinstance(cluster, ProtocolCluster) and encodings.keys() == {"layout"}:
+        encodings = {}  # the store's ring has one layout
+    watch = watch_of(cluster, encodings)
+    if watch is None:
         graph = ClusterGraph(cluster.snapshot_sync())
         picture = cluster_picture(graph)
         if key is not None and file is not None:
@@ -60,7 +61,6 @@ def plot_cluster(
         raise BadRequest("key= and file= mark replicas in the store; for your own class, use color=")
     if encodings.get("chart"):
         raise BadRequest("plot() draws one moment; for a number over time, use cluster.view(chart=...)")
-    watch = ProtocolWatch(cluster, Encodings.of(**encodings))
     watch.catch_up()
     snapshot = with_process_states(watch.snapshot(), cluster)
     watch.check_encodings()

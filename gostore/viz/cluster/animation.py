@@ -16,6 +16,8 @@ from gostore.viz.cluster.view_model import Picture
 MOMENTS_MAX: Final = 8
 SIZE_MAX: Final = 400_000
 """Maximum total size, in characters, of the SVG of all frames. A large cluster therefore gets fewer frames."""
+ROLE_NODES_MAX: Final = 40
+"""Among more nodes, some role changes all the time."""
 SHOWN_S: Final = 2.0
 LAST_SHOWN_S: Final = 4.0
 
@@ -53,8 +55,12 @@ def frame_signature(picture: Picture) -> list[Any]:
 
     Consecutive animation frames with equal results are merged.
     """
-    nodes = ([node["id"], node["state"], node["master"], node.get("role")] for node in picture["nodes"])
-    return [picture["story"]["head"], *nodes]
+    has_roles = len(picture["nodes"]) <= ROLE_NODES_MAX
+    nodes = ([node["id"], node["state"], node["master"], has_roles and node.get("role")] for node in picture["nodes"])
+    # The arrows of an algorithm that has finished are its result.
+    motion = picture.get("motion")
+    result = picture["arrows"] if motion and not (motion["flights"] or motion["timers"]) else []
+    return [picture["story"]["head"], result, *nodes]
 
 
 def animate_frames(drawn: Sequence[str]) -> str:

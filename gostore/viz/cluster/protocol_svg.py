@@ -19,6 +19,8 @@ LEFT_PX, TOP_PX, WIDTH_PX, HEIGHT_PX = 12, 40, 464, 424
 LINE_PX: Final = 13
 LETTER_PX: Final = 6.4
 LABELLED_MAX: Final = 150
+NAMED_LABELS_MAX: Final = 20
+"""With more nodes, only the key has the name of a single label."""
 MESH_MAX: Final = 8
 ARROW_COLORS: Final = (INK, TYPE_COLORS["light"][2], TYPE_COLORS["light"][5])
 
@@ -104,7 +106,16 @@ def _links(
     for a, b, has_failed, label in links:
         if label and not has_failed:
             at = points[a] + (points[b] - points[a]) * (0.62 if topology and topology["directed"] else 0.5)
-            yield text_at(at.real, at.imag + 4, label, size=11, color=MUTED, anchor="middle", halo=True)
+            yield _backed_text(at.real, at.imag + 4, label, MUTED)
+
+
+def _backed_text(x: float, y: float, text: str, color: str) -> str:
+    """Return centred text on a patch that fades the lines behind it."""
+    width = 0.9 * LETTER_PX * len(text) + 2
+    patch = f'x="{x - width / 2:.1f}" y="{y - 9.5:.1f}" width="{width:.1f}" height="12"'
+    return f'<rect {patch} fill="{PAPER}" fill-opacity="0.8"/>' + text_at(
+        x, y, text, size=11, color=color, anchor="middle"
+    )
 
 
 def _fits(text: str, radius: float) -> bool:
@@ -139,6 +150,8 @@ def _labels(picture: Picture, points: Mapping[str, complex], radius: float) -> t
         labels = {name: [["", name], *own] for name, own in labels.items()}
     names = list(dict.fromkeys(name for own in labels.values() for name, _ in own))
     plans = [(names[:count], False) for count in range(len(names), 0, -1)] + [(names[:1], True)]
+    if len(labels) > NAMED_LABELS_MAX and len(names) == 1:
+        del plans[0]
     for shown, is_bare in plans if len(labels) <= LABELLED_MAX else ():
         texts = {
             node: [short(value if is_bare else f"{name} {value}".strip(), 26) for name, value in own if name in shown]
@@ -183,7 +196,7 @@ def _place_labels(
         taken.append((at, half))
         for row, line in enumerate(lines):
             y = at.imag - half.imag + 10 + LINE_PX * row
-            parts.append(text_at(at.real, y, line, size=11, anchor="middle", halo=True))
+            parts.append(_backed_text(at.real, y, line, INK))
     return parts, missing
 
 

@@ -39,9 +39,10 @@ from gostore.viz.live.lecture_demos import FAILS, DemoRunner
 from gostore.viz.live.periodic import pump_of_view
 from gostore.viz.live.protocol_watch import ProtocolWatch
 from gostore.viz.live.run_navigator import RunNavigator
+from gostore.viz.live.service_watch import watch_of
 from gostore.viz.live.simulation_clock import AUTO, SimulationClock
 from gostore.viz.live.steering import OPEN_VIEWS, Steering
-from gostore.viz.protocol_state.encodings import Encodings, Show, refuse_encodings
+from gostore.viz.protocol_state.encodings import Show
 
 if TYPE_CHECKING:
     from gostore.viz.live.cluster_interface import ViewSource
@@ -70,6 +71,8 @@ VIEWS_MAX: Final = 64
 MISSED_MAX: Final = 600
 """Maximum number of updates that are buffered while no page is visible. This covers a minute or more of a busy cluster.
 """
+MISSED_NODES_MAX: Final = 100
+"""The pictures of more nodes are too large to be buffered."""
 SIGHT_S: Final = 30.0
 """A page that has not reported its visibility for this many seconds counts as gone, for example because the browser was
 closed or the laptop is asleep.
@@ -134,12 +137,10 @@ class LiveViewController(Following, Steering):
         self._snapshots = pump_of_view(
             self._refresh, interval_s=SNAPSHOT_S, rest_s=SNAPSHOT_REST_S, name="gostore-view-snapshots"
         )
+        self._protocol = watch_of(source, {"show": show, **encodings})
         if isinstance(source, ProtocolCluster):
-            self._protocol = ProtocolWatch(source, Encodings.of(show, **encodings))
             self._navigator = RunNavigator(source, self._attach)
             self._sampler.ticker.digits = 3
-        else:
-            refuse_encodings({"show": show, **encodings})
         self._snapshot = self._take_snapshot()
         if self._protocol is not None:
             self._protocol.check_encodings()
@@ -158,10 +159,10 @@ class LiveViewController(Following, Steering):
         """Subscribe to the cluster's events and start the threads that send updates to the live view's front end."""
         self._subscribe()
         self._draw()
-        self._kept = frame_signature(self.picture)
+        self._kept, self._kept_s = frame_signature(self.picture), self.picture["time_s"]
         self._ticks.start()
         self._snapshots.start()
-        if self._protocol is not None:
+        if self._navigator is not None:
             OPEN_VIEWS.add(self)
 
     def _attach(self, cluster: ProtocolCluster, rerun: Rerun | None, is_same_run: bool) -> None:
@@ -328,7 +329,7 @@ class LiveViewController(Following, Steering):
         if self._clock is not None and self.picture["clock"] not in (None, self._clock.shown()):
             self._snapshots.nudge()
         motion = None
-        if self._protocol is not None and advanced:
+        if self._protocol is not None and self._protocol.control is not None and advanced:
             if self._protocol.read():
                 self._update_snapshot()
             motion = self._motion(self._protocol)
@@ -405,7 +406,7 @@ class LiveViewController(Following, Steering):
             self._snapshot, self._note = snapshot, note
             self._draw()
             if (summary := frame_signature(self.picture)) != self._kept:
-                self._kept = summary
+                self._kept, self._kept_s = summary, self.picture["time_s"]
                 self._keep()
         return snapshot
 
@@ -420,9 +421,10 @@ class LiveViewController(Following, Steering):
         self._cells.close()
         self._unsubscribe()
         if self._protocol is not None:
-            OPEN_VIEWS.discard(self)
             self._protocol.close()
-            self._runs().close()
+        if self._navigator is not None:
+            OPEN_VIEWS.discard(self)
+            self._navigator.close()
 
     def _drawn(self) -> tuple[Picture, dict[str, Any]]:
         graph = ClusterGraph({**self._snapshot, "below": self._gauges.below})
@@ -458,7 +460,7 @@ class LiveViewController(Following, Steering):
         picture["clock"] = clock = self._clock.shown() if running and self._clock is not None else None
         if clock is not None:
             picture["status"] = "live" if clock["playing"] else "paused"
-            is_slow = clock["speed"] != AUTO and clock["speed"] < SLOW
+            is_slow = clock["speed"] == AUTO or clock["speed"] < SLOW
             picture["uptime"] = format_clock(picture["time_s"] + 1e-9, digits=3 if is_slow else 2)
         return picture, ring
 
@@ -471,7 +473,11 @@ class LiveViewController(Following, Steering):
             picture, ring = self._drawn()
             if ring != self.ring:
                 self.ring = ring
-            if not self.seen and picture["nodes"] != self.picture["nodes"]:
+            if (
+                not self.seen
+                and len(picture["nodes"]) <= MISSED_NODES_MAX
+                and picture["nodes"] != self.picture["nodes"]
+            ):
                 self._missed.append({"type": "picture", "time_s": picture["time_s"], "picture": picture, "ring": ring})
             self.picture = picture
 
@@ -489,6 +495,8 @@ class LiveViewController(Following, Steering):
             pass
         if self._navigator is not None and not self._cells.running:
             self._navigator.changes.check()
+            if self._watch().is_behind or self._kept_s != self.picture["time_s"]:
+                self._kept = []  # the saved picture follows what a cell has done
             self._snapshots.nudge()
         self._on_visibility_change()
 
@@ -545,7 +553,7 @@ class LiveViewController(Following, Steering):
             return
 
         def act() -> None:
-            cluster: Any = self._source if self._protocol is None else self._branched().cluster
+            cluster: Any = self._source if self._navigator is None else self._branched().cluster
             if what != "heal":
                 getattr(cluster.faults, "isolate_sync" if what == "cut" else f"{what}_sync")(node)
                 return

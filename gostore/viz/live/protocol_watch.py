@@ -84,10 +84,16 @@ class ProtocolWatch:
         self._progress: object = None
         self._time_s = 0.0
         self._observing = contextlib.ExitStack()
-        self._sources = sources = {program.source.source for program in cluster.original_programs().values()}
-        classes = cluster.origin.classes() if cluster.origin else []
+        is_protocol = isinstance(cluster, ProtocolCluster)  # see ServiceWatch
+        programs = cluster.original_programs() if is_protocol else {}
+        self._sources = sources = {program.source.source for program in programs.values()}
+        classes = cluster.origin.classes() if is_protocol and cluster.origin else []
         self._properties = [name for cls in classes for name in property_names(cls)]
         self._kinds = list(dict.fromkeys(kind for source in sorted(sources) for kind in _request_kinds(source)))
+
+    @property
+    def _topology(self) -> Topology | None:
+        return getattr(self.cluster, "topology", None)
 
     @property
     def encodings(self) -> Encodings:
@@ -152,7 +158,7 @@ class ProtocolWatch:
         return list(found.values())
 
     def _attribute_names(self) -> list[str]:
-        topology = self.cluster.topology
+        topology = self._topology
         of_graph = [key for data in topology.data.values() for key in data if isinstance(key, str)] if topology else []
         return list(dict.fromkeys([*self._state.paths(), *self._properties, *of_graph]))
 
@@ -178,7 +184,7 @@ class ProtocolWatch:
             self._observed.append((node, self._fields_of(node, app), self.control.now_s))
 
     def _fields_of(self, node: str, app: Any) -> tuple[Field, ...]:
-        topology = self.cluster.topology
+        topology = self._topology
         graph_data = topology.data.get(node, {}) if topology else {}
         fields, self._errors[node] = self.encodings.read(app, self._names, graph_data)
         return fields
@@ -289,7 +295,7 @@ class ProtocolWatch:
 
     def links(self) -> dict[str, Any]:
         """Return the graph for the trait ``ring``, which holds what is large and changes rarely."""
-        topology = self.cluster.topology
+        topology = self._topology
         if topology is not None and topology is not self._links[0]:
             edges = [(a, b, False, data) for a, b, data in topology.edges()]
             failed = [
@@ -321,13 +327,16 @@ class ProtocolWatch:
         with self._lock:
             if not snapshot["running"]:
                 self._running, self._flights = [], []
-            self._state.decorate(picture, snapshot["nodes"], self.cluster.topology)
+            self._state.decorate(picture, snapshot["nodes"], self._topology)
             picture["menu"] = self._menu()
             picture["types"] = [[label, sent.get(label, 0)] for label in list(self._types)]
             picture["invariants"] = [
                 [name, "inconclusive" if not is_evaluated else "violated" if violation else "holds", violation]
                 for name, violation, is_evaluated in self._invariants
             ]
+        self._describe_cluster(picture)
+
+    def _describe_cluster(self, picture: Picture) -> None:
         picture["title"] = picture["title"].replace("GoStore", self.cluster.protocol, 1)
         picture["request_kinds"] = self._kinds
         if self.cluster.channels == "synchronous":

@@ -19,6 +19,7 @@ from gostore.viz.live.run_navigator import RunNavigator, notice
 from gostore.viz.live.simulation_clock import SimulationClock
 
 REQUEST_CHARACTERS_MAX: Final = 1_024
+NEEDS_PROTOCOL: Final = "this needs a cluster that runs your own class: gs.simulate(..., protocol=...)"
 
 OPEN_VIEWS: Final[weakref.WeakSet[Steering]] = weakref.WeakSet()
 """The live views of protocols, which a lab tells about each new grade."""
@@ -108,12 +109,13 @@ class Steering:
     def _watch(self) -> ProtocolWatch:
         self._check_open()
         if self._protocol is None:
-            raise NotSupported("this needs a cluster that runs your own class: gs.simulate(..., protocol=...)")
+            raise NotSupported(NEEDS_PROTOCOL)
         return self._protocol
 
     def _runs(self) -> RunNavigator:
-        self._watch()
-        assert self._navigator is not None
+        self._check_open()
+        if self._navigator is None:
+            raise NotSupported(NEEDS_PROTOCOL)
         return self._navigator
 
     def _control(self) -> ProtocolControl:
@@ -146,7 +148,10 @@ class Steering:
         self._advance(self._source.sleep_sync if rerun is None else rerun.advance, seconds)
 
     def _advance_in_slow_motion(self, real_s: float) -> None:
-        self._advance(self._control().advance_in_slow_motion, real_s)
+        # Once nothing is left to happen, more time would only squeeze the run into a corner of the time bar.
+        heap = self._source.sim.scheduler.heap
+        if self._runs().rerun is not None or not all(getattr(entry[3], "cancelled_timer", False) for entry in heap):
+            self._advance(self._control().advance_in_slow_motion, real_s)
 
     def _advance(self, advance: Callable[[float], None], seconds: float) -> None:
         """Let time pass. The clock pauses when a rerun has reached the present."""
@@ -161,7 +166,7 @@ class Steering:
         exceptions = [f"{node['name']}: {node['exception']}" for node in snapshot["nodes"] if "exception" in node]
         picture["notices"] = [notice("error", text) for text in (*exceptions[:1], *self._watch().errors())]
         picture["cursor"] = None
-        if not snapshot["running"]:
+        if self._navigator is None or not snapshot["running"]:
             return
         picture["notices"] += self._runs().notices()
         if self._failed_check is not None and self._runs().rerun is None:

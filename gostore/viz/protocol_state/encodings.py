@@ -108,7 +108,9 @@ def refuse_encodings(arguments: Mapping[str, Any]) -> None:
     """Raise :class:`BadRequest` if an encoding was given for a cluster that runs no protocol."""
     for name, value in arguments.items():
         if value is not None:
-            raise BadRequest(f"{name}= selects attributes of your own class, so it needs a cluster with protocol=...")
+            raise BadRequest(
+                f"{name}= selects attributes of your own class, so it needs a cluster with protocol= or services="
+            )
 
 
 def _is_whole_layout(given: Any) -> bool:

@@ -155,6 +155,10 @@ class StatePicture:
             picture["facts"].append(f"faults on {len(picture['links']):,} links")
             picture["links"] = []
         self._paint(picture, drawn)
+        if self.encodings.names("label") is None and len(nodes) > LABELLED_MAX:
+            as_arrows = [arrows["name"] for arrows in picture["arrows"]]
+            for node in picture["nodes"]:
+                node["labels"] = [label for label in node["labels"] if label[0] not in as_arrows]
         self._place(picture, topology)
         charted = self.encodings.names("chart")
         if charted is None and picture["key"]["ramp"]:

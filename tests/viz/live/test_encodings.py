@@ -156,3 +156,25 @@ def test_pictures_of_the_store_mark_the_replicas():
         marked = [name for name in cluster.nodes if f'data-replica="{name}"' in view.svg()]
         assert marked == sorted(cluster.locate_sync("x")["owners"])
         assert view.picture["mark"]["words"] in {text.get_text() for text in cluster.plot(key="x").texts}
+
+
+@gs.service("tally")
+class Tally:
+    def __init__(self, node):
+        self.count = 0
+
+    @gs.remote
+    async def add(self):
+        self.count += 1
+
+
+@pytest.mark.parametrize(
+    "start", [gs.simulate, pytest.param(gs.launch, marks=[pytest.mark.processes, pytest.mark.slow])]
+)
+def test_the_state_of_a_service_takes_encodings(start):
+    cluster = start(3, services=[Tally], db={"shards": 1})
+    with viewed(cluster, color="count") as view:
+        cluster.call_sync("n2", "tally", "add")
+        view.encode(label={"twice": lambda tally: 2 * tally.count})
+        assert labels(view, "twice") == {"n1": "0", "n2": "2", "n3": "0"}
+        assert "count 1" in {text.get_text() for text in cluster.plot(label="count").texts}

@@ -9,6 +9,7 @@ import { ARROW_COLORS } from "./link_layer.js";
 import { NodeTable } from "./node_table.js";
 import { drawChart } from "./time_chart.js";
 
+const WIDE_PX = 760; // as in the style sheets
 const MAGNIFIED_MIN = 13; // fewer nodes need no zoom buttons
 
 /** Return the message that cuts a working link, or restores a failed one. @param {Link} link */
@@ -45,11 +46,13 @@ export class StatePanels {
   draw() {
     const { picture, bareLabel, isIncomplete, motion } = this.stage;
     if (!picture) return;
-    if (isIncomplete && !this.isTableChosen) this.table.element.hidden = false;
+    // Below a narrow stage, there is room for one panel only.
+    const hasRoom = this.stage.root.clientWidth >= WIDE_PX || !(picture.chart || picture.logs.length);
+    if (isIncomplete && hasRoom && !this.isTableChosen) this.table.element.hidden = false;
     put(this.toTable, { "aria-pressed": !this.table.element.hidden });
     for (const zoom of this.zoomButtons) zoom.hidden = picture.nodes.length < MAGNIFIED_MIN;
     const arrows = picture.arrows.map(({ name }) => name);
-    const remarks = [bareLabel && `label: ${bareLabel}`, motion?.undrawn && `${motion.undrawn} messages not drawn`];
+    const remarks = [isIncomplete && this.table.element.hidden && "more in the table", bareLabel && `label: ${bareLabel}`, motion?.undrawn && `${motion.undrawn} messages not drawn`];
     rebuild(this.key, [picture.key, arrows, remarks], () => [
       ...colorKey(picture.key),
       ...arrows.map((name, index) => html("b", { style: `color: ${ARROW_COLORS[index]}` }, `→ ${name}`)),

@@ -73,6 +73,7 @@ export interface Picture {
   types: [type: string, sent: number][];
   key: ColorKey;
   columns: string[];
+  logs: unknown[];
   chart: Series | null;
   menu: { channel: string; chosen: string[] | null; options: string[] }[];
   notices: { kind: string; text: string; actions: [label: string, message: Message][] }[];

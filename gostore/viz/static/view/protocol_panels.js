@@ -65,10 +65,11 @@ class ProtocolPanels {
   }
 
   apply(picture) {
-    this.tools.hidden = !picture.motion;
+    this.tools.hidden = !picture.request_kinds;
     if (!picture.motion) return;
-    if (this.kinds.children.length !== picture.request_kinds.length) this.kinds.replaceChildren(...picture.request_kinds.map((kind) => html("option", { value: kind })));
-    put(this.input, { placeholder: picture.request_kinds.join(", ") || "request" });
+    const kinds = picture.request_kinds ?? [];
+    if (this.kinds.children.length !== kinds.length) this.kinds.replaceChildren(...kinds.map((kind) => html("option", { value: kind })));
+    put(this.input, { placeholder: kinds.join(", ") || "request" });
     this.drawInvariants(picture.invariants);
     this.tables = picture.logs;
     this.logs.hidden = !picture.logs.length;
