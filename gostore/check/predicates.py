@@ -207,6 +207,11 @@ def satisfies(argument: str, predicate: Predicate, nodes: Mapping[str, Any], nam
     propagate.
     """
     refuse_copied_names(predicate, nodes)
+    return evaluate_predicate(argument, predicate, nodes, names)
+
+
+def evaluate_predicate(argument: str, predicate: Predicate, nodes: Mapping[str, Any], names: Collection[str]) -> bool:
+    """Do what :func:`satisfies` does, for a predicate that it has accepted for the classes of these nodes."""
     try:
         result: Any = predicate(with_graph(nodes, names))
     except KeyError as error:

@@ -29,7 +29,7 @@ from gostore.protocol.topology import NetworkxGraph, Topology
 BUDGET_MAX: Final = 50
 """The largest value allowed for ``timers`` and for ``crashes``."""
 
-NODES_MAX: Final = 10_000
+NODES_MAX: Final = 100_000
 """The largest number of nodes in a specification. An engine may have a lower limit, which it then reports."""
 
 

@@ -298,8 +298,9 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         The addresses of the node's peers are passed as the first argument.
         """
         peers = {other: process.address.to_wire() for other, process in self._processes.items() if other != name}
-        if self.topology is not None or self.channels == SYNCHRONOUS:
-            args = (*args, peers_to_wire(peers_for(name, tuple(peers), self.topology, self.channels)))
+        departed = tuple(other for other in self._known if other not in self._processes)
+        if self.topology is not None or self.channels == SYNCHRONOUS or departed:
+            args = (*args, peers_to_wire(peers_for(name, tuple(peers), self.topology, self.channels, departed)))
         connection = self._connection
         assert connection is not None
         answer = await connection.call_node(name, "protocol", function, peers, *args, timeout_s=BEGIN_TIMEOUT_S)

@@ -45,6 +45,9 @@ SERVICE: Final = "protocol"
 CIRCLE_MAX: Final = 20_000
 """The most messages and timers that a node may produce in one second without any client request; more is a flood."""
 
+CIRCLE_PER_NODE_MAX: Final = 100
+"""In a large cluster, that limit is this many for each node, so that a leader can send heartbeats to all."""
+
 NOTE_CHARACTERS: Final = 500
 DELIVERED_SHOWN: Final = 5
 
@@ -156,7 +159,8 @@ class Driver:
     """Runs one incarnation of a protocol node: passes events to its state machine and performs the resulting actions.
 
     ``clock`` provides the node's clocks, in seconds since the cluster's start. ``names`` is the set of all node names,
-    which the nodes share when many of them run in this process.
+    which the nodes share when many of them run in this process. ``actions_per_s_max`` replaces the default limit of
+    :meth:`_check_flood`.
     """
 
     def __init__(
@@ -171,6 +175,7 @@ class Driver:
         figures: NodeCounters | None = None,
         names: set[str] | None = None,
         postmark: MessageStamper | None = None,
+        actions_per_s_max: float | None = None,
     ) -> None:
         self.figures = figures or NodeCounters()
         self.life = life
@@ -184,14 +189,15 @@ class Driver:
         self._wire = wire
         self._peers = peers
         self._is_on_graph = on_graph(peers) is not None
-        self._names = None if self._is_on_graph else names
+        self._names = names
         self._clock = clock
         self._loop = asyncio.get_running_loop()
         self._postmark = postmark or MessageStamper(env)
         self._timers: dict[Hashable, Timer] = {}
         self.sent = 0
         """The number of messages that this incarnation has sent."""
-        self._actions_left = CIRCLE_MAX
+        self._actions_per_s_max = actions_per_s_max
+        self._actions_left = self._flood_limit()
         """The number of actions that remain until the next :meth:`_check_flood`."""
         self._last_check = (0, 0.0)
         """The count of client requests, and the time, at the last flood check."""
@@ -210,7 +216,7 @@ class Driver:
                 env.name, self._peers, life=self.life, rng=random.Random(env.rng.getrandbits(64)),
                 clock=self._clock, saved=self._saved.open(), note=self._note,
             )  # fmt: skip
-            if self._names is not None:
+            if self._names is not None and not self._is_on_graph:
                 self.core.known = self._names
         except KeyboardInterrupt:
             raise
@@ -332,17 +338,23 @@ class Driver:
         if self.after_callback is not None:
             self.after_callback()
 
+    def _flood_limit(self) -> float:
+        return self._actions_per_s_max or max(CIRCLE_MAX, CIRCLE_PER_NODE_MAX * len(self._names or ()))
+
     def _check_flood(self) -> None:
-        """Mark the node for termination if it issued :data:`CIRCLE_MAX` actions within a second with no client request.
+        """Mark the node for termination if it issued too many actions within a second with no client request.
 
         This catches nodes that answer each other with ever more messages. They never become idle, although each
         callback is short.
         """
         asked, since_s = self._last_check
         self._last_check = self._wire.asked(), self._loop.time()
-        self._actions_left = CIRCLE_MAX
+        self._actions_left = limit = self._flood_limit()
         if self._last_check[0] == asked and self._last_check[1] - since_s < 1:
-            self.core.refuse(f"more than {CIRCLE_MAX:,} messages and timers in one second, without any client request")
+            self.core.refuse(
+                f"more than {limit:,.0f} messages and timers in one second, without any client request; "
+                "if that is intended, raise the limit with gs.simulate(..., actions_per_s_max=...)"
+            )
 
     def _send(self, action: Send) -> None:
         to, label, data = action

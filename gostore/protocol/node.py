@@ -47,6 +47,9 @@ from gostore.usercode.runtime.step_limit import StepBudget
 ACTIONS_MAX: Final = 20_000
 """The maximum number of actions in one callback. A node that exceeds it is flooding its cluster and is terminated."""
 
+ACTIONS_PER_PEER_MAX: Final = 10
+"""A node with many peers may exceed :data:`ACTIONS_MAX` and :data:`WAITING_MAX` up to this many actions per peer."""
+
 WAITING_MAX: Final = 100_000
 """The maximum number of actions that may be held back while a save is being written to disk."""
 
@@ -148,13 +151,16 @@ class Me:
     @property
     def peers(self) -> tuple[str, ...]:
         """The names of all other nodes or, on a graph, of the neighbours to which this node has a working link."""
-        return self._core.peers
+        core = self._core
+        if core.update_peers is not None:
+            core.update_peers()
+        return core.peers
 
     @property
     def predecessors(self) -> tuple[str, ...]:
         """The names of the nodes that can send to this one. Only on a directed graph do they differ from the peers."""
         graph = on_graph(self._core.given_peers)
-        return self._core.peers if graph is None else graph.predecessors
+        return self.peers if graph is None else graph.predecessors
 
     @property
     def label(self) -> Any:
@@ -187,8 +193,8 @@ class Me:
         """
         core = self._core
         if (graph := on_graph(core.given_peers)) is None:
-            return nodes_of(role, core.roles, core.name, core.peers)
-        return graph.nodes if role is None else nodes_of(role, core.roles, graph.nodes[0], graph.nodes[1:])
+            return nodes_of(role, core.roles, core.name, self.peers)
+        return graph.nodes if role is None else nodes_of(role, core.roles, None, graph.nodes)
 
     @property
     def life(self) -> int:
@@ -358,6 +364,9 @@ class Core:
 
     on_saved_read: Callable[[], None] | None = None
     """Is called when the protocol reads its saved value, which tells the model checker what a callback depends on."""
+
+    update_peers: Callable[[], None] | None = None
+    """Is called before the protocol reads its peers, in a cluster that is too large to tell each node of a change."""
 
     inbox: tuple[tuple[str, bytes], ...] = ()
     """The senders and the messages of the synchronous round that is ending."""
@@ -530,18 +539,18 @@ class Core:
         """
         if self.flood:
             raise Flood(self.flood)
-        if len(self.actions) >= ACTIONS_MAX:
-            raise Flood(f"more than {ACTIONS_MAX:,} actions, such as messages and timers, in one callback")
+        if (count := len(self.actions)) >= ACTIONS_MAX and count >= ACTIONS_PER_PEER_MAX * len(self.peers):
+            raise Flood(f"more than {count:,} actions, such as messages and timers, in one callback")
         self.actions.append(action)
 
     def do_later(self, action: Action) -> None:
         """Issue a send, reply or delivery, holding it back until any pending ``me.save`` is on disk."""
         if not self.is_writing:
             self.do(action)
-        elif len(self._waiting) < WAITING_MAX:
+        elif len(self._waiting) < max(WAITING_MAX, ACTIONS_PER_PEER_MAX * len(self.peers)):
             self._waiting.append(action)
         else:
-            raise Flood(f"{WAITING_MAX:,} messages wait for the disk")
+            raise Flood(f"{len(self._waiting):,} messages wait for the disk")
 
     def scheduler(self) -> Tasks:
         """Return :attr:`tasks`, creating it on first use."""

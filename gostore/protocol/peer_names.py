@@ -1,53 +1,128 @@
-"""Memory-efficient ``me.peers`` for large clusters: a separate list for each of 10,000 nodes would take 800 MB."""
+"""The membership of a simulated cluster, and ``me.peers`` as a view of it.
+
+A separate list for each of 10,000 nodes would take 800 MB, and each join would rewrite them all. Instead, one table has
+a row for every node that has ever joined. A :class:`Roster` is the membership at one time: a count of rows, and the
+rows among them that have left. It never changes, so a protocol can keep its ``me.peers`` like a tuple.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from itertools import chain, islice
+from array import array
+from bisect import bisect_left, bisect_right, insort
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, islice, pairwise
 from typing import Any, Final, cast, overload
 
 SHARED_FROM: Final = 1_000
-"""The cluster size from which nodes share one tuple of names. Below it, separate tuples take at most 8 MB in total."""
+"""The cluster size from which nodes share their names. Below it, separate tuples take at most 8 MB in total."""
+
+
+class NodeTable:
+    """An append-only table of the nodes that have joined a cluster. ``roster`` has those that have not left."""
+
+    def __init__(self, names: Iterable[str]) -> None:
+        self.names = list(names)
+        self.rows = {name: row for row, name in enumerate(self.names)}
+        self.known = set(self.names)
+        """The valid destinations of messages, which all nodes share. A message to a node that has left is lost."""
+        self.roster = Roster(self, array("i"))
+        self._taken = range(0)
+        """Numbers whose default names are known to be taken."""
+
+    def join(self, name: str) -> None:
+        self.rows[name] = len(self.names)
+        self.names.append(name)
+        self.known.add(name)
+        self.roster = Roster(self, self.roster.left)
+
+    def leave(self, name: str) -> None:
+        left = self.roster.left[:]
+        insort(left, self.rows[name])
+        self.roster = Roster(self, left)
+
+    def departed(self) -> tuple[str, ...]:
+        """Return the names of the nodes that have left."""
+        return tuple(self.names[row] for row in self.roster.left)
+
+    def free_name(self) -> str:
+        """Return the first unused one of the names n1, n2, ... whose number exceeds the size of the cluster."""
+        number = first = self.roster.size + 1
+        while f"n{number}" in self.rows:
+            number = self._taken.stop if number in self._taken else number + 1
+        self._taken = range(first, number)
+        return f"n{number}"
+
+    def besides(self, name: str) -> tuple[str, ...]:
+        """Return the present nodes except ``name``: a tuple, or an :class:`OtherNodes` view if the cluster is large."""
+        others = OtherNodes(self.roster, name)
+        return cast(tuple[str, ...], others) if self.roster.size >= SHARED_FROM else tuple(others)
+
+
+class Roster:
+    """The nodes of a cluster at one time, in the order in which they joined. ``left`` has sorted rows of the table."""
+
+    __slots__ = ("_end", "_rows", "left", "names", "size")
+
+    def __init__(self, table: NodeTable, left: array[int]) -> None:
+        self.names, self._rows, self._end = table.names, table.rows, len(table.names)
+        self.left = left
+        self.size = self._end - len(left)
+
+    def __iter__(self) -> Iterator[str]:
+        gaps = pairwise((-1, *self.left, self._end))
+        return chain.from_iterable(map(self.names.__getitem__, range(before + 1, after)) for before, after in gaps)
+
+    def place_of(self, name: str) -> int | None:
+        """Return the index of a node among the present ones, or None if it is not present."""
+        row, left = self._rows.get(name, self._end), self.left
+        gone = bisect_left(left, row)
+        if row >= self._end or (gone < len(left) and left[gone] == row):
+            return None
+        return row - gone
+
+    def row_at(self, place: int) -> int:
+        """Return the row of the present node with the index ``place``."""
+        left = self.left
+        # left[k] - k present nodes precede the k-th departed one. The two quick searches leave few such k to try.
+        fewest, most = bisect_right(left, place), bisect_right(left, place + len(left))
+        return place + bisect_right(range(most), place, fewest, key=lambda gone: left[gone] - gone)
 
 
 class OtherNodes(Sequence[str]):
-    """A read-only view of all node names except ``own``. It compares and concatenates like the equivalent tuple.
+    """A read-only view of a roster without the node ``own``. It compares and concatenates like the equivalent tuple."""
 
-    ``places`` maps each name to its index in ``names``. All nodes share both objects.
-    """
+    __slots__ = ("_count", "_place", "roster")
 
-    __slots__ = ("_names", "_place", "_places")
-
-    def __init__(self, names: tuple[str, ...], places: Mapping[str, int], own: str) -> None:
-        self._names, self._places, self._place = names, places, places[own]
-
-    @property
-    def all_names(self) -> tuple[str, ...]:
-        """The names of all nodes, including the one that this view leaves out."""
-        return self._names
+    def __init__(self, roster: Roster, own: str) -> None:
+        place = roster.place_of(own)
+        assert place is not None, "only a present node has peers"
+        self.roster, self._place, self._count = roster, place, roster.size - 1
 
     def __len__(self) -> int:
-        return len(self._names) - 1
+        return self._count
 
     @overload
     def __getitem__(self, index: int) -> str: ...
     @overload
     def __getitem__(self, index: slice) -> tuple[str, ...]: ...
     def __getitem__(self, index: Any) -> Any:
-        if isinstance(index, slice):
-            return tuple(self)[index]
-        count = len(self._names) - 1
+        count, roster = self._count, self.roster
+        if type(index) is slice:
+            return tuple(map(self.__getitem__, range(count)[index]))
         if index < 0:
             index += count
         if not 0 <= index < count:
             raise IndexError("tuple index out of range")
-        return self._names[index + (index >= self._place)]
+        if index >= self._place:
+            index += 1
+        return roster.names[roster.row_at(index) if roster.left else index]
 
     def __iter__(self) -> Iterator[str]:
-        return chain(islice(self._names, self._place), islice(self._names, self._place + 1, None))
+        names = iter(self.roster)
+        return chain(islice(names, self._place), islice(names, 1, None))
 
     def __contains__(self, name: object) -> bool:
-        return isinstance(name, str) and self._places.get(name, self._place) != self._place
+        return isinstance(name, str) and self.roster.place_of(name) not in (None, self._place)
 
     def __eq__(self, other: object) -> bool:
         return tuple(self) == (tuple(other) if isinstance(other, OtherNodes) else other)
@@ -63,11 +138,3 @@ class OtherNodes(Sequence[str]):
 
     def __repr__(self) -> str:
         return repr(tuple(self))
-
-
-def names_except(names: tuple[str, ...], places: Mapping[str, int], own: str) -> tuple[str, ...]:
-    """Return all ``names`` except ``own``: a tuple, or an :class:`OtherNodes` view if the cluster is large."""
-    if len(names) >= SHARED_FROM:
-        return cast(tuple[str, ...], OtherNodes(names, places, own))
-    index = places[own]
-    return names[:index] + names[index + 1 :]

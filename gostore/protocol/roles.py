@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
@@ -16,7 +16,7 @@ from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
 from gostore.protocol.peer_names import OtherNodes
 
-NODES_MAX: Final = 10_000
+NODES_MAX: Final = 100_000
 
 _ROLE_NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_-]{0,31}")
 _NUMBER: Final = re.compile(r"(?:[1-9][0-9]*)?")
@@ -112,19 +112,33 @@ def role_of(node: str, roles: Sequence[str]) -> str | None:
     return next((name for name in roles if node.startswith(name) and _NUMBER.fullmatch(node, len(name))), None)
 
 
-def nodes_of(name: str | None, roles: tuple[str, ...], own: str, peers: Sequence[str]) -> tuple[str, ...]:
+def nodes_of(name: str | None, roles: tuple[str, ...], own: str | None, peers: Sequence[str]) -> tuple[str, ...]:
     """Return the nodes of the role ``name`` among the node ``own`` and its ``peers``, or all nodes if it is None.
 
-    The order is the same on every node. Raises ``ValueError`` if ``name`` is not one of ``roles``.
+    Without ``own``, ``peers`` are all nodes, in a tuple that they share. The order is the same on every node.
+    Raises ``ValueError`` if ``name`` is not one of ``roles``.
     """
     if name is not None and name not in roles:
         known = f"the roles are {', '.join(roles)}" if roles else f"this cluster has none; start it with {_EXAMPLE}"
         raise ValueError(f"me.nodes({name!r}): there is no such role; {known}")
-    return _in_order(peers.all_names if isinstance(peers, OtherNodes) else (own, *peers), roles, name)
+    if isinstance(peers, OtherNodes):
+        return _in_order(peers.roster, roles, name)
+    return _in_order(_SharedNames(id(peers), peers) if own is None else frozenset((own, *peers)), roles, name)
+
+
+@dataclass(frozen=True, slots=True)
+class _SharedNames:
+    """Names as the key of a cache. They compare by identity, because each node would otherwise hash all of them."""
+
+    identity: int
+    names: Sequence[str] = field(compare=False)
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.names)
 
 
 @functools.lru_cache(maxsize=256)
-def _in_order(nodes: tuple[str, ...], roles: tuple[str, ...], name: str | None) -> tuple[str, ...]:
+def _in_order(nodes: Iterable[str], roles: tuple[str, ...], name: str | None) -> tuple[str, ...]:
     places = {one: place for place, one in enumerate(roles)}
     keyed = [(role_of(node, roles) or "", len(node), node) for node in nodes]
     ordered = sorted((places.get(one, len(roles)), length, node) for one, length, node in keyed if name in (None, one))

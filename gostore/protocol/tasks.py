@@ -149,7 +149,7 @@ class Tasks:
 
     def quorum(self, message: Any, count: int | None, timeout_s: float | None, nodes: Iterable[str] | None) -> Wait:
         if nodes is None:
-            called = (self._core.name, *self._core.peers)
+            called = (self._core.name, *self._core.me.peers)
         elif isinstance(nodes, str) or not isinstance(nodes, Iterable):
             raise TypeError(f"me.quorum: nodes = {nodes!r}: expected a list of names, such as me.peers")
         else:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import copy
+import dataclasses
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, Protocol, cast
@@ -227,13 +228,21 @@ def topology_in(nodes: object) -> Topology | None:
     return nodes if isinstance(nodes, Topology) else getattr(nodes, "topology", None)
 
 
-def peers_for(name: str, others: tuple[str, ...], topology: Topology | None, channels: str) -> tuple[str, ...]:
-    """Return the ``peers`` for the core of the node ``name``. ``others`` are all other nodes, if there is no graph."""
+def peers_for(
+    name: str, others: tuple[str, ...], topology: Topology | None, channels: str, departed: tuple[str, ...] = ()
+) -> tuple[str, ...]:
+    """Return the ``peers`` for the core of the node ``name``. ``others`` are all other nodes, if there is no graph.
+
+    Messages to the ``departed`` nodes are valid, but lost.
+    """
     peers: Sequence[str] = others
     if topology is not None:
         peers = topology.neighbourhood(name, is_synchronous=channels == SYNCHRONOUS)
     elif channels == SYNCHRONOUS:
         peers = Neighbourhood(others, is_synchronous=True)
+    if departed:
+        known = peers if isinstance(peers, Neighbourhood) else Neighbourhood(others)
+        peers = dataclasses.replace(known, unreachable=known.unreachable + departed)
     return cast(tuple[str, ...], peers)
 
 

@@ -59,7 +59,7 @@ from gostore.replay.recorded_environment import RecordedLosses, RecordedMembersh
 from gostore.sim.base import SimOptions
 from gostore.sim.loop import Processor
 from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.protocol_process import NodeNames, NodeWire, ProtocolNodeRecord
+from gostore.sim.protocol_process import NodeWire, ProtocolNodeRecord
 from gostore.sim.world import SimNode
 from gostore.testbed.graph_cluster import LINK_CHANGES, changed_topology
 from gostore.testbed.protocol_cluster import PRINTED_MAX
@@ -162,7 +162,7 @@ class _ReplayWire(NodeWire):
 
     _cluster: Any
 
-    def _new_driver(self, names: NodeNames, clock: Clock) -> Driver:
+    def _new_driver(self, clock: Clock) -> Driver:
         life, peers, *_ = self._cluster.begun[self._place.name].what
         self._node.incarnation = life
         return _ReplayDriver(

@@ -127,8 +127,8 @@ def simulate(
     and ``bandwidth`` too, in a cluster of a protocol.
 
     ``actions_per_s_max`` guards against message storms: a protocol's node that exceeds this many messages and timers in
-    a virtual second without any client request, or in one callback, fails. The default is 20,000, or 100 for each node
-    of the cluster if that is more. With ``math.inf``, only single callbacks are limited.
+    a virtual second without any client request fails. The default is 20,000, or 100 for each node of the cluster if
+    that is more. ``math.inf`` turns the guard off.
 
     ``service_time`` is the time for which a protocol's node is busy with each message, request or timer, so that queues
     form. It has the forms of ``latency``; a function takes any of ``rng``, ``node``, ``callback`` and ``message``, and

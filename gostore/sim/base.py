@@ -53,6 +53,8 @@ class SimOptions:
         Raises :class:`~gostore.core.errors.ConfigError` if they are invalid.
         """
         check_number("timeout_s", self.timeout_s)
+        if self.actions_per_s_max is not None:
+            check_number("actions_per_s_max", self.actions_per_s_max)
         check_world(self.seed, self.net, self.processor, self.trace_sink, self.virtual_s_max, self.callbacks_max)
         world = create(
             self.seed, net=self.net, processor=self.processor, trace_sink=self.trace_sink, hashed=self.hashed

@@ -8,6 +8,7 @@ latency but never lost, because the clients of a real cluster retransmit them un
 from __future__ import annotations
 
 import asyncio
+import logging
 import math
 import warnings
 import weakref
@@ -26,11 +27,13 @@ from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Unavailable
 from gostore.faults.injector import cover_new_nodes
 from gostore.protocol import auxiliary_programs, names_of, open_programs
-from gostore.protocol.class_loading import Runnable
+from gostore.protocol.class_loading import Program, Runnable
 from gostore.protocol.driver import Driver, NodeCounters
 from gostore.protocol.message_labels import attributes_of
 from gostore.protocol.node import Reply, Send
+from gostore.protocol.peer_names import SHARED_FROM, NodeTable
 from gostore.protocol.role_programs import RolePrograms
+from gostore.protocol.roles import role_of
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import Topology, peers_for, topology_in
 from gostore.protocol.value_classes import table_of
@@ -48,10 +51,10 @@ from gostore.sim.faults import ProtocolFaults
 from gostore.sim.fifo_channels import ReliableChannels
 from gostore.sim.handles import SimHandle
 from gostore.sim.intervention_log import InterventionLog
+from gostore.sim.net import NetConfig
 from gostore.sim.protocol_process import (
     PORT,
     MessageRouting,
-    NodeNames,
     NodeWire,
     Parts,
     Process,
@@ -61,9 +64,11 @@ from gostore.sim.protocol_process import (
 )
 from gostore.sim.quiescence import wait_quiet
 from gostore.sim.rounds import SynchronousChannels
+from gostore.sim.running_instances import RunningInstances
 from gostore.sim.service_time import ServiceTimes, ServingWire
 from gostore.sim.world import SimNode, World
 from gostore.tab_completion import hidden_members
+from gostore.testbed.base import READY_TIMEOUT_S
 from gostore.testbed.protocol_cluster import ProtocolCluster, unwrap_reply
 from gostore.testbed.recording_builder import recording_of
 from gostore.testbed.state_history import InputLog, history_of_logs
@@ -71,7 +76,7 @@ from gostore.usercode.runtime.error_reports import leave_to_debugger
 from gostore.usercode.runtime.module_isolation import on_shared
 from gostore.usercode.runtime.resource_limits import ResourceLimits
 
-NODES_MAX: Final = 10_000
+NODES_MAX: Final = 100_000
 OUTSIDE_CLIENT: Final = "the caller"
 """The name of the machine that runs the user's calls if a node is called ``client``."""
 LINK_NOTICE_S: Final = 1e-4
@@ -94,6 +99,14 @@ class InFlightSimRequest:
     region: str | None
 
 
+@dataclass(slots=True)
+class _Stride:
+    """The number of ``callbacks`` between two evaluations of an invariant, and the count at which the next is due."""
+
+    callbacks: int
+    due: int = 0
+
+
 class _Runner(SimRunner):
     """Runs a simulation with limits on the nodes' memory and CPU time, as they share this process with other code."""
 
@@ -101,10 +114,15 @@ class _Runner(SimRunner):
         super().__init__(world, **limits)
         self._bounds = bounds
         self.around: Callable[[], AbstractContextManager[None]] = nullcontext
+        self.warning = ""
+        """A warning to issue outside the simulation, where showing it cannot affect the run."""
 
     def _drive(self, *args: Any) -> None:
         with self.around(), self._bounds.applied():
             super()._drive(*args)
+        if warning := self.warning:
+            self.warning = ""
+            warnings.warn(warning, RuntimeWarning, stacklevel=1)
 
 
 @hidden_members(
@@ -135,6 +153,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     faults: ProtocolFaults
     _sim_runner: _Runner
+    _peers_are_pulled = False
+    """Whether nodes fetch the membership when they read it, instead of being told of each change."""
     _in_flight_at_end: int
     """The number of messages that were in flight when the cluster stopped."""
     heard = frozenset({"deliver", "node_failed", "node_started", "note", "request"})
@@ -187,7 +207,11 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._begin_recording(nodes)
         self.unsaved = 0
         """The number of times that a node was killed while it was still saving a value."""
-        self._watchers: list[Invariants] = []
+        self._watchers: dict[Invariants, _Stride] = {}
+        self._actions_per_s_max = options.actions_per_s_max
+        self._highest_of_role: dict[str | None, str] = {}
+        """The node of each role that has the highest number so far."""
+        self._instances = RunningInstances(self._places)
         self.invariants: list[Invariant] = []
         """The functions that were passed to :meth:`always`."""
         self.faults = ProtocolFaults(cast(Any, self))
@@ -199,7 +223,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._places |= {
             name: ProtocolNodeRecord(name, service) for name, service in auxiliary_programs(program).items()
         }
-        self._names = NodeNames(self._places)
+        self._table = NodeTable(self._places)
         if unknown := [node for node in others if node not in self.nodes]:
             raise ConfigError(f"others: node {unknown[0]!r} does not exist; existing nodes: {', '.join(self.nodes)}")
 
@@ -234,6 +258,10 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         record = self._places[name] = ProtocolNodeRecord(name, program)
         self.interventions.counters[name] = record.figures
         self.nodes.add(NodeHandle(self, self._runner, name))
+        if self._roles is not None:
+            role = role_of(name, self._roles.roles)
+            highest = self._highest_of_role.get(role, name)
+            self._highest_of_role[role] = max(highest, name, key=lambda node: (len(node), node))
         return record
 
     # start and stop
@@ -262,6 +290,12 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             if record.life is ProcessState.CRASHED:
                 raise self._start_error(record.name).with_traceback(record.raised)
 
+    async def wait_ready(self, timeout_s: float = READY_TIMEOUT_S) -> None:
+        """Wait until every running node can be used. Raises :class:`Timeout`."""
+        is_large = self._running and len(self._places) >= SHARED_FROM  # a status takes a kilobyte for each node
+        if not is_large or any(record.life is not ProcessState.RUNNING for record in self._places.values()):
+            await super().wait_ready(timeout_s)
+
     async def _shut_down(self) -> None:
         if not self._sim_runner.over:
             self._in_flight_at_end = len(self._copies_under_way())
@@ -280,12 +314,31 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             self._update_graph_nodes()
             self._post_neighbourhoods(self._places)
             return
+        is_large = len(self._places) > NOTED_NODES_MAX and not self._noting
+        if is_large and self._peers_are_pulled:
+            return
+        # An input log, a sandbox and an external program must be told of each change.
+        was_pulled = self._peers_are_pulled
+        self._peers_are_pulled = is_large and all(isinstance(program, Program) for program in self.programs().values())
         for record in self._places.values():
-            if record.driver is not None:
-                record.driver.meet(self._peers_of(record.name))
+            if record.driver is None or record.wire is None:
+                continue
+            if self._peers_are_pulled:
+                record.driver.core.update_peers = record.wire.update_peers
+                continue
+            if was_pulled:
+                record.driver.core.update_peers = None
+            record.driver.meet(self._peers_of(record.name))
 
-    def _peers_of(self, name: str) -> tuple[str, ...]:
-        return peers_for(name, () if self.topology else self._names.besides(name), self.topology, self.channels)
+    def _first_peers(self, record: ProtocolNodeRecord) -> tuple[str, ...]:
+        """Return the peers of a starting node, with the departed nodes unless it finds them in the shared table."""
+        shares_table = isinstance(record.program, Program) and not self._noting and self.topology is None
+        return self._peers_of(record.name, () if shares_table else self._table.departed())
+
+    def _peers_of(self, name: str, departed: tuple[str, ...] = ()) -> tuple[str, ...]:
+        return peers_for(
+            name, () if self.topology else self._table.besides(name), self.topology, self.channels, departed
+        )
 
     def _post_neighbourhoods(self, names: Iterable[str]) -> None:
         for name in names:
@@ -321,17 +374,16 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
         settings = dict(settings)
         region, bandwidth = settings.pop("region", None), settings.pop("bandwidth", None)
-        name = self._new_name(name, settings, (*self._places, *self._removed))
+        name = self._new_name(name, settings, self._highest_of_role.values() if name is None else self._table.known)
         if len(self._places) >= NODES_MAX:
             raise BadRequest(f"there are {NODES_MAX} nodes already")
-        number = len(self._places) + 1
-        while name is None or name in self.sim.nodes:
-            name, number = f"n{number}", number + 1
+        if name is None or name in self.sim.nodes:
+            name = self._table.free_name()
         self.sim.net.placement.place_new(name, region, bandwidth)
         self.interventions.add("add_node", {"node": name, "region": region, "bandwidth": bandwidth, **settings})
         record = self._add_place(name, self._roles.program_of(name) if self._roles else self._program)
         await cover_new_nodes(self.faults, name)
-        self._names = NodeNames(self._places)
+        self._table.join(name)
         self._power_on(record)
         self._meet()
         await self._wait_started([record])
@@ -348,7 +400,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._removed_counters.append(self._places[name].figures)
         self._removed[name] = self._places.pop(name).program
         self.nodes.remove(name)
-        self._names = NodeNames(self._places)
+        self._table.leave(name)
         self._meet()
 
     def _kill_node(self, name: str, *, power: bool = False) -> None:
@@ -370,6 +422,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
                 self._reliable.sender_died(self.sim.net.hosts[record.name])
             record.failed_app = record.driver.core.app if error is not None and hasattr(record.driver, "core") else None
         record.life, record.driver = life, None
+        self._instances.note_end(record.name)
         # its frames would retain memory that the other nodes need
         if error is not None and not isinstance(error, MemoryError):
             record.raised = error.__traceback__
@@ -565,11 +618,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
         Invariants are checked on these.
         """
-        return {
-            name: record.driver.core.app
-            for name, record in self._places.items()
-            if record.driver is not None and record.driver.core.app is not None
-        }
+        return self._instances.by_name()
 
     def drivers(self) -> dict[str, Driver]:
         """Return the driver (the runtime around the user's protocol class) of each running node, by name.
@@ -660,9 +709,12 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self.invariants += functions
         self.watch_invariants(Invariants(functions, self.nodes, warn))
 
-    def watch_invariants(self, invariants: Invariants) -> None:
-        """Evaluate ``invariants`` after every callback of a node, as :meth:`always` does."""
-        self._watchers.append(invariants)
+    def watch_invariants(self, invariants: Invariants, stride: int = 1) -> None:
+        """Evaluate ``invariants`` after every callback of a node, or every ``stride`` of them, as :meth:`always` does."""
+        self._watchers[invariants] = _Stride(0 if stride == 1 or self.channels == SYNCHRONOUS else stride)
+        self._update_watching()
+
+    def _update_watching(self) -> None:
         for record in self._places.values():
             if record.wire is not None:
                 record.wire.watch()
@@ -671,13 +723,14 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return self.running_instances()
 
     @contextmanager
-    def _after_callbacks(self, observer: Callable[[Mapping[str, Any]], None]) -> Iterator[None]:
+    def _after_callbacks(self, observer: Callable[[Mapping[str, Any]], None], stride: int = 1) -> Iterator[None]:
         watcher = Invariants([observer], names=(), on_skip=lambda skipped: None)
-        self.watch_invariants(watcher)
+        self.watch_invariants(watcher, stride)
         try:
             yield
         finally:
-            self._watchers.remove(watcher)
+            del self._watchers[watcher]
+            self._update_watching()
 
     @property
     def has_invariants(self) -> bool:
@@ -688,8 +741,11 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         """Stop the run if the nodes' current states violate an invariant that was passed to :meth:`always`."""
         if self.is_within_round:
             return
-        apps = self.running_instances()
-        for watcher in self._watchers:
+        count = self.sim.scheduler.count
+        for watcher, stride in tuple(self._watchers.items()):
+            if count < stride.due:
+                continue
+            stride.due, apps = count + stride.callbacks, self.running_instances()
             try:
                 if violation := watcher.violation(apps, self.messages_in_flight() if watcher.reads_messages else None):
                     raise violation.assertion or BrokenInvariant(violation)
@@ -699,11 +755,22 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def _on_drop(self, reason: str, source: int, target: int, data: bytes) -> None:
         hosts = self.sim.net.in_order
+        if reason == "buffer full" and self.sim.net.drops[reason] == 1:
+            self._warn_of_full_buffer(hosts[target - 1].name)
         sender = hosts[source - 1].name
         number = cast(SimProtocolMessage, data).parts[0]
         self.sim.node(sender).env.events.publish(
             "drop", cause=(sender, -number), peer=hosts[target - 1].name, reason=reason, bytes=len(data)
         )
+
+    def _warn_of_full_buffer(self, node: str) -> None:
+        is_chosen = self.sim.net.config.receive_buffer_bytes != NetConfig().receive_buffer_bytes
+        if not is_chosen and not logging.getLogger("gostore.protocol").disabled:  # a grader silences its nodes
+            self._sim_runner.warning = (
+                f"the receive buffer of {node} was full at {self.sim.now:.3f} s, so messages are being dropped; "
+                'totals()["dropped"] counts them. To keep them, use channels="reliable" or '
+                "net=gostore.sim.net.NetConfig(receive_buffer_bytes=...)"
+            )
 
     # queries of the testbed
 

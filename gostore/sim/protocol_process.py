@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 import weakref
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable
 from contextvars import Context
 from dataclasses import dataclass, field
 from types import TracebackType
@@ -20,7 +20,6 @@ from gostore.env import Env, Tasks
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, MessageStamper, NodeCounters, Timer, fields_received, fields_sent
 from gostore.protocol.message_labels import LARGE_BYTES, content_of
-from gostore.protocol.peer_names import names_except
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.values import unpack
 from gostore.sim.errors import DeterminismError
@@ -59,22 +58,6 @@ class ProtocolNodeRecord:
     wire: NodeWire | None = None
     started: asyncio.Event = field(default_factory=asyncio.Event)
     """Set when the node's current start has succeeded or failed."""
-
-
-class NodeNames:
-    """A snapshot of the names of all nodes in a cluster.
-
-    All nodes share the set ``known``, because ten thousand copies of it would take gigabytes.
-    """
-
-    def __init__(self, names: Iterable[str]) -> None:
-        self._all = tuple(names)
-        self._index_by_name = {name: index for index, name in enumerate(self._all)}
-        self.known = set(self._all)
-
-    def besides(self, name: str) -> tuple[str, ...]:
-        """Return the names of all nodes except ``name``, in order."""
-        return names_except(self._all, self._index_by_name, name)
 
 
 class MessageCarrier(Protocol):
@@ -173,6 +156,8 @@ class NodeWire:
     def __init__(self, cluster: SimProtocolCluster, place: ProtocolNodeRecord, node: SimNode) -> None:
         self._cluster = weakref.proxy(cluster)
         self._mail = cluster.mail
+        self._table = cluster._table
+        self._roster = cluster._table.roster
         self._place = place
         self._node = node
         self._host = node.host
@@ -185,23 +170,34 @@ class NodeWire:
         self._scheduler = scheduler = self._net.scheduler
         self._noted = cluster.noted(place, node.incarnation)
         node.env.events = self._postmark = _Events(node.env, scheduler, cluster.events)
-        self._driver = self._new_driver(
-            cluster._names, Clock(lambda: node.clock.wall_s() - EPOCH_S, lambda: scheduler.now)
-        )
+        self._driver = self._new_driver(Clock(lambda: node.clock.wall_s() - EPOCH_S, lambda: scheduler.now))
         self._noted.driver = self._driver
         self.watch()
 
-    def _new_driver(self, names: NodeNames, clock: Clock) -> Driver:
+    def _new_driver(self, clock: Clock) -> Driver:
+        cluster = self._cluster
         return Driver(
-            self._node.env, self._noted, self, peers=self._cluster._peers_of(self._place.name),
-            life=self._node.incarnation, clock=clock,
-            figures=self._place.figures, names=names.known, postmark=self._postmark,
-        )  # fmt: skip
+            self._node.env,
+            self._noted,
+            self,
+            peers=cluster._first_peers(self._place),
+            life=self._node.incarnation,
+            clock=clock,
+            figures=self._place.figures,
+            names=self._table.known,
+            postmark=self._postmark,
+            actions_per_s_max=cluster._actions_per_s_max,
+        )
+
+    def update_peers(self) -> None:
+        """Give the node's core the present membership, if that has changed."""
+        if self._roster is not self._table.roster and self._place.driver is self._driver:
+            self._roster = self._table.roster
+            self._driver.core.set_peers(self._cluster._peers_of(self._place.name))
 
     def watch(self) -> None:
         """Check the cluster's invariants, if it has any, after each of this node's callbacks."""
-        if self._cluster.has_invariants:
-            self._driver.after_callback = self._after_callback
+        self._driver.after_callback = self._after_callback if self._cluster.has_invariants else None
 
     def _after_callback(self) -> None:
         self._cluster.check_invariants()
@@ -212,7 +208,10 @@ class NodeWire:
         self._node.env.tasks = Tasks(self._place.name, lambda _, error: self._fail(error))
         self._place.driver, self._place.wire = self._driver, self
         self._place.failed_app = self._place.raised = None
+        self._cluster._instances.note_start(self._place)
         self._driver.start()
+        if self._place.driver is not None and self._cluster._peers_are_pulled:
+            self._driver.core.update_peers = self.update_peers
         if self._place.life is ProcessState.STARTING:
             self._place.life = ProcessState.RUNNING
         self._place.started.set()

@@ -13,6 +13,17 @@ POLL_S: Final = 0.02
 POLLS_MAX: Final = 5_000
 """The number of such evaluations in a long wait, whose interval grows accordingly."""
 
+EVERY_CALLBACK_NODES_MAX: Final = 500
+"""A predicate may read every node, so a larger simulation evaluates it only once in :func:`callbacks_between`."""
+
+POLL_SHARE: Final = 0.05
+"""In such a simulation, the interval between other evaluations grows to this share of the time waited."""
+
+
+def callbacks_between(nodes: int) -> int:
+    """Return the number of callbacks from one evaluation to the next in a simulation of so many nodes."""
+    return 1 if nodes <= EVERY_CALLBACK_NODES_MAX else nodes // 2
+
 
 class ConditionWait:
     """One wait for the condition ``is_met``, which a simulation may also report through :meth:`notice`."""
@@ -33,13 +44,14 @@ class ConditionWait:
             self._error = error
             self._noticed.set()
 
-    async def run(self, within_s: float) -> float | None:
+    async def run(self, within_s: float, poll_share: float = 0.0) -> float | None:
         """Return the seconds after which the condition was met, or None if that has not happened ``within_s``."""
         loop = asyncio.get_running_loop()
         began_s, poll_s = loop.time(), min(max(POLL_S, within_s / POLLS_MAX), 1.0)
         while not (self._noticed.is_set() or await self._is_met()):
             if (left_s := began_s + within_s - loop.time()) <= 1e-9:
                 return None
+            poll_s = max(poll_s, poll_share * (loop.time() - began_s))
             with suppress(TimeoutError):
                 async with asyncio.timeout(min(poll_s, left_s)):
                     await self._noticed.wait()

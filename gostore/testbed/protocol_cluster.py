@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.broadcasts import Restart, Submission
 from gostore.check.history import History, Outcome
-from gostore.check.predicates import Invariant, satisfies
+from gostore.check.predicates import Invariant, evaluate_predicate, satisfies
 from gostore.client.nodes import ProcessState
 from gostore.client.status.snapshot import SCHEMA_VERSION
 from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
@@ -44,7 +44,7 @@ from gostore.recordings.recording import Recording
 from gostore.tab_completion import hidden_members
 from gostore.testbed.base import STATUS_TIMEOUT_S, WAIT_STATUS_TIMEOUT_S_MAX, check_number
 from gostore.testbed.cluster_origin import ClusterOrigin
-from gostore.testbed.eventual_condition import ConditionWait
+from gostore.testbed.eventual_condition import POLL_SHARE, ConditionWait, callbacks_between
 from gostore.testbed.graph_cluster import GraphCluster
 from gostore.testbed.load import LoadGenerator, LoadOptions
 from gostore.testbed.run_records import PRINTED_MAX as PRINTED_MAX  # noqa: PLC0414
@@ -434,15 +434,24 @@ class ProtocolCluster(GraphCluster):
     async def _wait_for_predicate(
         self, predicate: Callable[[Any], Any], within_s: float, peek: str | None
     ) -> float | None:
+        stride, examined = callbacks_between(len(self.nodes)), 0
+
         def is_true(nodes: Mapping[str, Any] | None) -> bool:
-            return bool(nodes) and satisfies("eventually", predicate, nodes or {}, self.nodes)
+            nonlocal examined
+            if not nodes:
+                return False
+            # Only a node that has started since can bring a class that the predicate has not been examined for.
+            if len(nodes) > examined:
+                examined = len(nodes)
+                return satisfies("eventually", predicate, nodes, self.nodes)
+            return evaluate_predicate("eventually", predicate, nodes, self.nodes)
 
         async def is_met() -> bool:
             return is_true(await (self._node_objects() if peek is None else self._replies_to(peek)))
 
         wait = ConditionWait(is_met)
-        with self._after_callbacks(partial(wait.notice, is_true)) if peek is None else nullcontext():
-            return await wait.run(within_s)
+        with self._after_callbacks(partial(wait.notice, is_true), stride) if peek is None else nullcontext():
+            return await wait.run(within_s, POLL_SHARE if stride > 1 else 0.0)
 
     async def _replies_to(self, peek: str) -> dict[str, Any]:
         """Return each running node's reply to the request ``peek``, or None if it refuses or does not reply at once."""
@@ -460,8 +469,10 @@ class ProtocolCluster(GraphCluster):
     async def _node_objects(self) -> dict[str, Any] | None:
         """Return the protocol object of each running node, or a copy of it; None if one is not available just now."""
 
-    def _after_callbacks(self, observer: Callable[[Mapping[str, Any]], None]) -> AbstractContextManager[None]:
-        """Call ``observer`` with the nodes' objects after each callback in this block. Real processes cannot."""
+    def _after_callbacks(
+        self, observer: Callable[[Mapping[str, Any]], None], stride: int = 1
+    ) -> AbstractContextManager[None]:
+        """Call ``observer`` with the nodes' objects every ``stride`` callbacks in this block, in a simulation."""
         return nullcontext()
 
     def _on_event(self, event: Event) -> None:
@@ -513,7 +524,8 @@ class ProtocolCluster(GraphCluster):
     def _unreported_failures(self) -> dict[str, str]:
         """Map each node whose process died without reporting an exception to a description of its end."""
         crashed = (name for name in self.nodes if self.process_state(name) is ProcessState.CRASHED)
-        return {name: f"{name} {self.why_ended(name)}" for name in crashed if not self._failure_of(name)}
+        reported = {failure.node for failure in self._failures}
+        return {name: f"{name} {self.why_ended(name)}" for name in crashed if name not in reported}
 
     def _trouble(self) -> str:
         return str(self._failures[0]) if self._failures else ""

@@ -29,6 +29,8 @@ VALUES_MAX: Final = 10_000
 """The number of values that are examined for one invariant."""
 
 _ACCEPTED_MAX: Final = 16
+_COMPARED_MAX: Final = 16
+"""Up to this many nodes are all compared with each other. In a larger cluster, two stand for each class."""
 _TYPE_TESTS: Final = frozenset({"isinstance", "issubclass", "type", "__class__"})
 _ATTRIBUTES: Final = ("LOAD_ATTR", "LOAD_METHOD")
 _LOADS: Final = ("LOAD_GLOBAL", "LOAD_NAME", "LOAD_DEREF")
@@ -44,6 +46,8 @@ _accepted: Final[WeakKeyDictionary[type, list[object]]] = WeakKeyDictionary()
 
 def refuse_copied_names(function: Callable[..., object], nodes: Mapping[str, Any]) -> None:
     """Raise :class:`ConfigError` if ``function`` would wrongly tell an object from the ``nodes``' copies of it."""
+    if len(nodes) > _COMPARED_MAX:
+        nodes = _representatives(nodes)
     for node in nodes.values():
         if function not in (accepted := _accepted.get(cls := type(node), [])):
             if name := _copied_name(function, cls):
@@ -65,6 +69,14 @@ def refuse_copied_names(function: Callable[..., object], nodes: Mapping[str, Any
                     f"never match. Compare {compared[0]}.__name__ instead"
                 )
             _accepted[cls] = [function, *accepted[: _ACCEPTED_MAX - 1]]
+
+
+def _representatives(nodes: Mapping[str, Any]) -> dict[str, Any]:
+    """Return two nodes of each class. All copies of a class come from one source, so two show how they differ."""
+    by_class: dict[str, list[str]] = {}
+    for name, node in nodes.items():
+        by_class.setdefault(type(node).__qualname__, []).append(name)
+    return {name: nodes[name] for names in by_class.values() for name in names[:2]}
 
 
 def _copied_name(function: Callable[..., object], cls: type) -> str:

@@ -7,19 +7,20 @@ import pickle
 import random
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 import gostore as gs
-from gostore.protocol.peer_names import SHARED_FROM, OtherNodes, names_except
+from gostore.protocol.peer_names import SHARED_FROM, NodeTable, OtherNodes
 from gostore.protocol.values import pack, unpack
 
 NAMES = tuple(f"n{number}" for number in range(1, 8))
-PLACES = {name: place for place, name in enumerate(NAMES)}
 
 
 @pytest.mark.parametrize("own", ["n1", "n4", "n7"])
-def test_it_is_as_good_as_a_tuple(own):
-    plain = names_except(NAMES, PLACES, own)
-    shared = OtherNodes(NAMES, PLACES, own)
+def test_the_shared_view_behaves_like_a_tuple(own):
+    plain = NodeTable(NAMES).besides(own)
+    shared = OtherNodes(NodeTable(NAMES).roster, own)
     assert type(plain) is tuple
     assert shared == plain
     assert plain == shared
@@ -39,6 +40,24 @@ def test_it_is_as_good_as_a_tuple(own):
     for place in (6, -7):
         with pytest.raises(IndexError):
             shared[place]
+
+
+@given(st.lists(st.none() | st.integers(0, 50), max_size=40))
+def test_views_equal_the_membership_of_their_time_after_any_joins_and_departures(changes):
+    table, present, views = NodeTable(NAMES), list(NAMES), []
+    for change in changes:
+        if change is None:
+            unused = (f"n{number}" for number in range(len(present) + 1, 100) if f"n{number}" not in table.names)
+            present.append(next(unused))
+            assert table.free_name() == present[-1]
+            table.join(present[-1])
+        elif len(present) > 1:
+            table.leave(present.pop(change % len(present)))
+        own = present[len(present) // 2]
+        views.append((OtherNodes(table.roster, own), tuple(name for name in present if name != own)))
+    for view, expected in views:
+        assert tuple(view) == view[:] == expected
+        assert tuple(name for name in table.names if name in view) == expected
 
 
 class Tells:
