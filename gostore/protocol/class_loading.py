@@ -12,7 +12,7 @@ import sys
 import warnings
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, Final, Protocol, Self, TypedDict, Unpack, cast
 
 from gostore.core.env_interfaces import Rng
@@ -22,7 +22,7 @@ from gostore.protocol.callback_names import CALLBACKS, NETWORK_CALLBACKS, checke
 from gostore.protocol.class_discovery import value_classes_in
 from gostore.protocol.node import Core
 from gostore.protocol.suspending_core import InputHistory, SuspendingCore, may_suspend
-from gostore.protocol.value_classes import NodeClasses
+from gostore.protocol.value_classes import NodeClasses, SharedCodecs
 from gostore.protocol.values import pack, unpack
 from gostore.usercode import module_bundle
 from gostore.usercode.runtime.environment import ProtocolEnvironment
@@ -144,6 +144,10 @@ class Program:
         modules = [sys.modules[module.name] for module in bundled if module.name in sys.modules]
         return value_classes_in(self._definitions.values(), modules)
 
+    @cached_property
+    def _codecs(self) -> SharedCodecs:
+        return SharedCodecs(self._originals.values())
+
     def _node_classes(self, names: dict[str, Any], modules: IsolatedModules, loads_modules: bool) -> list[type]:
         """Return the classes of typed values in one node's copy of the source and of the user's modules."""
         for module in module_bundle.read(self.source.source) if loads_modules else ():
@@ -170,7 +174,7 @@ class Program:
         if self._may_write:
             core.capture = NodeOutput(core.note).captured
         names = self._code.latest
-        core.classes = NodeClasses(partial(self._node_classes, names, outside.modules))
+        core.classes = NodeClasses(partial(self._node_classes, names, outside.modules), self._codecs)
         if BYZANTINE in names:
             core.is_byzantine = True
         if ROLE in names:

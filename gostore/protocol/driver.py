@@ -100,6 +100,10 @@ class Wire(Protocol):
         ...
 
 
+def _new_row() -> list[float]:
+    return [0, 0, 0, 0.0]
+
+
 class NodeCounters:
     """Counters of a node's messages, requests, callbacks, saves and deliveries.
 
@@ -109,7 +113,7 @@ class NodeCounters:
     __slots__ = ("callbacks", "delivered", "messages", "recent", "requests", "saved_bytes", "saves", "sent_to")
 
     def __init__(self) -> None:
-        self.messages: defaultdict[str, list[float]] = defaultdict(lambda: [0, 0, 0, 0.0])
+        self.messages: defaultdict[str, list[float]] = defaultdict(_new_row)
         """Maps a message label to [messages sent, messages received, bytes sent, total delay in seconds on receipt]."""
         self.requests: dict[str, int] = {}
         self.callbacks = self.saves = self.saved_bytes = self.delivered = 0
@@ -204,16 +208,17 @@ class Driver:
         self._requests: dict[int, tuple[int, str]] = {}
         self._saved = SavedValue(env.disk)
 
-    def start(self) -> None:
+    def start(self, seed: int | None = None) -> None:
         """Instantiate the user's protocol class and call ``on_start``.
 
-        Any exception is reported as a failure of the node.
+        ``seed`` is that of ``me.random``, by default a random one. Any exception is reported as a failure of the node.
         """
         env = self._env
+        rng = random.Random(env.rng.getrandbits(64) if seed is None else seed)
         env.events.publish("node_started", incarnation=self.life)
         try:
             self.core = self._program.core(
-                env.name, self._peers, life=self.life, rng=random.Random(env.rng.getrandbits(64)),
+                env.name, self._peers, life=self.life, rng=rng,
                 clock=self._clock, saved=self._saved.open(), note=self._note,
             )  # fmt: skip
             if self._names is not None and not self._is_on_graph:

@@ -24,11 +24,14 @@ ATTRIBUTES_MAX: Final = 40
 PARTS_MAX: Final = 30
 """The number of items of each list and dictionary that are considered when a large message is described."""
 
+_LABELLED_BY_CONTENT: Final = (dict, tuple, list, str)
 _QUOTED: Final = re.compile(r"""'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)\"""")
 
 
 def label_of(message: Any) -> str:
     """Return the label of a message for diagrams and statistics: its ``type`` field, leading string or class name."""
+    if not isinstance(message, _LABELLED_BY_CONTENT):
+        return type(message).__name__
     if isinstance(message, dict):
         label = message.get("type")
         return _word_of(label) if label is not None else "message"
@@ -43,6 +46,8 @@ def label_of(message: Any) -> str:
 
 def _word_of(value: Any) -> str:
     """Return the label for the ``type`` or first item of a message. An enum member is shown as ``Kind.PING``."""
+    if type(value) is str and len(value) <= LABEL_CHARACTERS and value.isidentifier():
+        return value
     is_member = isinstance(value, enum.Enum | EnumStandIn) and not isinstance(value, str)
     return short(f"{type(value).__name__}.{value.name}" if is_member else value, LABEL_CHARACTERS)
 

@@ -21,9 +21,9 @@ statements before a crash, and :class:`Failed` is the last action.
 from __future__ import annotations
 
 import math
-from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
+from itertools import takewhile
 from typing import Any, Final, NamedTuple, cast
 
 from gostore.core.env_interfaces import Rng
@@ -411,7 +411,7 @@ class Core:
         """The actions that the running callback has issued so far."""
         self.flood = ""
         """The reason why the node may issue no more actions, or an empty string if it is not flooding."""
-        self._waiting: deque[Action] = deque()
+        self._waiting: list[Action] = []
         self.is_writing = False
         """Whether a write of the saved value is in progress."""
 
@@ -478,16 +478,14 @@ class Core:
     def written(self) -> list[Action]:
         """Handle the completion of the latest :class:`Write`, and return the actions that were waiting for it."""
         self.is_writing = False
-        ready: list[Action] = []
-        waiting = self._waiting
-        while waiting and not isinstance(waiting[0], Write):
-            ready.append(waiting.popleft())
+        ready = list(takewhile(lambda action: not isinstance(action, Write), self._waiting))
+        self._waiting = waiting = self._waiting[len(ready) :]
         if waiting:
             # Coalesce the saves made in the meantime into one write of the last value. The remaining actions wait for
             # it.
             last = max(index for index, action in enumerate(waiting) if isinstance(action, Write))
             write = waiting[last]
-            self._waiting = deque(action for action in waiting if not isinstance(action, Write))
+            self._waiting = [action for action in waiting if not isinstance(action, Write)]
             self.is_writing = True
             ready.append(write)
         return ready

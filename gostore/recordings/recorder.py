@@ -252,7 +252,7 @@ def _sum_of_name(name: str) -> int:
 def send_as_recorded(core: Core, facts: Mapping[str, Any]) -> None:
     """Make a node that has not started serialize its values as the release did that recorded these ``facts``."""
     if not facts.get(TYPED) and isinstance(classes := getattr(core, "classes", None), NodeClasses):
-        classes.sends_as_plain = True
+        classes.send_as_plain()
 
 
 def is_recorded_as(data: bytes, recorded: bytes) -> bool:

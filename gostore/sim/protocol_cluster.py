@@ -11,7 +11,6 @@ import asyncio
 import logging
 import math
 import warnings
-import weakref
 from collections import Counter
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
@@ -25,6 +24,7 @@ from gostore.check.predicates import Invariant, Invariants, SkippedState, functi
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Unavailable
+from gostore.core.events import Events
 from gostore.faults.injector import cover_new_nodes
 from gostore.protocol import auxiliary_programs, names_of, open_programs
 from gostore.protocol.class_loading import Program, Runnable
@@ -52,12 +52,12 @@ from gostore.sim.fifo_channels import ReliableChannels
 from gostore.sim.handles import SimHandle
 from gostore.sim.intervention_log import InterventionLog
 from gostore.sim.net import NetConfig
+from gostore.sim.protocol_machine import ProtocolWorld
 from gostore.sim.protocol_process import (
     PORT,
     MessageRouting,
     NodeWire,
     Parts,
-    Process,
     ProtocolNodeRecord,
     SimProtocolMessage,
     deliver,
@@ -85,6 +85,8 @@ NOTED_MAX: Final = 100_000
 """A simulation stops logging inputs for a recording after this many callbacks. Each takes about 200 bytes."""
 NOTED_NODES_MAX: Final = 100
 """A simulation with more nodes than this does not log inputs, so it cannot produce a recording."""
+
+_NO_LOG: Final = MemoryInputLog(0, active=False)
 
 
 @dataclass(slots=True, eq=False)
@@ -169,7 +171,9 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             raise ConfigError(f"nodes must be between 1 and {NODES_MAX}, got {nodes!r}")
         names = names_of(program, given) if roles is None else roles.names
         role_names = tuple(roles.roles if roles else ())
-        world = options.world(nodes=topology or names, roles=role_names)
+        world = options.world(
+            partial(ProtocolWorld, weak_method_callback(self._start_node)), topology or names, role_names
+        )
         if world.net.client in (*names, *role_names):
             world.net.client = OUTSIDE_CLIENT
         classes = table_of((program, *others.values(), *(roles.programs if roles else ())))
@@ -277,16 +281,21 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     def _power_on(self, record: ProtocolNodeRecord) -> None:
         record.life = ProcessState.STARTING
         record.driver = None
-        record.started.clear()
+        record.has_started = False
         if record.name in self.sim.nodes:
             self.sim.restart(record.name)
         else:
-            self.sim.add_node(record.name, Process(weakref.ref(self), record))
+            self.sim.add_node(record.name)
+
+    def _start_node(self, node: SimNode) -> None:
+        self.wire_of(self._places[node.name], node).start()
 
     async def _wait_started(self, records: list[ProtocolNodeRecord]) -> None:
         """Wait until each of the nodes has run its ``on_start``. Raises :class:`PolicyError` if one of them fails."""
         for record in records:
-            await record.started.wait()
+            if not record.has_started:
+                record.started = record.started or asyncio.Event()
+                await record.started.wait()
             if record.life is ProcessState.CRASHED:
                 raise self._start_error(record.name).with_traceback(record.raised)
 
@@ -521,6 +530,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     # recording
 
     def _begin_recording(self, nodes: int) -> None:
+        self._model_bus = Events("", stamp=int, time_s=partial(getattr, self.sim.scheduler, "now"))
+        self._model_bus.subscribe(self.events.append)
         self._shown = True
         """Whether this run keeps the data for diagrams and recordings. :meth:`disable_recording` turns that off."""
         self.misses_notes = False
@@ -538,9 +549,10 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         """
         if len(self._places) > NOTED_NODES_MAX:
             self._stop_noting()
-        notes = MemoryInputLog(life, active=self._noting)
-        if self._noting:
-            self._notes.append((place.name, notes, place.program))
+        if not self._noting:
+            return RecordingProtocol(place.program, _NO_LOG, float)
+        notes = MemoryInputLog(life)
+        self._notes.append((place.name, notes, place.program))
         return RecordingProtocol(place.program, notes, partial(getattr, self.sim.scheduler, "now"))
 
     def disable_recording(self) -> None:

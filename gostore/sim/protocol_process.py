@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 import weakref
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Iterable
 from contextvars import Context
 from dataclasses import dataclass, field
 from types import TracebackType
@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, cast
 import msgpack
 
 from gostore.client.nodes import ProcessState
-from gostore.core.events import Events
+from gostore.core.events import Events, Subscriber
 from gostore.core.link_fault import LinkFault
 from gostore.env import Env, Tasks
 from gostore.protocol.class_loading import Runnable
@@ -22,11 +22,13 @@ from gostore.protocol.driver import Driver, MessageStamper, NodeCounters, Timer,
 from gostore.protocol.message_labels import LARGE_BYTES, content_of
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.values import unpack
+from gostore.sim.deferred import deferred
 from gostore.sim.errors import DeterminismError
 from gostore.sim.handles import PlainHandle, PlainTimer
 from gostore.sim.net import DATAGRAM_OVERHEAD_BYTES, Host
+from gostore.sim.protocol_machine import ProtocolMachine
 from gostore.sim.rounds import SynchronousChannels
-from gostore.sim.scheduler import EPOCH_S, Scheduler
+from gostore.sim.scheduler import Scheduler
 from gostore.sim.sockets import SocketAddress
 from gostore.sim.world import SimNode
 from gostore.trace.journal import Journal
@@ -56,8 +58,10 @@ class ProtocolNodeRecord:
     Errors that result from the crash reuse it, so that ``%debug`` opens the faulty line.
     """
     wire: NodeWire | None = None
-    started: asyncio.Event = field(default_factory=asyncio.Event)
-    """Set when the node's current start has succeeded or failed."""
+    has_started: bool = False
+    """Whether the node's current start has succeeded or failed."""
+    started: asyncio.Event | None = None
+    """The event that is set then, if a caller waits for it."""
 
 
 class MessageCarrier(Protocol):
@@ -94,13 +98,19 @@ class _Events(Events, MessageStamper):
 
     __slots__ = ("_clock", "_env", "_journal", "_scheduler")
 
-    def __init__(self, env: Env, scheduler: Scheduler, journal: Journal) -> None:
-        Events.__init__(self, env.name, stamp=env.hlc.now, time_s=lambda: scheduler.now)
+    def __init__(self, env: Env, scheduler: Scheduler, journal: Journal, model: Events) -> None:
+        Events.__init__(self, env.name, stamp=env.hlc.now, time_s=model._time_s)
         MessageStamper.__init__(self, env)
         self._scheduler = scheduler
         self._clock = env.hlc
         self._journal = journal
-        self.subscribe(journal.append)
+        # The tables of subscribers take 2 kB, so all nodes share those of ``model``.
+        self._subscribers, self._wanted, self._by_category = model._subscribers, model._wanted, model._by_category
+        self.active = self.messages = True
+
+    def subscribe(self, subscriber: Subscriber, categories: Iterable[str] | None = None) -> Callable[[], None]:
+        self._subscribers = dict(self._subscribers)
+        return super().subscribe(subscriber, categories)
 
     def sent(self, to: str, number: int, label: str, data: bytes) -> int:
         stamp, size = self._clock.sent(), len(data)
@@ -117,22 +127,6 @@ class _Events(Events, MessageStamper):
         self._journal.append_message(
             (self.node, seq, "recv", merged, now, fields_received, sender, number, label, size_bytes, None)
         )
-
-
-class Process:
-    """The main coroutine function of a node that runs the user's protocol, for :meth:`World.add_node`.
-
-    Each call connects a new process of the node to the simulator (:class:`NodeWire`) and starts it.
-    """
-
-    def __init__(self, cluster: weakref.ref[SimProtocolCluster], place: ProtocolNodeRecord) -> None:
-        self._cluster = cluster
-        self._place = place
-
-    async def __call__(self, node: SimNode) -> None:
-        # Return immediately. From here on the node runs in callbacks, and a simulation without tasks closes faster.
-        if (cluster := self._cluster()) is not None:
-            cluster.wire_of(self._place, node).start()
 
 
 Parts = tuple[int, int, float, str, bytes]
@@ -159,7 +153,7 @@ class NodeWire:
         self._table = cluster._table
         self._roster = cluster._table.roster
         self._place = place
-        self._node = node
+        self._node = cast(ProtocolMachine, node)
         self._host = node.host
         self._loop = node.loop
         self._net = node.host.net
@@ -169,8 +163,8 @@ class NodeWire:
         self.faults = node.host.net.links.rules
         self._scheduler = scheduler = self._net.scheduler
         self._noted = cluster.noted(place, node.incarnation)
-        node.env.events = self._postmark = _Events(node.env, scheduler, cluster.events)
-        self._driver = self._new_driver(Clock(lambda: node.clock.wall_s() - EPOCH_S, lambda: scheduler.now))
+        node.env.events = self._postmark = _Events(node.env, scheduler, cluster.events, cluster._model_bus)
+        self._driver = self._new_driver(Clock(self._node.since_start_s, self._loop.time))
         self._noted.driver = self._driver
         self.watch()
 
@@ -205,16 +199,22 @@ class NodeWire:
     def start(self) -> None:
         self._name = self._host.bind(socket.SOCK_DGRAM, None, PORT, self)
         self._loop.set_exception_handler(self._on_error)
-        self._node.env.tasks = Tasks(self._place.name, lambda _, error: self._fail(error))
+        self._node.env.tasks = deferred(NodeWire._new_tasks, self)
         self._place.driver, self._place.wire = self._driver, self
         self._place.failed_app = self._place.raised = None
         self._cluster._instances.note_start(self._place)
-        self._driver.start()
+        self._driver.start(self._node.draw_seed()[0])
         if self._place.driver is not None and self._cluster._peers_are_pulled:
             self._driver.core.update_peers = self.update_peers
         if self._place.life is ProcessState.STARTING:
             self._place.life = ProcessState.RUNNING
-        self._place.started.set()
+        self._place.has_started = True
+        if self._place.started is not None:
+            self._place.started.set()
+            self._place.started = None
+
+    def _new_tasks(self) -> Tasks:
+        return Tasks(self._place.name, lambda _, error: self._fail(error))
 
     def take_request(self, number: int, operation: int, kind: str, args: tuple[Any, ...], data: bytes) -> None:
         """Pass a client's request to the user's protocol. ``data`` is ``args`` serialized, for the replay log."""

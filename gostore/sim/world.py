@@ -16,14 +16,16 @@ import math
 import time
 import weakref
 from collections import deque
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from contextvars import Context
+from random import Random
 from typing import Any, ClassVar, Self, TypeVar
 
 from gostore.core.errors import ConfigError
 from gostore.env import LOG_FORMAT, Env
 from gostore.sim import determinism_guard, finalizer_suppression
 from gostore.sim.clock import SimClock, SimStamps
+from gostore.sim.deferred import deferred
 from gostore.sim.disk import SimDisk
 from gostore.sim.errors import LimitError, SimulationError
 from gostore.sim.links import latency_factor
@@ -66,25 +68,35 @@ class SimNode:
         self.name = name
         self.host = host
         self.clock = SimClock(world.scheduler)
-        self.disk = SimDisk(world.scheduler.rng(f"disk:{name}"), sync_s=self._sync_s)
+        self.disk = SimDisk(deferred(SimNode._rng, self, "disk"), sync_s=self._sync_s)
         self.disk_slow_s = 0.0
         """The slow-disk fault: extra seconds that every sync takes."""
         self.processor = processor
         self.busy_s = 0.0
         """The CPU contention fault: the mean time, in seconds, that the process waits for each time slice."""
-        self._turns_rng = world.scheduler.rng(f"turns:{name}")
         self.main = main
         self.incarnation = 0
-        self.log_lines: deque[str] = deque(maxlen=LOG_LINES_MAX)
+        self.log_lines: Sequence[str] = ()
         """The node's most recent log lines, timestamped with its own wall clock. They are kept across restarts."""
         self.task: SimTask | None = None
         self.loop: SimLoop
         self.env: Env
         self._scheduler = world.scheduler
+        self._rngs: dict[str, Random] = {}
+        self._log = self._new_log()
+
+    def _new_log(self) -> logging.Logger:
+        self.log_lines = lines = deque[str](maxlen=LOG_LINES_MAX)
         # Avoid logging.getLogger: its loggers would be shared by all simulations, and are never freed.
-        self._log = logging.Logger(f"gostore.{name}", logging.INFO)
-        self._log.addHandler(_LogLineHandler(self.log_lines))
-        self._disk_rng = world.scheduler.rng(f"sync:{name}")
+        log = logging.Logger(f"gostore.{self.name}", logging.INFO)
+        log.addHandler(_LogLineHandler(lines))
+        return log
+
+    def _rng(self, purpose: str) -> Random:
+        """Return this machine's generator for a purpose. It takes 3 kB, so it is created on first use."""
+        if purpose not in self._rngs:
+            self._rngs[purpose] = self._scheduler.rng(f"{purpose}:{self.name}")
+        return self._rngs[purpose]
 
     def __repr__(self) -> str:
         return f"<SimNode {self.name} {self.state}>"
@@ -105,6 +117,10 @@ class SimNode:
         self.host.down = False
         self.loop = self.loop_class(scheduler, self.name, self.host, self.clock, self.processor, self._log)
         self.be_busy(self.busy_s)
+        self._start_process()
+
+    def _start_process(self) -> None:
+        scheduler = self._scheduler
         self.env = Env(
             name=self.name,
             clock=self.clock,
@@ -134,7 +150,7 @@ class SimNode:
     def be_busy(self, wait_s: float) -> None:
         """Simulate CPU contention: the process waits ``wait_s`` seconds on average for each time slice. 0 ends it."""
         self.busy_s = wait_s
-        self.loop.turn_s = (lambda: self._turns_rng.expovariate(1.0 / wait_s)) if wait_s > 0.0 else None
+        self.loop.turn_s = (lambda: self._rng("turns").expovariate(1.0 / wait_s)) if wait_s > 0.0 else None
 
     def spawn(self, coroutine: Coroutine[Any, Any, Any], *, name: str) -> SimTask:
         """Start a coroutine on this machine as a task without an owner, and return the task. Meant for tests."""
@@ -143,7 +159,7 @@ class SimNode:
         return task
 
     def _sync_s(self) -> float:
-        return SYNC_S * latency_factor(self._disk_rng, SYNC_SIGMA) + self.disk_slow_s
+        return SYNC_S * latency_factor(self._rng("sync"), SYNC_SIGMA) + self.disk_slow_s
 
     def _fatal(self, reason: str) -> None:
         """Record a fatal error of the node in the trace and stop its process, as a real process would exit."""
