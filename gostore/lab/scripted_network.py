@@ -14,7 +14,7 @@ from gostore.core.errors import NotSupported
 from gostore.explore.replay.director import ManualNetwork
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.sim.net import Host
-from gostore.sim.protocol_process import SimProtocolMessage
+from gostore.sim.protocol_packets import SimProtocolMessage
 
 STEP_S: Final = 0.002
 """The virtual time that follows a delivery. It exceeds the latency of a reply to a client."""

@@ -208,10 +208,11 @@ class Driver:
         self._requests: dict[int, tuple[int, str]] = {}
         self._saved = SavedValue(env.disk)
 
-    def start(self, seed: int | None = None) -> None:
+    def start(self, seed: int | None = None, *, has_disk: bool = True) -> None:
         """Instantiate the user's protocol class and call ``on_start``.
 
-        ``seed`` is that of ``me.random``, by default a random one. Any exception is reported as a failure of the node.
+        ``seed`` is that of ``me.random``, by default a random one. ``has_disk`` is false if nothing has used the
+        disk yet. Any exception is reported as a failure of the node.
         """
         env = self._env
         rng = random.Random(env.rng.getrandbits(64) if seed is None else seed)
@@ -219,7 +220,7 @@ class Driver:
         try:
             self.core = self._program.core(
                 env.name, self._peers, life=self.life, rng=rng,
-                clock=self._clock, saved=self._saved.open(), note=self._note,
+                clock=self._clock, saved=self._saved.open() if has_disk else None, note=self._note,
             )  # fmt: skip
             if self._names is not None and not self._is_on_graph:
                 self.core.known = self._names

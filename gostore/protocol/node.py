@@ -220,9 +220,12 @@ class Me:
         core = self._core
         if to not in core.known:
             core.look_up(to)
-        # Fast path: most messages are dictionaries whose type is a short identifier.
-        label = message.get("type") if type(message) is dict else None
-        if type(label) is not str or len(label) > LABEL_CHARACTERS or not label.isidentifier():
+        # Fast paths: most messages are dataclasses, or dictionaries whose type is a short identifier.
+        if type(message) is dict:
+            label = message.get("type")
+            if type(label) is not str or len(label) > LABEL_CHARACTERS or not label.isidentifier():
+                label = label_of(message)
+        elif (label := core.classes.labels.get(type(message))) is None:
             label = label_of(message)
         action = new_action(Send, (to, label, pack(message, core.classes)))
         if core.is_writing or core.flood or len(core.actions) >= ACTIONS_MAX:

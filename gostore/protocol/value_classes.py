@@ -25,6 +25,7 @@ import warnings
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
+from gostore.protocol.dataclass_code import compile_decoder, compile_encoder
 from gostore.protocol.stand_ins import StandIn, stand_in, values_of
 from gostore.protocol.value_headers import (
     DATACLASS,
@@ -69,6 +70,8 @@ class ClassTable:
 
     has_types = True
     """Whether sets and typed values can be sent."""
+    has_fixed_classes = True
+    """Whether a header always stands for the same class."""
     sends_as_plain = False
     """Whether named tuples and members of an ``IntEnum`` or the like lose their class, as in earlier releases."""
 
@@ -78,6 +81,10 @@ class ClassTable:
         self.inner_hook: Callable[[int, bytes], Any] | None = None
         """The same for the fields of a dataclass that is the whole value."""
         self.encoders: dict[type, Encoder | None] = {}
+        self.labels: dict[type, str] = {}
+        """The name of each dataclass that has been sent, which labels its messages."""
+        self.dataclass_decoders: dict[str, Decoder] = {}
+        """The decoders that may be called without :meth:`decode`, by header."""
         self._decoders: dict[tuple[int, str], Decoder] = {}
 
     def encode(self, value: Any) -> Encoded | None:
@@ -103,6 +110,8 @@ class ClassTable:
             if len(self._decoders) >= HEADERS_CACHED:
                 self._decoders.clear()
             decoder = self._decoders[key] = self._new_decoder(*key)
+            if code == DATACLASS and self.has_fixed_classes and len(self.dataclass_decoders) < HEADERS_CACHED:
+                self.dataclass_decoders[parts[0]] = decoder
         return decoder(parts[1:])
 
     def _new_encoder(self, cls: type) -> Encoder | None:
@@ -162,6 +171,7 @@ class NodeClasses(ClassTable):
         self._shared = shared
         if shared is not None:
             self.encoders, self._decoders = shared.encoders, shared._decoders
+            self.labels, self.dataclass_decoders = shared.labels, shared.dataclass_decoders
 
     def send_as_plain(self) -> None:
         """Set :attr:`sends_as_plain` for this node only."""
@@ -170,10 +180,13 @@ class NodeClasses(ClassTable):
 
     def _stop_sharing(self) -> None:
         self._shared, self.encoders, self._decoders = None, {}, {}
+        self.labels, self.dataclass_decoders = {}, {}
 
     def _new_encoder(self, cls: type) -> Encoder | None:
         if self._shared is not None and cls not in self._shared.classes:
             self._stop_sharing()
+        if code_of(cls) == DATACLASS and len(self.labels) < HEADERS_CACHED:
+            self.labels[cls] = cls.__name__
         return super()._new_encoder(cls)
 
     def _add(self, classes: Iterable[type]) -> None:
@@ -238,6 +251,8 @@ class ClientClasses(NodeClasses):
 
     A class that a client sends is added to the table. A value that fits no class arrives as a stand-in.
     """
+
+    has_fixed_classes = False
 
     def __init__(self, find: Callable[[], Iterable[type]]) -> None:
         super().__init__(lambda _: ())
@@ -334,22 +349,13 @@ def _encoder(code: int, name: str, cls: type) -> Encoder:
             f"fields: {_remedy(base)}"
         )
     has_other_slots = not words.keys() >= set(_slots_of(cls))
-    fields = frozenset(words)
 
     def encode(value: Any) -> Encoded:
-        if fields.issuperset(getattr(value, "__dict__", ())) and not has_other_slots:
-            try:
-                values = [header]
-                for field in words:
-                    values.append(getattr(value, field))  # noqa: PERF401  # a comprehension is slower for few fields
-                return code, values
-            except AttributeError:  # a field with init=False has not been set
-                pass
         parts = {word: getattr(value, field) for field, word in words.items() if hasattr(value, field)}
         parts |= {EXTRA + other: part for other, part in _attributes_of(value).items() if other not in words}
         return code, [" ".join((name, *parts)), *parts.values()]
 
-    return encode
+    return encode if has_other_slots else compile_encoder(tuple(words))(header, encode)
 
 
 def without_attributes(value: Any, base: type) -> Any:
@@ -455,22 +461,15 @@ def _dataclass_decoder(header: Header, cls: Any, defaults: dict[str, Callable[[]
     extras = {name for name, mark in zip(header.fields, header.marks, strict=True) if mark == EXTRA}
     if not extras <= set(_slots_of(cls)) and not hasattr(new(cls), "__dict__"):
         raise _changed(header, "has slots for its fields only")
-    places, assign = tuple(enumerate(header.fields)), object.__setattr__
+    build = compile_decoder(header.fields)(cls, new)
 
     def decode(values: list[Any]) -> Any:
-        if len(values) != len(places):
-            raise ValueError(
-                f"a {header.name} cannot be received: it has {len(values)} values for {len(places)} fields"
-            )
-        instance = new(cls)
-        for index, name in places:
-            assign(instance, name, values[index])
-        if defaults:
-            for name, default in defaults.items():
-                assign(instance, name, default())
+        instance = build(values)
+        for name, default in defaults.items():
+            object.__setattr__(instance, name, default())
         return instance
 
-    return decode
+    return decode if defaults else build
 
 
 def table_of(programs: Iterable[object]) -> ClientClasses:

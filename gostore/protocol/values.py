@@ -47,7 +47,8 @@ _DATACLASS_HEADS: Final[list[bytes]] = [
     msgpack.packb(msgpack.ExtType(DATACLASS, bytes(size))).removesuffix(bytes(size)) for size in range(256)
 ]
 """The bytes that precede a small dataclass, by the size of its content. Such messages bypass msgpack's slow hooks."""
-_DATACLASS_HEAD_BY_SIZE: Final = {len(head) + size: head for size, head in enumerate(_DATACLASS_HEADS)}
+_EXT8_HEAD_BY_SIZE: Final = {3 + size: head for size, head in enumerate(_DATACLASS_HEADS) if len(head) == 3}
+_unpack: Final = msgpack.unpackb
 
 _PLAIN: Final[tuple[tuple[Any, Callable[[Any], Any]], ...]] = (
     (int, int.__int__),
@@ -114,12 +115,17 @@ def unpack(data: bytes, classes: ClassTable = NO_CLASSES) -> Any:
     ``data`` need not be trusted. Raises ``ValueError`` or ``TypeError`` if it is malformed or nested too deeply, or if
     a typed value does not fit its class.
     """
-    if (head := _DATACLASS_HEAD_BY_SIZE.get(len(data))) is not None and data.startswith(head):
+    if classes.dataclass_decoders and data[:3] == _EXT8_HEAD_BY_SIZE.get(len(data)):
         if (hook := classes.inner_hook) is None:
             hook = classes.inner_hook = partial(_extension, classes, 1)
-        parts = msgpack.unpackb(data[len(head) :], ext_hook=hook, strict_map_key=False)
+        parts = _unpack(data[3:], ext_hook=hook, strict_map_key=False)
+        try:
+            decoder = classes.dataclass_decoders[parts[0]]
+        except (LookupError, TypeError):  # a new header, or malformed data
+            return _built(classes, DATACLASS, parts)
         if type(parts) is list:
-            return classes.decode(DATACLASS, parts)
+            del parts[0]
+            return decoder(parts)
     if (hook := classes.hook) is None:
         hook = classes.hook = partial(_extension, classes, 0)
     return msgpack.unpackb(data, ext_hook=hook, strict_map_key=False)

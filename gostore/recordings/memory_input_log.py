@@ -3,15 +3,40 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from itertools import islice
+from itertools import groupby, islice
 from typing import Any, Final
 
 import msgpack
 
+from gostore.protocol.node import Action, Send, SetTimer
 from gostore.recordings.input_log import InputLogFile
-from gostore.recordings.recorder import BEGUN, DID, ENDED, MESSAGE, MET, REFUSED, REQUEST, SAVED, TIMER
+from gostore.recordings.recorder import (
+    BEGUN,
+    DID,
+    ENDED,
+    MESSAGE,
+    MET,
+    REFUSED,
+    REQUEST,
+    SAVED,
+    TIMER,
+    checksum_actions,
+    timeouts_of,
+)
 
-_LENGTHS: Final = {BEGUN: 7, MESSAGE: 5, TIMER: 3, REQUEST: 6, SAVED: 2, MET: 3, REFUSED: 3, DID: 4, ENDED: 3}
+_LENGTHS: Final[dict[Any, int]] = {
+    BEGUN: 7,
+    MESSAGE: 5,
+    TIMER: 3,
+    REQUEST: 6,
+    SAVED: 2,
+    MET: 3,
+    REFUSED: 3,
+    DID: 4,
+    ENDED: 3,
+    Send: 4,
+    SetTimer: 3,
+}
 """Maps each kind of entry to its number of fields, including the kind itself."""
 
 
@@ -33,6 +58,22 @@ class MemoryInputLog:
         self.stopped: Callable[[], None] = lambda: None
         """A hook that is called when recording stops."""
 
+    def add_actions(self, actions: list[Action]) -> bool:
+        """Log a callback's actions in place of its ``DID`` entry, and return True, if they are messages and timers.
+
+        Most logs are never read, so the entry is computed only then. Other actions may hold large values.
+        """
+        values = self._values
+        end = len(values)
+        for action in actions:
+            kind = type(action)
+            if kind is not Send and kind is not SetTimer:
+                del values[end:]
+                return False
+            values.append(kind)
+            values += action
+        return True
+
     def stop(self, *, keep: bool = False) -> None:
         """Stop recording, and discard the log unless ``keep`` is true."""
         if not keep:
@@ -44,7 +85,13 @@ class MemoryInputLog:
     def entries(self) -> Iterator[tuple[Any, ...]]:
         """Return the entries that have been logged so far, in order."""
         values = iter(tuple(self._values))
-        return ((kind, *islice(values, _LENGTHS[kind] - 1)) for kind in values)
+        logged = ((kind, *islice(values, _LENGTHS[kind] - 1)) for kind in values)
+        for are_actions, group in groupby(logged, lambda entry: isinstance(entry[0], type)):
+            if are_actions:
+                actions = [kind(*fields) for kind, *fields in group]
+                yield DID, checksum_actions(actions), (), timeouts_of(actions)
+            else:
+                yield from group
 
     def file(self, node: str) -> InputLogFile:
         pack = msgpack.Packer(autoreset=True, use_bin_type=True).pack

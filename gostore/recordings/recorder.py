@@ -164,6 +164,8 @@ class RecordingProtocol:
             core.message, core.timer, core.request, core.written, core.meet, core.refuse,
         )  # fmt: skip
 
+        defer = getattr(self._notes, "add_actions", None)
+
         def did(actions: list[Action]) -> list[Action]:
             if reads:
                 add((DID, checksum_actions(actions, core), tuple(reads[: READS_MAX + 1]), timeouts_of(actions)))
@@ -175,11 +177,16 @@ class RecordingProtocol:
         def on_message(sender: str, data: bytes) -> list[Action]:
             event((MESSAGE, now(), sender, self.number, data))
             actions = message(sender, data)
-            return did(actions) if actions or reads else actions
+            if reads or (actions and (defer is None or not defer(actions))):
+                did(actions)
+            return actions
 
         def on_timer(name: Hashable) -> list[Action]:
             event((TIMER, now(), name if type(name) is str else key_of_timer(name)))
-            return did(timer(name))
+            actions = timer(name)
+            if reads or (actions and (defer is None or not defer(actions))):
+                did(actions)
+            return actions
 
         def on_request(number: int, kind: str, args: tuple[Any, ...]) -> list[Action]:
             event((REQUEST, now(), number, self.asked[0], kind, self.asked[1]))
@@ -220,7 +227,7 @@ class RecordingProtocol:
             self._notes.ended = lambda why: (ENDED, now(), why)
 
 
-def checksum_actions(actions: Iterable[Action], core: Core) -> int:
+def checksum_actions(actions: Iterable[Action], core: Core | None = None) -> int:
     """Return a checksum of a callback's actions, with which a replay detects that it has diverged.
 
     It covers the messages and their destinations, replies, deliveries, saved values and the number of actions. Printed
@@ -234,7 +241,7 @@ def checksum_actions(actions: Iterable[Action], core: Core) -> int:
         elif type(action) is SetTimer:
             checksum = checksum + 1 & 0xFFFFFFFF
         elif type(action) is not Note:
-            counts = type(action) is not Write or core.saves_repeat
+            counts = type(action) is not Write or core is None or core.saves_repeat
             checksum = crc32(getattr(action, "data", b"") if counts else b"", checksum + 1 & 0xFFFFFFFF)
     return checksum
 

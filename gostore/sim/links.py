@@ -13,6 +13,7 @@ import random
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import lru_cache
+from math import floor
 from statistics import NormalDist
 
 from gostore.core.link_fault import NO_FAULT, LinkFault, probability_of_either
@@ -22,6 +23,7 @@ from gostore.sim.latency import Draw
 # The number of precomputed quantiles of the latency distribution. Sampling from this table costs a tenth of generating
 # a log-normal variate. Its largest entry is the 1 - 1/2048 quantile, which bounds the latency without faults.
 _QUANTILES = 1024
+_SCALE = float(_QUANTILES)
 
 # The most faulty links that are cached. Each takes about 400 bytes, and a few microseconds to compute again.
 FAULTY_CACHED_MAX = 100_000
@@ -63,8 +65,8 @@ class Link:
     """Samples the latency of an edge of a graph, in place of ``latency_s`` and of the network's latency model."""
     quantiles: tuple[float, ...] = field(init=False, repr=False, compare=False)
     """The precomputed quantiles of the log-normal latency factor."""
-    plain: bool = field(init=False, repr=False, compare=False)
-    """Whether the link has a random latency and never drops, duplicates or holds back a datagram."""
+    only_loses: bool = field(init=False, repr=False, compare=False)
+    """Whether the link has a random latency, and does nothing else to a datagram than lose it by chance."""
 
     def __post_init__(self) -> None:
         for name in ("latency_s", "sigma", "delay_s", "jitter_s"):
@@ -74,7 +76,8 @@ class Link:
             if not 0 <= getattr(self, name) <= 1:
                 raise ValueError(f"{name} = {getattr(self, name)!r}: expected a probability from 0 to 1")
         self.quantiles = _quantiles(self.sigma)
-        self.plain = self.sigma > 0 and not (self.loss or self.duplicate or self.reorder or self.cut or self.latency)
+        interferes = self.duplicate or self.reorder or self.cut or self.latency or self.fault.alter
+        self.only_loses = self.sigma > 0 and not interferes
 
     def under(self, fault: LinkFault) -> Link:
         """Return a copy of this network link with ``fault`` applied. Only this method maps faults to its fields."""
@@ -91,7 +94,7 @@ class Link:
 
     def draw_s(self, rng: random.Random) -> float:
         """Sample the latency of one packet, in seconds."""
-        latency_s = self.latency_s * self.quantiles[int(rng.random() * _QUANTILES)] + self.delay_s
+        latency_s = self.latency_s * self.quantiles[floor(rng.random() * _SCALE)] + self.delay_s
         return latency_s + rng.random() * self.jitter_s if self.jitter_s else latency_s
 
     def draw_fault_s(self, rng: random.Random) -> float:

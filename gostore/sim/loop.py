@@ -46,7 +46,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from gostore.sim import determinism_guard
 from gostore.sim.clock import SimClock
-from gostore.sim.handles import SimHandle, SimTimer
+from gostore.sim.handles import PlainHandle, SimHandle, SimTimer
 from gostore.sim.scheduler import Scheduler
 from gostore.sim.trace import mark
 
@@ -230,6 +230,40 @@ class SimLoop(asyncio.AbstractEventLoop):
         else:
             self._ready.append(handle)
             self._arm()
+
+    def run_if_idle(self, context: Context, method: Callable[[Any, Any], None], owner: Any, argument: Any) -> bool:
+        """Call ``method(owner, argument)`` and return True if the CPU is free. Only an entry of the heap may call this.
+
+        It has the effect of :meth:`post` with a :class:`PlainHandle`, in half the time, but writes to no trace sink.
+        """
+        scheduler = self.scheduler
+        now = scheduler.now
+        if self._armed or self._free_at > now or self.turn_s is not None:
+            return False
+        token, marks = self._token, self._marks
+        self._free_at = free_at = now + self._callback_s
+        self._armed = scheduler.busy = True
+        scheduler.current = self
+        scheduler.count += 1
+        if marks is not None:
+            marks += mark(now, self.index)
+        try:
+            context.run(method, owner, argument)
+        except (SystemExit, KeyboardInterrupt):
+            self._rearm_after_interrupt(free_at)
+            raise
+        except BaseException as error:
+            self._callback_failed(PlainHandle((method,), context), error)
+        finally:
+            scheduler.busy = False
+        if scheduler.predicate is not None:
+            scheduler.check()
+        if self._token == token:
+            if self._ready:
+                self._arm()
+            else:
+                self._armed = False
+        return True
 
     def waiting_for(self, function: Callable[..., None]) -> list[tuple[Any, ...]]:
         """Return the arguments of the calls of ``function`` that wait until this node is resumed or its CPU is free."""

@@ -21,6 +21,7 @@ from collections.abc import Callable, Iterable, Mapping
 from contextvars import copy_context
 from dataclasses import dataclass, field
 from heapq import heappush
+from random import Random
 from typing import TYPE_CHECKING, Any, Protocol
 
 from gostore.core.errors import BadRequest, ConfigError
@@ -99,8 +100,8 @@ class Host:
     """One machine in the simulated network, with its address and sockets. A restarted node keeps its host."""
 
     __slots__ = (
-        "_next_port", "address", "bandwidth", "down", "index", "name", "net", "nic_free_at", "observer", "rng",
-        "sockets", "streams",
+        "_next_port", "address", "bandwidth", "direct", "down", "index", "name", "net", "nic_free_at", "observer",
+        "rng", "sockets", "streams",
     )  # fmt: skip
 
     def __init__(self, net: Network, name: str, index: int, address: str) -> None:
@@ -109,13 +110,19 @@ class Host:
         self.index = index
         self.address = address
         self.down = False
+        self.direct: Any = None
+        """The wire of the protocol node that runs here, if :mod:`gostore.sim.direct_driver` can deliver to it."""
         self.bandwidth = net.placement.bandwidths.get(name, net.config.bandwidth_bytes_per_s)
         self.nic_free_at = 0.0
         self.observer: PacketObserver | None = None
-        self.rng = net.scheduler.rng(f"net:{name}")
+        self.rng = self.new_rng()
         self.sockets: dict[tuple[int, str, int], Any] = {}  # (kind, address, port) -> endpoint or listener
         self.streams: dict[Any, None] = {}  # open connections, used as an ordered set
         self._next_port = EPHEMERAL_PORT_MIN
+
+    def new_rng(self) -> Random:
+        """Return the generator for this host's latencies and losses, at the beginning of its stream."""
+        return self.net.scheduler.rng(f"net:{self.name}")
 
     def local_addresses(self, wanted: str | None) -> tuple[str, ...]:
         """Return the addresses that binding to ``wanted`` claims. Raises ``OSError`` if it is not a local address."""
@@ -298,7 +305,7 @@ class Network:
             return
         links = self.links
         link = links.default if links.is_uniform else links.get(source.name, host.name)
-        if not link.plain or self.latency is not None:
+        if link.loss or not link.only_loses or self.latency is not None:
             self._send_over(link, host, source, name, target, data)
         elif not scheduler.dead:
             # Most messages take this path, so Scheduler.at is inlined here.
@@ -456,6 +463,7 @@ class Network:
     def process_died(self, host: Host) -> None:
         """Close all sockets and connections of a host whose process has died, as its kernel would."""
         host.sockets.clear()
+        host.direct = None
         for stream in list(host.streams):
             stream.process_died()
         host.streams.clear()
@@ -464,6 +472,7 @@ class Network:
         """Take a host down without closing its connections. Its peers are not notified and must detect the failure."""
         host.down = True
         host.sockets.clear()
+        host.direct = None
         for stream in list(host.streams):
             stream.vanish()
         host.streams.clear()

@@ -45,6 +45,7 @@ from gostore.sim import determinism_guard
 from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
 from gostore.sim.client_links import ClientLinks
 from gostore.sim.client_runner import SimRunner, _run_by_hand
+from gostore.sim.direct_driver import expose_datagrams
 from gostore.sim.edge_links import set_edge_links
 from gostore.sim.errors import BrokenInvariant
 from gostore.sim.faults import ProtocolFaults
@@ -53,13 +54,11 @@ from gostore.sim.handles import SimHandle
 from gostore.sim.intervention_log import InterventionLog
 from gostore.sim.net import NetConfig
 from gostore.sim.protocol_machine import ProtocolWorld
+from gostore.sim.protocol_packets import PORT, Parts, SimProtocolMessage
 from gostore.sim.protocol_process import (
-    PORT,
     MessageRouting,
     NodeWire,
-    Parts,
     ProtocolNodeRecord,
-    SimProtocolMessage,
     deliver,
 )
 from gostore.sim.quiescence import wait_quiet
@@ -652,6 +651,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return [(sender, to, label, data) for sender, to, (*_, label, data) in dict.fromkeys(self._copies_under_way())]
 
     def _copies_under_way(self) -> list[tuple[str, str, Parts]]:
+        expose_datagrams(self.sim.net)
         carrier = self.mail.carrier
         packets = [] if carrier is None else carrier.waiting()
         packets += self.sim.net.waiting(PORT)  # with a carrier, these are the messages of nodes to themselves
@@ -722,7 +722,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self.watch_invariants(Invariants(functions, self.nodes, warn))
 
     def watch_invariants(self, invariants: Invariants, stride: int = 1) -> None:
-        """Evaluate ``invariants`` after every callback of a node, or every ``stride`` of them, as :meth:`always` does."""
+        """Evaluate ``invariants`` after every ``stride`` callbacks of the nodes, as :meth:`always` does."""
         self._watchers[invariants] = _Stride(0 if stride == 1 or self.channels == SYNCHRONOUS else stride)
         self._update_watching()
 

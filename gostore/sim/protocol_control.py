@@ -17,9 +17,10 @@ from gostore.core.errors import BadRequest, GoStoreError, NotFound, NotSupported
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.state_outline import Field, Outline, compact_text, outline_of
 from gostore.protocol.values import short, unpack
+from gostore.sim.direct_driver import expose_datagrams
 from gostore.sim.fifo_channels import ReliableChannels
 from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.protocol_process import SimProtocolMessage
+from gostore.sim.protocol_packets import SimProtocolMessage
 from gostore.sim.scheduler import Entry
 
 CALLBACKS_MAX: Final = 20_000
@@ -149,6 +150,7 @@ class ProtocolControl:
 
     def _datagrams(self) -> Iterator[tuple[InFlight, Callable[[], None]]]:
         """Yield each datagram in flight, with a function that takes it off the network."""
+        expose_datagrams(self._net)
         ties = self._net.ties
         unseen = {moment: list(packets) for moment, packets in ties._moments.items()} if ties is not None else {}
         for entry in self._scheduler.heap:

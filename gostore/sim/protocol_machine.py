@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import logging
+from array import array
 from collections.abc import Callable
 from contextvars import Context
 from random import Random
-from typing import Any, cast
+from typing import Any, Final, cast
 
 from gostore.core.events import Events
 from gostore.env import Env, Tasks
@@ -16,6 +17,36 @@ from gostore.sim.loop import Processor
 from gostore.sim.net import Host
 from gostore.sim.scheduler import EPOCH_S
 from gostore.sim.world import Main, SimNode, World
+
+COMPACT_FROM: Final = 100
+"""The number of hosts after which the others begin with :class:`_FirstDraws` instead of a generator."""
+
+FIRST_DRAWS: Final = 24
+
+
+class _FirstDraws:
+    """Stands in for a host's generator until its first few numbers are used up, in a ninth of the memory."""
+
+    __slots__ = ("_host", "_left")
+
+    def __init__(self, host: Host) -> None:
+        self._host = host
+        self._left = array("d", [host.rng.random() for _ in range(FIRST_DRAWS)][::-1])
+
+    def random(self) -> float:
+        return self._left.pop() if self._left else self._generator().random()
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._generator(), name)
+
+    def _generator(self) -> Random:
+        host = self._host
+        if isinstance(host.rng, _FirstDraws):
+            host.rng = host.new_rng()
+            for _ in range(FIRST_DRAWS - len(self._left)):
+                host.rng.random()
+            del self._left[:]
+        return host.rng
 
 
 class _DriverEnv:
@@ -27,7 +58,8 @@ class _DriverEnv:
     tasks: Tasks
 
     def __init__(self, machine: ProtocolMachine) -> None:
-        self.name, self.disk, self.hlc = machine.name, machine.disk, SimStamps(machine.clock)
+        self.name, self.hlc = machine.name, SimStamps(machine.clock)
+        self.disk = deferred(getattr, machine, "disk")
         self.rng = deferred(_rng_after_seed, machine)
         self.events = _NO_EVENTS
 
@@ -46,6 +78,8 @@ class ProtocolMachine(SimNode):
     def __init__(self, world: ProtocolWorld, name: str, host: Host, processor: Processor, main: Main | None) -> None:
         super().__init__(world, name, host, processor, main)
         self._start_node = world.start_node
+        if host.index > COMPACT_FROM and host.net.latency is None:  # a latency function gets a real generator
+            host.rng = cast(Random, _FirstDraws(host))
 
     def _new_log(self) -> logging.Logger:
         return deferred(SimNode._new_log, self)

@@ -9,9 +9,7 @@ from collections.abc import Callable, Hashable, Iterable
 from contextvars import Context
 from dataclasses import dataclass, field
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, Protocol, cast
-
-import msgpack
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from gostore.client.nodes import ProcessState
 from gostore.core.events import Events, Subscriber
@@ -23,22 +21,22 @@ from gostore.protocol.message_labels import LARGE_BYTES, content_of
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.values import unpack
 from gostore.sim.deferred import deferred
+from gostore.sim.direct_driver import DirectDriver
 from gostore.sim.errors import DeterminismError
 from gostore.sim.handles import PlainHandle, PlainTimer
 from gostore.sim.net import DATAGRAM_OVERHEAD_BYTES, Host
 from gostore.sim.protocol_machine import ProtocolMachine
+from gostore.sim.protocol_packets import PORT, Parts, SimProtocolMessage, packet_of
 from gostore.sim.rounds import SynchronousChannels
 from gostore.sim.scheduler import Scheduler
 from gostore.sim.sockets import SocketAddress
+from gostore.sim.trace import Trace
 from gostore.sim.world import SimNode
 from gostore.trace.journal import Journal
 from gostore.usercode.runtime.virtual_time import Clock
 
 if TYPE_CHECKING:
     from gostore.sim.protocol_cluster import SimProtocolCluster
-
-PORT: Final = 7_000
-_pack: Final = msgpack.Packer(autoreset=True).pack
 
 
 @dataclass(slots=True, eq=False)
@@ -129,18 +127,6 @@ class _Events(Events, MessageStamper):
         )
 
 
-Parts = tuple[int, int, float, str, bytes]
-
-
-class SimProtocolMessage(bytes):
-    """The bytes of a protocol message together with its decoded fields, so that the receiver need not unpack them.
-
-    ``parts`` holds the sender's message number, the timestamp, the send time, the label and the packed value.
-    """
-
-    parts: Parts
-
-
 class NodeWire:
     """Connects the runtime of the user's protocol class on one node to the simulator, and acts as its UDP socket.
 
@@ -170,7 +156,10 @@ class NodeWire:
 
     def _new_driver(self, clock: Clock) -> Driver:
         cluster = self._cluster
-        return Driver(
+        trace = self._scheduler.trace
+        is_observed = trace.sink is not None or type(trace) is not Trace
+        is_direct = self._mail.carrier is None and self._net.latency is None and not is_observed
+        return (DirectDriver if is_direct and type(self) is NodeWire else Driver)(
             self._node.env,
             self._noted,
             self,
@@ -197,13 +186,14 @@ class NodeWire:
         self._cluster.check_invariants()
 
     def start(self) -> None:
-        self._name = self._host.bind(socket.SOCK_DGRAM, None, PORT, self)
+        self._name = self._host.bind(socket.SOCK_DGRAM, self._host.address, PORT, self)
+        self._host.direct = self if isinstance(self._driver, DirectDriver) else None
         self._loop.set_exception_handler(self._on_error)
         self._node.env.tasks = deferred(NodeWire._new_tasks, self)
         self._place.driver, self._place.wire = self._driver, self
         self._place.failed_app = self._place.raised = None
         self._cluster._instances.note_start(self._place)
-        self._driver.start(self._node.draw_seed()[0])
+        self._driver.start(self._node.draw_seed()[0], has_disk=self._node.has_disk)
         if self._place.driver is not None and self._cluster._peers_are_pulled:
             self._driver.core.update_peers = self.update_peers
         if self._place.life is ProcessState.STARTING:
@@ -226,9 +216,7 @@ class NodeWire:
     def send(self, to: str, number: int, stamp: int, label: str, data: bytes) -> None:
         host, source = self._net.hosts.get(to), self._host
         if host is not None:
-            parts = number, stamp, self._scheduler.now, label, data
-            packet = SimProtocolMessage(_pack(parts))
-            packet.parts = parts
+            packet = packet_of((number, stamp, self._scheduler.now, label, data))
             carrier = self._mail.carrier
             if carrier is None or (host is source and not carrier.own):
                 self._net.send_to(host, source, self._name, (host.address, PORT), packet)
@@ -303,9 +291,7 @@ class NodeWire:
         number, stamp, sent_s, label, value = parts
         sender = self._net.by_address[source[0]].name
         if self._mail.works_since_s and sent_s < self._mail.works_since_s.get((sender, self._host.name), 0.0):
-            packet = SimProtocolMessage(_pack(parts))
-            packet.parts = parts
-            self._net.dropped("cut", self._net.hosts[sender].index, self._host.index, packet)
+            self._net.dropped("cut", self._net.hosts[sender].index, self._host.index, packet_of(parts))
             return
         self._noted.number = number
         self._driver.on_message(sender, number, stamp, self._scheduler.now - sent_s, label, value)

@@ -147,7 +147,7 @@ class Scheduler:
 
     def waiting_for(self, function: Callable[[Any], None]) -> list[Any]:
         """Return the arguments of all scheduled calls of ``function``, in the order in which they are due."""
-        return [entry[3] for entry in sorted(self.heap, key=lambda entry: entry[:2]) if entry[2] == function]
+        return [entry[3] for entry in sorted(entry for entry in self.heap if entry[2] == function)]
 
     def after(self, delay_s: float, function: Callable[[Any], None], argument: Any = None) -> None:
         self.at(self.now + delay_s, function, argument)
@@ -244,16 +244,17 @@ class Scheduler:
     def _step(self, until: float) -> bool:
         """Run scheduled events in order. Return True at the callback limit, or False once none is due by ``until``."""
         heap = self.heap
-        while heap:
+        while True:  # unlike a loop with a condition, this one makes Python 3.11 specialize the running function
             if self.count >= self.count_stop:
                 return True
+            if not heap:
+                return False
             when, _, function, argument = entry = heappop(heap)
             if when > until:
                 heappush(heap, entry)
                 return False
             self.now = when
             function(argument)
-        return self.count >= self.count_stop
 
     def _collect(self) -> None:
         everything = self.count >= self._collect_all_at

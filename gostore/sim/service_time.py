@@ -16,7 +16,8 @@ from gostore.protocol.driver import Timer
 from gostore.protocol.values import unpack
 from gostore.sim.handles import PlainHandle
 from gostore.sim.placement import NodeSetting
-from gostore.sim.protocol_process import NodeWire, Parts, ProtocolNodeRecord
+from gostore.sim.protocol_packets import Parts
+from gostore.sim.protocol_process import NodeWire, ProtocolNodeRecord
 from gostore.sim.sockets import SocketAddress
 from gostore.sim.world import SimNode
 

@@ -20,7 +20,8 @@ _FLUSH_BYTES = 1 << 16
 
 mark: Final = struct.Struct("<di").pack
 """Packs a callback's trace entry for :attr:`Trace.buffer`: the virtual time and the index of the node."""
-_message = struct.Struct("<dciiI").pack
+message_mark: Final = struct.Struct("<dciiI").pack
+"""Packs what precedes the bytes of a message there: the time, a code, the source, the target and the size."""
 
 
 class Trace:
@@ -65,7 +66,7 @@ class Trace:
         self.messages += 1
         buffer = self.buffer
         if buffer is not None:
-            buffer += _message(time_s, kind, source, target, len(data))
+            buffer += message_mark(time_s, kind, source, target, len(data))
             buffer += data
             if len(buffer) > _FLUSH_BYTES:
                 self.flush()
@@ -78,7 +79,7 @@ class Trace:
         self._others += 1
         data = text.encode("utf-8", "surrogatepass")
         if self.buffer is not None:
-            self.buffer += _message(time_s, b"#", 0, 0, len(data)) + data
+            self.buffer += message_mark(time_s, b"#", 0, 0, len(data)) + data
             if len(self.buffer) > _FLUSH_BYTES:
                 self.flush()
         if self.sink is not None:

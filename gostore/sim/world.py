@@ -68,7 +68,7 @@ class SimNode:
         self.name = name
         self.host = host
         self.clock = SimClock(world.scheduler)
-        self.disk = SimDisk(deferred(SimNode._rng, self, "disk"), sync_s=self._sync_s)
+        self._disk: SimDisk | None = None
         self.disk_slow_s = 0.0
         """The slow-disk fault: extra seconds that every sync takes."""
         self.processor = processor
@@ -100,6 +100,17 @@ class SimNode:
 
     def __repr__(self) -> str:
         return f"<SimNode {self.name} {self.state}>"
+
+    @property
+    def disk(self) -> SimDisk:
+        if self._disk is None:
+            self._disk = SimDisk(deferred(self._rng, "disk"), sync_s=self._sync_s)
+        return self._disk
+
+    @property
+    def has_disk(self) -> bool:
+        """Whether anything has used this machine's disk."""
+        return self._disk is not None
 
     @property
     def address(self) -> str:

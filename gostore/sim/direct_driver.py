@@ -1,0 +1,126 @@
+"""The fast path of a simulated protocol: the most frequent messages and timers go from the heap straight to the driver.
+
+A message normally passes through a dozen layers (driver, event bus, clock, wire, network, socket and event loop), whose
+calls take more time than their work. :class:`DirectDriver` does the same work in three functions, for small datagrams
+over links that at most lose them. Each function first tests whether it applies, and otherwise hands over to the layers.
+
+**The fast path changes nothing in a run**: not its times, its journal, its recording or its hash. A ``trace_sink``
+turns it off, and ``tests/sim/test_direct_driver.py`` compares the two.
+"""
+
+from __future__ import annotations
+
+from heapq import heappush
+from typing import TYPE_CHECKING, Any
+
+from gostore.protocol.driver import Driver, fields_received, fields_sent
+from gostore.protocol.message_labels import LARGE_BYTES
+from gostore.protocol.node import Send, SetTimer
+from gostore.sim.handles import PlainTimer
+from gostore.sim.links import Link
+from gostore.sim.net import Host, Network
+from gostore.sim.protocol_packets import PORT, Parts, pack_parts, packet_of
+from gostore.sim.trace import message_mark
+
+if TYPE_CHECKING:
+    from gostore.sim.protocol_process import NodeWire, _Events
+
+_InFlight = tuple[Host, Host, Link, bytes, Parts]
+"""A message in the heap: its source, target, link, bytes and fields."""
+
+
+class DirectDriver(Driver):
+    """A driver that sends and receives through the scheduler's heap whenever nothing but loss stands in the way."""
+
+    _wire: NodeWire
+    _postmark: _Events
+
+    def _send(self, action: Send) -> None:
+        to, label, data = action
+        wire, size = self._wire, len(data)
+        net, source = wire._net, wire._host
+        target, links = net.hosts.get(to, source), net.links
+        link = links.default if links.is_uniform else links.get(source.name, to)
+        if target is source or size > LARGE_BYTES or not link.only_loses or wire._mail.carrier is not None:
+            Driver._send(self, action)
+            return
+        self.sent = number = self.sent + 1
+        row = self.figures.messages[label]
+        row[0] += 1
+        row[2] += size
+        if self._is_on_graph:
+            self.figures.sent_to[to] = self.figures.sent_to.get(to, 0) + 1
+        scheduler, bus = net.scheduler, self._postmark
+        now, stamp, record = scheduler.now, bus._clock.sent(), bus._journal.append_message
+        bus._seq = event = bus._seq + 1
+        record((source.name, event, "send", stamp, now, fields_sent, to, number, label, size, data))
+        parts = number, stamp, now, label, data
+        packet = pack_parts(parts)
+        if link.loss and net.loses(link, source, target, packet):
+            net.dropped("loss", source.index, target.index, packet_of(parts))
+            return
+        departs, latency_s = net.transit(link, source, target, packet)
+        scheduler.seq = seq = scheduler.seq + 1
+        heappush(scheduler.heap, (departs + latency_s, seq, _arrive, (source, target, link, packet, parts)))
+
+    def _receive(self, message: _InFlight) -> None:
+        source, target, _, _, (number, stamp, sent_s, label, data) = message
+        core, bus, sender = self.core, self._postmark, source.name
+        now, record = bus._scheduler.now, bus._journal.append_message
+        row = self.figures.messages[label]
+        row[1] += 1
+        row[3] += now - sent_s
+        stamp = bus._clock.received(stamp)
+        bus._seq = event = bus._seq + 1
+        record((target.name, event, "recv", stamp, now, fields_received, sender, number, label, len(data), None))
+        self._wire._noted.number = number
+        actions = core.message(sender, data)
+        if actions or self.after_callback is not None:
+            self._do(actions)
+        else:
+            self.figures.callbacks += 1
+
+    def _set_timer(self, action: SetTimer) -> None:
+        name, seconds = action
+        if name in self._timers:
+            self._cancel(name)
+        wire = self._wire
+        scheduler = wire._scheduler
+        when = scheduler.now + seconds
+        self._timers[name] = timer = PlainTimer(when, (Driver._expire, self, name), wire._context, scheduler)
+        scheduler.seq = seq = scheduler.seq + 1
+        heappush(scheduler.heap, (when, seq, wire._loop._fire, timer))
+
+
+def _arrive(message: _InFlight) -> None:
+    source, target, _, packet, _ = message
+    net, wire = target.net, target.direct
+    links = net.links
+    link = links.default if links.is_uniform else links.get(source.name, target.name)
+    if wire is None or link.cut or wire.queued_bytes or wire._mail.works_since_s:
+        net._arrive(_datagram(message))
+        return
+    scheduler = net.scheduler
+    trace = scheduler.trace
+    trace.messages += 1
+    if (buffer := trace.buffer) is not None:
+        buffer += message_mark(scheduler.now, b"D", source.index, target.index, len(packet))
+        buffer += packet
+    if not wire._loop.run_if_idle(wire._context, _receive, wire._driver, message):
+        wire.receive(packet_of(message[-1]), (source.address, PORT))
+
+
+_receive = DirectDriver._receive
+
+
+def _datagram(message: _InFlight) -> Any:
+    source, target, link, _, parts = message
+    return source, target, link, (source.address, PORT), (target.address, PORT), packet_of(parts)
+
+
+def expose_datagrams(net: Network) -> None:
+    """Turn the messages on the fast path into ordinary datagrams, before the network's contents are inspected."""
+    heap = net.scheduler.heap
+    for index, (when, seq, function, message) in enumerate(heap):
+        if function is _arrive:
+            heap[index] = when, seq, net._arrive, _datagram(message)
