@@ -37,7 +37,9 @@ if TYPE_CHECKING:
     from gostore.services.user.decorators import remote, service
     from gostore.sim import simulate
     from gostore.sim.determinism_check import check_determinism
+    from gostore.sim.fault_search import search_faults
     from gostore.sim.host_cluster import simulate_hosts
+    from gostore.sim.host_program import Host
     from gostore.testbed.connect import connect
     from gostore.version import __version__ as __version__
     from gostore.viz import ClusterView, GraphView, predict
@@ -48,6 +50,7 @@ __all__ = [
     "GoStoreError",
     "GraphView",
     "HashRing",
+    "Host",
     "Me",
     "Request",
     "Specification",
@@ -68,6 +71,7 @@ __all__ = [
     "replay",
     "rerun",
     "role",
+    "search_faults",
     "service",
     "simulate",
     "simulate_hosts",
@@ -82,6 +86,8 @@ _HOMES = {
     "classroom": "gostore.launch.classroom",
     "join": "gostore.launch.classroom_join",
     "simulate": "gostore.sim",
+    "Host": "gostore.sim.host_program",
+    "search_faults": "gostore.sim.fault_search",
     "simulate_hosts": "gostore.sim.host_cluster",
     "check_determinism": "gostore.sim.determinism_check",
     "check": "gostore.check",

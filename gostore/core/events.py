@@ -387,6 +387,20 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         "The value that the user's node saved has reached the disk.",
         {"bytes": ("bytes", "its size")},
     ),
+    "operation": (
+        "protocol",
+        "A client of simulated hosts begins or ends an operation.",
+        {"operation": ("number", "as in `request`"), "text": ("text", "its description")},
+    ),
+    "writes_lost": (
+        "protocol",
+        "A power cut has changed a simulated host's file.",
+        {
+            "file": ("text", "its path"),
+            "written": ("number", "its size before; -1 if absent"),
+            "kept": ("number", "likewise, afterwards"),
+        },
+    ),
     "note": ("protocol", "The user's node has printed output.", {"text": ("text", "the printed text")}),
     "altered": (
         "protocol",

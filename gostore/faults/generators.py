@@ -64,16 +64,32 @@ OFF_S_MIN: Final = 0.01
 """The shortest power cut. It ensures that two incarnations of a node never run at the same virtual time."""
 
 
-def draw(rng: Rng, nodes: Sequence[str], seconds: float, profile: str) -> list[Step]:
+def check_profile(profile: str) -> None:
+    if not isinstance(profile, str) or profile not in PROFILES:
+        raise BadRequest(f"faults = {profile!r}: this profile does not exist; existing profiles: {', '.join(PROFILES)}")
+
+
+def draw(
+    rng: Rng,
+    nodes: Sequence[str],
+    seconds: float,
+    profile: str,
+    *,
+    max_down: int | None = None,
+    clients: Sequence[str] = (),
+) -> list[Step]:
     """Generate a random fault schedule whose faults all end within ``seconds``.
 
     Each schedule enables a random subset of the kinds of fault in ``profile``, a named set of them (swarm testing:
-    Groce et al., ISSTA 2012), because some failures need the *absence* of other faults. At most a minority of the nodes
-    is down (killed, without power or paused) at a time, except in the power failures of the whole cluster that ``full``
-    has. Raises :class:`BadRequest` for an unknown profile.
+    Groce et al., ISSTA 2012), because some failures need the *absence* of other faults. At most ``max_down`` nodes, by
+    default a minority, are down (killed, without power or paused) at a time, except in the power failures of the whole
+    cluster that ``full`` has. Network faults also affect the machines ``clients``. Raises :class:`BadRequest` for an
+    unknown profile.
     """
-    if profile not in PROFILES:
-        raise BadRequest(f"faults = {profile!r}: this profile does not exist; existing profiles: {', '.join(PROFILES)}")
+    check_profile(profile)
+    if max_down is None:
+        max_down = min(max(1, (len(nodes) - 1) // 2), len(nodes) - 1)
+    machines = [*nodes, *clients]
     enabled = [kind for kind in PROFILES[profile] if rng.random() < 0.5] or list(PROFILES[profile])
     if profile == "disks":  # About every third fault is a disk fault; the others are a random subset as usual.
         others = [kind for kind in enabled if kind not in DISKS]
@@ -90,17 +106,29 @@ def draw(rng: Rng, nodes: Sequence[str], seconds: float, profile: str) -> list[S
         down = [step.arguments["node"] for step in steps if step.until_s > at_s and step.word in STOPPING]
         if episodes is not None and kind in EPISODES:
             steps += episodes.draw(kind, at_s, until_s, steps)
-        elif (arguments := _arguments(rng, kind, nodes, down)) is not None:
+        elif (arguments := _arguments(rng, kind, machines if kind in NETWORK else nodes, down, max_down)) is not None:
+            if clients and kind in NETWORK:
+                arguments = _with_clients(arguments, nodes, machines)
             steps.append(Step(round(at_s, 3), round(until_s, 3), kind, arguments))
         at_s += rng.uniform(*GAP_S)
     return steps
 
 
-def _arguments(rng: Rng, kind: str, nodes: Sequence[str], down: Sequence[str]) -> Arguments | None:
+def _with_clients(arguments: Arguments, nodes: Sequence[str], machines: list[str]) -> Arguments:
+    """Name the clients in the arguments of a network fault, which otherwise applies only between nodes."""
+    if "group" in arguments:  # its other side consists of nodes, so that must not be empty
+        is_everybody = set(nodes) <= set(arguments["group"])
+        return {"group": machines[len(nodes) :]} if is_everybody else arguments
+    if "node" in arguments:
+        return arguments | {"node": machines[-1]} if len(nodes) == 1 else arguments
+    return arguments | {"source": machines, "target": machines}
+
+
+def _arguments(rng: Rng, kind: str, nodes: Sequence[str], down: Sequence[str], max_down: int) -> Arguments | None:
     """Return random arguments for a scheduled fault, or None if this kind of fault cannot be injected now."""
     if kind in STOPPING:
         free = [node for node in nodes if node not in down]
-        if len(down) >= max(1, (len(nodes) - 1) // 2) or len(free) < 2:
+        if len(down) >= max_down or not free:
             return None
         return {"node": rng.choice(free)}
     match kind:

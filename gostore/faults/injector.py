@@ -411,7 +411,7 @@ class Faults(SyncTwins):
     ) -> Fault:
         if len(self._rules) >= FAULTS_MAX:
             raise BadRequest(f"{FAULTS_MAX} network faults are already active; heal some first")
-        nodes = dict.fromkeys(self._names())
+        nodes = dict.fromkeys((*self._names(), *groups))  # a group may name the client of simulated hosts
         latest = next(reversed(self._rules.values()), None)
         if latest is not None and latest.nodes == nodes:
             nodes = latest.nodes  # a thousand faults share one table

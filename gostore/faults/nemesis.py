@@ -18,7 +18,7 @@ from typing import Any, Final, Protocol
 
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.link_fault import check_probability, check_seconds
-from gostore.faults.injector import WORDS, Fault, Faults, unknown_fault
+from gostore.faults.injector import NETWORK_FAULTS, WORDS, Fault, Faults, unknown_fault
 
 Arguments = dict[str, Any]
 
@@ -49,11 +49,12 @@ class Step:
         return f"{self.at_s:8.3f} .. {self.until_s:8.3f} s  {self.word}({arguments})"
 
 
-def check_schedule(schedule: Sequence[Step], nodes: Collection[str]) -> None:
+def check_schedule(schedule: Sequence[Step], nodes: Collection[str], clients: Collection[str] = ()) -> None:
     """Validate a fault schedule. Raises :class:`BadRequest` for a step with an unknown fault, node or argument."""
     for step in schedule:
         try:
-            _check_step(step, nodes)
+            may_name_clients = clients and step.word in (*NETWORK_FAULTS, "one_way")
+            _check_step(step, [*nodes, *clients] if may_name_clients else nodes)
         except (GoStoreError, TypeError) as error:
             raise BadRequest(f"step `{str(step).strip()}`: {error}") from None
 
@@ -116,7 +117,7 @@ class Nemesis:
     """
 
     def __init__(self, target: FaultTarget, schedule: Sequence[Step] = ()) -> None:
-        check_schedule(schedule, target.nodes)
+        check_schedule(schedule, target.nodes, getattr(target, "_client_machines", ()))
         self._target = target
         self._schedule = sorted(schedule, key=lambda step: (step.at_s, step.until_s, step.word))
         self._active: dict[int, Injection] = {}

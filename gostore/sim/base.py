@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import warnings
 import weakref
 from abc import abstractmethod
 from collections.abc import Callable, Mapping, Sequence
@@ -13,9 +14,10 @@ from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.core.sync_wrappers import sync_twin
 from gostore.faults import Nemesis, Step, draw
+from gostore.faults.generators import GAP_S, NETWORK
 from gostore.faults.scripted_scenario import Schedule, perform, read_schedule
 from gostore.sim.client_runner import SimRunner
-from gostore.sim.errors import SimulationError, seed_time_suffix
+from gostore.sim.errors import NoFaultWarning, SimulationError, seed_time_suffix
 from gostore.sim.latency import latency_of
 from gostore.sim.loop import Processor
 from gostore.sim.net import NetConfig
@@ -131,22 +133,56 @@ class SimulatedCluster(Cluster):
 
     # process faults
 
-    async def random_faults(self, seconds: float, profile: str = "swarm") -> list[Step]:
+    async def random_faults(
+        self, seconds: float, profile: str = "swarm", *, max_down: int | None = None, clients: bool = False
+    ) -> list[Step]:
         """Inject random faults for ``seconds``, then heal them all and restart the nodes. Return their schedule.
 
         The cluster's seed decides the faults. ``profile`` names their kinds, as for ``gostore sim --faults``, such as
         ``crash``, ``network`` or ``swarm`` (both, and pauses, slow disks and skewed clocks). Run it beside your clients
-        with ``asyncio.gather``. Raises :class:`BadRequest` for an unknown profile.
+        with ``asyncio.gather``. At most ``max_down`` nodes are down at a time: by default a minority, or a lone host.
+        With ``clients``, network faults also affect the test code of simulated hosts.
+
+        Warns with :class:`NoFaultWarning` if no fault can have an effect. Raises :class:`BadRequest`.
         """
         check_number("seconds", seconds)
         self._check_running()
-        if profile == "disks" and not hasattr(self, "can_spare"):
-            raise NotSupported("the profile 'disks' needs a cluster of the store; call faults.lose_disk yourself")
-        schedule = draw(self.sim.rng(f"faults from {self.sim.now}"), list(self.nodes), seconds, profile)
+        if clients and not self._client_machines:
+            raise NotSupported("clients=True needs gs.simulate_hosts; the requests of this cluster bypass its network")
+        rng, machines = self.sim.rng(f"faults from {self.sim.now}"), self._client_machines if clients else ()
+        schedule = self._draw_faults(rng, seconds, profile, max_down, machines)
+        if profile != "none" and not self._has_effect(schedule, machines):
+            warnings.warn(
+                f"random_faults({seconds:g}, {profile!r}) injects no fault with seed {self.seed!r}: the first comes "
+                f"after up to {GAP_S[1]:g} s, and a lone node needs max_down=1 for crashes and clients=True for "
+                "network faults",
+                NoFaultWarning,
+                stacklevel=2,
+            )
         await Nemesis(cast(Any, self), schedule).run(seconds)
         return schedule
 
     random_faults_sync = sync_twin(random_faults)
+
+    @property
+    def _client_machines(self) -> tuple[str, ...]:
+        """The machines of clients that a network fault may name."""
+        return ()
+
+    def _draw_faults(
+        self, rng: Any, seconds: float, profile: str, max_down: int | None, clients: Sequence[str]
+    ) -> list[Step]:
+        if profile == "disks" and not hasattr(self, "can_spare"):
+            raise NotSupported("the profile 'disks' needs a cluster of the store; call faults.lose_disk yourself")
+        if max_down is not None and (type(max_down) is not int or max_down < 0):
+            raise BadRequest(f"max_down must be a number of nodes, 0 or more, got {max_down!r}")
+        if max_down is None and len(self.nodes) == 1 and self._client_machines:
+            max_down = 1
+        return draw(rng, list(self.nodes), seconds, profile, max_down=max_down, clients=clients)
+
+    def _has_effect(self, schedule: list[Step], clients: Sequence[str]) -> bool:
+        has_links = len(self.nodes) + len(clients) > 1
+        return any(has_links or step.word not in NETWORK for step in schedule)
 
     async def perform(self, schedule: Schedule) -> None:
         """Inject the faults and send the requests of a schedule, each at its time, then heal and wait for recovery.

@@ -13,7 +13,7 @@ from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict, outcome_o
 from gostore.protocol.value_walk import DEPTH_MAX, is_deeper, is_plain_value
 from gostore.protocol.values import short
 from gostore.sim import determinism_guard
-from gostore.sim.trace import Trace, trace_factory
+from gostore.sim.trace import Trace, describe_callback, trace_factory
 
 ENTRIES_MAX: Final = 1_000_000
 """The most trace entries that are compared. Each takes about 200 bytes."""
@@ -25,8 +25,8 @@ _PACKETS: Final = {
     b"D": "a datagram", b"d": "a lost datagram", b"S": "TCP data", b"F": "the end of a stream", b"C": "a connection",
 }  # fmt: skip
 _CAUSES: Final = (
-    "Usual causes are state that is left from the first run (see private_modules=), iteration over a set of objects, "
-    "id(), and a clock or random generator that is read in C or stored in a class or a default argument."
+    "Usual causes are state that is left from the first run (see gs.Host), iteration over a set of objects, "
+    "id(), and a clock or random generator that a C extension reads."
 )
 
 
@@ -57,11 +57,12 @@ class _ListedTrace(Trace):
 
     def show_callback(self, time_s: float, node: int, callback: object) -> None:
         super().show_callback(time_s, node, callback)
-        task: Any = getattr(callback, "__self__", None)
-        code = task.get_coro() if hasattr(task, "get_coro") else callback
+        name, task = describe_callback(callback)
+        if task is not None:
+            name = describe_callback(task.get_coro())[0]
         scheduler = determinism_guard.current_scheduler()
         assert scheduler is not None
-        self._list(time_s, f"{scheduler.loops[node].name} runs {getattr(code, '__qualname__', type(code).__name__)}")
+        self._list(time_s, f"{scheduler.loops[node].name} runs {name}")
 
     def message(self, time_s: float, kind: bytes, source: int, target: int, data: bytes) -> None:
         super().message(time_s, kind, source, target, data)

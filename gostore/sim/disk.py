@@ -32,6 +32,7 @@ import asyncio
 import errno
 import itertools
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import Final, Generic, TypeVar
 
 from gostore.core.env_interfaces import Rng
@@ -71,12 +72,22 @@ class _PendingChanges(Generic[_Change]):
 _Write = tuple[int, bytes | None]
 
 
+@dataclass(slots=True)
+class FileAttributes:
+    """The metadata of an ordinary program's file or directory. A power cut does not affect it."""
+
+    number: int
+    permissions: int
+    modified_ns: int = 0
+
+
 class _Inode:
     """The cached and durable content of a file. It exists as long as a directory or an open handle refers to it."""
 
-    __slots__ = ("cached", "durable", "pending")
+    __slots__ = ("attributes", "cached", "durable", "pending")
 
     def __init__(self) -> None:
+        self.attributes: FileAttributes | None = None
         self.cached = bytearray()
         self.durable = bytearray()
         self.pending: _PendingChanges[_Write] = _PendingChanges()
@@ -98,9 +109,10 @@ _Names = dict[str, "_Inode | _Directory | None"]
 
 
 class _Directory:
-    __slots__ = ("cached", "durable", "pending")
+    __slots__ = ("attributes", "cached", "durable", "pending")
 
     def __init__(self) -> None:
+        self.attributes: FileAttributes | None = None
         self.cached: dict[str, _Node] = {}
         self.durable: dict[str, _Node] = {}
         self.pending: _PendingChanges[_Names] = _PendingChanges()
@@ -161,10 +173,10 @@ class SimFile:
         self._open()  # the power may have been cut meanwhile
         self.complete_sync(number, fails)
 
-    def complete_sync(self, number: int | None, fails: bool) -> None:
-        """Persist the writes before the one with this number, or all. If the sync fails, they are lost instead."""
+    def complete_sync(self, number: int, fails: bool) -> None:
+        """Persist the writes before the one with this number. If the sync fails, they are lost instead."""
         inode = self._open()
-        changes = inode.pending.take(inode.pending.number if number is None else number)
+        changes = inode.pending.take(number)
         if fails:
             raise OSError(errno.EIO, "the simulated disk failed to write", self.name)
         for change in changes:
@@ -226,6 +238,7 @@ class SimDisk:
             0,
         )
         self._root = _Directory()
+        self._inode_numbers = itertools.count(1)
         self._busy_until = 0.0
         self._stalled: list[asyncio.Future[None]] | None = None
 
@@ -326,18 +339,38 @@ class SimDisk:
         directory, last = self._parent(name)
         directory.cached[last] = directory.durable[last] = node
 
-    def sync_now(self, name: str, file: SimFile | None) -> None:
-        """Sync an open file, or with None the directory ``name``, and the directories above it, without waiting."""
+    def attributes(self, name: str, file: SimFile | None = None) -> FileAttributes:
+        """Return the metadata of an open file, or with None of the existing entry ``name``."""
+        node = self._find(name) if file is None else file._inode
+        assert node is not None
+        if node.attributes is None:
+            node.attributes = FileAttributes(next(self._inode_numbers), 0o644 if isinstance(node, _Inode) else 0o755)
+        return node.attributes
+
+    def sync_blocking(self, name: str, file: SimFile | None, wait: Callable[[], None]) -> None:
+        """Sync an open file, or with None the directory ``name``, and the directories above it, during ``wait()``.
+
+        Only the changes that were made before this call become durable.
+        """
+        parts = _parts(name)
+        above = (self._find("/".join(parts[:depth])) for depth in range(len(parts) + 1))
+        directories = [(node, node.pending.number) for node in above if isinstance(node, _Directory)]
+        number = 0 if file is None else file._inode.pending.number
+        wait()
         self.coverage["failed_syncs" if self.failing else "syncs" if file else "directory_syncs"] += 1
         if file is not None:
-            file.complete_sync(None, self.failing)
+            file.complete_sync(number, self.failing)
         elif self.failing:
             raise OSError(errno.EIO, "the simulated disk failed to write", name)
-        parts = _parts(name)
-        for depth in range(len(parts) + 1):
-            if isinstance(node := self._find("/".join(parts[:depth])), _Directory):
-                for change in node.pending.take(node.pending.number):
-                    _apply_names(node.durable, change)
+        for node, changes in directories:
+            for change in node.pending.take(changes):
+                _apply_names(node.durable, change)
+
+    def sync_all(self, name: str = "") -> None:
+        """Make everything in the directory ``name`` durable at once."""
+        self.sync_blocking(name, None if self.is_directory(name) else self.open(name), lambda: None)
+        for entry in self.listdir(name) if self.is_directory(name) else ():
+            self.sync_all(f"{name}/{entry}".lstrip("/"))
 
     # faults
 

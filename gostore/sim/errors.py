@@ -32,6 +32,10 @@ def add_seed_and_time(error: GoStoreError, seed: int | str, time_s: float) -> No
         error.details |= {"seed": seed, "time_s": time_s}
 
 
+class NoFaultWarning(RuntimeWarning):
+    """A random fault schedule is empty, so the test that uses it runs without faults."""
+
+
 class BrokenInvariant(ErrorWithGlossary, AssertionError):
     """An invariant that was registered with ``cluster.always`` is violated."""
 

@@ -34,7 +34,7 @@ import logging
 import sys
 import types
 from collections import deque
-from collections.abc import Generator, Iterable
+from collections.abc import Callable, Generator, Iterable
 from functools import cache
 from random import Random
 from typing import Any, Final
@@ -66,14 +66,14 @@ _CONTAINERS: Final = frozenset({dict, list, tuple, deque, types.MethodType, type
 """The most common container types, which the walk of the object graph enters without further checks."""
 
 
-def silence(things: Iterable[Any]) -> int:
+def silence(things: Iterable[Any], is_unwanted: Callable[[object], bool] | None = None) -> int:
     """Prevent every suspended coroutine or generator reachable from ``things`` from running code when it is freed.
 
-    Return the number of coroutines and generators that were marked.
+    So is every object for whose ``__del__`` function ``is_unwanted`` holds. Return the number of marked objects.
     """
     if not silencing_works():
         return 0
-    coroutines = _suspended(things)
+    coroutines = _suspended(things, is_unwanted)
     for suspended in coroutines:
         _silence(suspended)
     return len(coroutines)
@@ -93,12 +93,14 @@ def _is_suspended(thing: Any) -> bool:
             return thing.gi_frame is not None and not thing.gi_running
 
 
-def _has_finalizer_for_loop(thing: Any) -> bool:
+def _must_not_finalize(thing: Any, is_unwanted: Callable[[object], bool] | None) -> bool:
     """Return whether an object of a simulated loop has a finalizer, such as a session that warns if still open."""
-    return hasattr(type(thing), "__del__") and hasattr(getattr(thing, "_loop", None), "scheduler")
+    if (finalizer := getattr(type(thing), "__del__", None)) is None:
+        return False
+    return bool(is_unwanted and is_unwanted(finalizer)) or hasattr(getattr(thing, "_loop", None), "scheduler")
 
 
-def _suspended(things: Iterable[Any]) -> list[Any]:
+def _suspended(things: Iterable[Any], is_unwanted: Callable[[object], bool] | None) -> list[Any]:
     """Return all suspended coroutines and generators reachable from ``things``, in breadth-first order."""
     coroutines: list[Any] = []
     visited: dict[int, Any] = {}  # holds the objects, because an id is unique only while its object is alive
@@ -118,7 +120,7 @@ def _suspended(things: Iterable[Any]) -> list[Any]:
                 closed_over += (thing.__closure__ or ()) + (thing.__defaults__ or ())
             elif kind not in _DEAD_ENDS and not _leads_out(thing):
                 to_expand.append(thing)
-                if _is_suspended(thing) if kind in _SUSPENDABLE else _has_finalizer_for_loop(thing):
+                if _is_suspended(thing) if kind in _SUSPENDABLE else _must_not_finalize(thing, is_unwanted):
                     coroutines.append(thing)
         layer = closed_over + gc.get_referents(*to_expand)
     return coroutines

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import inspect
 import traceback
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final, NoReturn, cast
+from typing import TYPE_CHECKING, Any, Final, NoReturn, cast
 
-from gostore.check.history import History
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported
 from gostore.core.events import Event, Events
@@ -19,51 +17,65 @@ from gostore.protocol.class_loading import Runnable
 from gostore.protocol.value_classes import NO_CLASSES
 from gostore.sim.base import SimOptions, SimulatedCluster
 from gostore.sim.client_runner import SimRunner
-from gostore.sim.errors import DeterminismError
 from gostore.sim.faults import HostFaults
-from gostore.sim.host_events import PacketEvents
-from gostore.sim.host_world import HostWorld
+from gostore.sim.host_program import Host, Program, check_function, check_private_package, modules_used_by
 from gostore.sim.loop import Processor
 from gostore.sim.net import CLIENT, NetConfig
 from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, SimNode
+from gostore.system.browser_stubs import refuse_without
 from gostore.testbed.base import Cluster
 from gostore.testbed.protocol_cluster import ProtocolCluster
-from gostore.usercode.module_origin import is_own
+from gostore.usercode.module_origin import is_library
 from gostore.usercode.runtime.cluster_start_guard import refuse_cluster
 from gostore.usercode.runtime.error_reports import ERROR_CHARACTERS, describe_user_error, leave_to_debugger
+
+if TYPE_CHECKING:
+    from gostore.sim.hosts.world import HostNode, HostWorld
 
 HOSTS_MAX: Final = 2_000
 
 STARTUP_S: Final = 0.01
 """The virtual time for which a start or restart waits, so that a program that needs no peer is listening afterwards."""
 
-Program = Callable[[], Any]
-
 
 def simulate_hosts(
-    hosts: Mapping[str, Program], *, seed: int | str = 0, model: str = "register", private_modules: Iterable[str] = (),
-    name: str = "gostore", latency: Any = None, net: NetConfig | None = None, processor: Processor | None = None,
-    virtual_s_max: float = VIRTUAL_S_MAX, callbacks_max: int = CALLBACKS_MAX,
+    hosts: Mapping[str, Program | Host], *, seed: int | str = 0, model: str = "register",
+    private_modules: Iterable[str] = (), name: str = "gostore", latency: Any = None, net: NetConfig | None = None,
+    processor: Processor | None = None, virtual_s_max: float = VIRTUAL_S_MAX, callbacks_max: int = CALLBACKS_MAX,
+    regions: Any = None, bandwidth: Any = None,
 ) -> SimHostCluster:  # fmt: skip
     """Simulate ordinary asyncio programs: ``with gs.simulate_hosts({"a": main, "b": main}, seed=7) as cluster:``.
 
-    ``hosts`` maps each host name to an ``async`` function without arguments, which is called at every start of the
-    host. Its tasks and servers keep running after it has returned. The programs use asyncio's streams and datagrams,
-    host names, clocks, random numbers, executors and files; ``docs/asyncio.md`` lists what is simulated. Any other
-    access to the machine raises :class:`~gostore.sim.errors.DeterminismError`, which names the call.
+    ``hosts`` maps each host name to a :class:`gostore.Host`, or to an ``async`` function without arguments. That is
+    called at every start of the host, and its tasks keep running after it has returned. Sockets, clocks, random
+    numbers, threads, files and SQLite are simulated. Any other change to the machine raises
+    :class:`~gostore.sim.errors.DeterminismError`, which names the call, unless an unknown C extension makes it.
 
     ``model`` names the meaning of the operations that your clients record in ``cluster.history``. ``private_modules``
     lists packages with global state: each process that imports one inside its function gets a fresh copy. The other
     arguments are those of :func:`gostore.simulate`. Raises :class:`~gostore.core.errors.ConfigError`.
     """
     refuse_cluster()
+    refuse_without("greenlet", "gs.simulate_hosts", "use gs.simulate(...) here")
     if not isinstance(hosts, Mapping) or not 1 <= len(hosts) <= HOSTS_MAX:
         raise ConfigError(f"hosts must map 1 to {HOSTS_MAX:,} names to async functions, got {hosts!r:.100}")
     packages = [private_modules] if isinstance(private_modules, str) else list(private_modules)
     if not all(isinstance(package, str) for package in packages):
         raise ConfigError(f"private_modules must be names of packages, got {private_modules!r:.100}")
+    for package in packages:
+        check_private_package(package)
     options = SimOptions(
-        from_numpy_scalar(seed), name, net, processor, None, 60.0, virtual_s_max, callbacks_max, latency
+        from_numpy_scalar(seed),
+        name,
+        net,
+        processor,
+        None,
+        60.0,
+        virtual_s_max,
+        callbacks_max,
+        latency,
+        regions=regions,
+        bandwidth=bandwidth,
     )
     return SimHostCluster(hosts, options, model, packages)
 
@@ -72,35 +84,57 @@ def simulate_hosts(
 class _HostRecord:
     """A cluster's record of one host. It outlives restarts."""
 
-    program: Program
+    program: Program | Host
     life: ProcessState = ProcessState.STOPPED
+
+
+class ProgramFaults(HostFaults):
+    """The fault injector of simulated hosts. A network fault may also name the machine of the test code."""
+
+    def _node(self, node: Any) -> str:
+        return str(node) if node == self._cluster.sim.net.client else super()._node(node)
+
+    async def _machine(self, kind: str, node: Any, arguments: dict[str, Any]) -> None:
+        await super()._machine(kind, super()._node(node), arguments)
 
 
 class SimHostCluster(SimulatedCluster, ProtocolCluster):
     """A simulated cluster of ordinary asyncio programs. :func:`gostore.simulate_hosts` creates it.
 
-    ``cluster.run(coroutine)`` runs test code on a further machine, which reaches every host and has no faults. That
-    code records its operations with ``cluster.history.record``. ``add_node(name, program=main)`` starts another host.
+    ``cluster.run(coroutine)`` runs test code on a further machine, ``client``. Only network faults that name it
+    affect it, such as ``faults.isolate("client")``. That code records its operations
+    with ``cluster.history.record``. ``add_node(name, program=main)`` starts another host.
     """
 
-    faults: HostFaults
+    faults: ProgramFaults
     sim: HostWorld
     heard = frozenset({"node_failed"})
 
-    def __init__(self, hosts: Mapping[str, Program], options: SimOptions, model: str, packages: list[str]) -> None:
+    def __init__(
+        self, hosts: Mapping[str, Program | Host], options: SimOptions, model: str, packages: list[str]
+    ) -> None:
+        # These modules need greenlet, which a browser lacks.
+        from gostore.sim.hosts.events import PublishedHistory
+        from gostore.sim.hosts.world import HostWorld
+
+        self._has_private_modules = bool(packages)
         world = options.world(partial(HostWorld, private_modules=packages), tuple(hosts))
         if CLIENT in hosts:
             world.net.client = "the caller"
         runner = SimRunner(world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max)
         super().__init__(options, world, runner)
         self.protocol, self.channels, self.classes, self._roles = "asyncio", "lossy", NO_CLASSES, None
-        self.history = History(model, now=partial(getattr, world.scheduler, "now"))
+        self.history = PublishedHistory(model, now=partial(getattr, world.scheduler, "now"))
         self.history.run = self
         self._seed = self.history.seed = world.seed
-        self.faults = HostFaults(cast(Any, self))
+        self.faults = ProgramFaults(cast(Any, self))
         self._hosts: dict[str, _HostRecord] = {}
         for name, program in hosts.items():
             self._add_host(name, program)
+
+    @property
+    def _client_machines(self) -> tuple[str, ...]:
+        return (self.sim.net.client,)
 
     def _of(self, name: str) -> _HostRecord:
         return self._hosts[name]
@@ -108,16 +142,14 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
     def _add_host(self, name: Any, program: Any) -> None:
         if not isinstance(name, str) or not name or name == "localhost" or name in self.sim.nodes:
             raise ConfigError(f"a host needs an unused name other than 'localhost', got {name!r:.100}")
-        try:
-            inspect.signature(program).bind()
-        except (TypeError, ValueError):
-            if inspect.iscoroutine(program):
-                program.close()
+        if not isinstance(program, Host):
+            check_function(f"host {name!r}", program)
+        used = modules_used_by(getattr(program, "target", program)) if self._has_private_modules else ()
+        if shared := next(filter(self.sim.scheduler.modules.is_listed, used), None):
             raise ConfigError(
-                f"host {name!r} needs an async function without arguments, got {program!r:.100}; pass `main`, not "
-                "`main()`, bind arguments with functools.partial, and read the host's name with socket.gethostname()"
-            ) from None
-        self.sim.bindings.add_namespace(getattr(getattr(program, "func", program), "__globals__", {}))
+                f"private_modules cannot give host {name!r} its own {shared!r}, because its function uses the copy "
+                f"that is already imported; pass gs.Host('{shared}:main'), or import the module inside the function"
+            )
         self._hosts[name] = _HostRecord(program)
         self.nodes.add(NodeHandle(self, self._runner, name))
 
@@ -135,7 +167,9 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
         record = self._hosts[name]
         record.life = ProcessState.RUNNING
         is_known = name in self.sim.nodes
-        node = self.sim.restart(name) if is_known else self.sim.add_node(name, partial(_main, record))
+        node = cast("HostNode", self.sim.restart(name) if is_known else self.sim.add_node(name))
+        node.on_exit = partial(_on_exit, record, node)
+        node.execute(record.program)
         self._observe(node)
         node.env.events.publish("node_started", incarnation=node.incarnation)
 
@@ -144,14 +178,16 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
         scheduler, journal = self.sim.scheduler, self.events
 
         def append(event: Event) -> None:
+            process, scheduler.process = scheduler.process, None  # an observer is no part of the host
             try:
                 journal.append(event)
             except Exception as error:
                 scheduler.abort(error, node.name)
+            finally:
+                scheduler.process = process
 
         node.env.events = Events(node.name, stamp=node.env.hlc.now, time_s=lambda: scheduler.now)
         node.env.events.subscribe(append)
-        node.host.observer = PacketEvents(node.env)
 
     async def _restart_node(self, name: str) -> None:
         self._power_on(name)
@@ -191,16 +227,10 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
 
     # failures
 
-    def _on_uncaught(self, node: str, error: BaseException) -> None:
-        # A connection's handler normally ends with such an error when its peer has crashed or is cut off.
-        if not isinstance(error, ConnectionError | TimeoutError | EOFError):
-            super()._on_uncaught(node, error)
-
     def _collect_task_errors(self) -> None:
         """Report the exceptions of finished tasks that nobody has awaited, without waiting for a garbage collection."""
-        for loop in self.sim.scheduler.loops:
-            for error in loop.unretrieved_errors():
-                self._on_uncaught(loop.name, error)
+        for name, error in self.sim.unretrieved_errors():
+            self._on_uncaught(name, error)
 
     def _failure_reports(self) -> list[str]:
         self._collect_task_errors()
@@ -237,25 +267,25 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
         """Raise :class:`NotSupported`, because a program's objects are its own."""
         self._refuse("an invariant over the nodes' objects")
 
+    async def _wait_quiet(self, timeout_s: float, *, timers: bool) -> NoReturn:
+        self._refuse("wait_settled")
+
+    async def _tell_link_ends(self, ends: Iterable[str]) -> NoReturn:
+        self._graph_state()
+
+    def _graph_state(self) -> NoReturn:
+        self._refuse("a graph")
+
     def original_programs(self) -> dict[str, Runnable]:
         return {}
 
 
-async def _main(record: _HostRecord, node: SimNode) -> None:
-    """Run a host's program. An exception or ``sys.exit`` ends its process, as it would under ``asyncio.run``."""
-    try:
-        if not inspect.isawaitable(started := record.program()):
-            raise TypeError(f"the function of host {node.name} returned {started!r:.60}; define it with `async def`")
-        await started
-    except DeterminismError:
-        pass  # the guard has stopped the run, which raises this error
-    except (Exception, SystemExit) as error:
-        is_clean_exit = isinstance(error, SystemExit) and not error.code
-        record.life = ProcessState.STOPPED if is_clean_exit else ProcessState.CRASHED
-        if not is_clean_exit:
-            leave_to_debugger(error)
-            node.env.events.publish("node_failed", **_failure_facts(error))
-        node.stop_process()
+def _on_exit(record: _HostRecord, node: SimNode, error: BaseException | None) -> None:
+    record.life = ProcessState.STOPPED if error is None else ProcessState.CRASHED
+    if error is not None:
+        leave_to_debugger(error)
+        node.log_lines.extend("".join(traceback.format_exception(error)).splitlines())
+        node.env.events.publish("node_failed", **_failure_facts(error))
 
 
 def _failure_facts(error: BaseException) -> dict[str, Any]:
@@ -264,7 +294,7 @@ def _failure_facts(error: BaseException) -> dict[str, Any]:
         error = error.exceptions[0]
     modules = [frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_tb(error.__traceback__)]
     frames = traceback.extract_tb(error.__traceback__)
-    own = [frame for frame, module in zip(frames, modules, strict=True) if module == "__main__" or is_own(module)]
+    own = [frame for frame, module in zip(frames, modules, strict=True) if not is_library(module)]
     frame = (own or frames)[-1]
     message = describe_user_error(error)[:ERROR_CHARACTERS]
     return {"callback": frame.name, "error": message, "line": frame.lineno or 0, "text": frame.line or ""}

@@ -103,9 +103,8 @@ class SimFuture(asyncio.Future[Any]):
         try:
             return self._order
         except AttributeError:
-            loop = self.get_loop()
-            assert isinstance(loop, SimLoop)
-            self._order: int = loop.scheduler.next_order()
+            loop: Any = self.get_loop()  # a SimLoop, or the event loop of a simulated host
+            self._order: int = int(loop.scheduler.next_order())
             return self._order
 
 
@@ -403,10 +402,6 @@ class SimLoop(asyncio.AbstractEventLoop):
     def tasks(self) -> list[SimTask]:
         """Return the unfinished tasks in order of creation."""
         return [task for task in self._tasks if not task.done()]
-
-    def unretrieved_errors(self) -> list[BaseException]:
-        """Return the exceptions of the finished tasks that nobody has awaited. Each is returned only once."""
-        return [error for task in self._tasks if task._log_traceback and (error := task.exception()) is not None]
 
     @property
     def unfinished(self) -> bool:

@@ -6,6 +6,7 @@ import asyncio
 import errno
 import os
 import socket
+from abc import ABC, abstractmethod
 from contextvars import copy_context
 from typing import Any
 
@@ -20,18 +21,44 @@ def _os_error(number: int, what: str) -> OSError:
     return OSError(number, f"{os.strerror(number)}: {what}")
 
 
-class _ConnectAttempt:
+class ConnectAttempt(ABC):
     """The state of one connection attempt: its addresses, its start time and its current retry delay."""
 
-    __slots__ = ("future", "given_up", "near", "retry_s", "since", "target")
-
-    def __init__(self, future: asyncio.Future[Any], near: SocketAddress, target: SocketAddress, now: float) -> None:
-        self.future = future
+    def __init__(self, loop: SimLoop, near: SocketAddress, target: SocketAddress) -> None:
+        self.loop = loop
         self.near = near
         self.target = target
-        self.since = now
-        self.retry_s = 0.0
+        self.since = loop.time()
+        self.retry_s = loop.host.net.config.connect_retry_s
         self.given_up = False
+
+    @abstractmethod
+    def accepted(self, server: Any, reply_s: float) -> None:
+        """Create both ends of the connection. The connecting side learns of it after ``reply_s``."""
+
+    @abstractmethod
+    def failed(self, error: OSError) -> None:
+        """Tell the connecting side that the connection was refused or has timed out."""
+
+
+class _StreamAttempt(ConnectAttempt):
+    """An attempt whose outcome is a :class:`SimStream` in ``future``."""
+
+    future: asyncio.Future[Any]
+
+    def accepted(self, server: SimServer, reply_s: float) -> None:
+        near = SimStream.pair(self.loop.host.net, (self.loop, self.near), (server.get_loop(), self.target))
+        self.loop.scheduler.after(reply_s, self._established, near)
+        server.connected(near.outgoing.target)
+
+    def _established(self, stream: SimStream) -> None:
+        if self.given_up:
+            stream.abort()
+        else:
+            self.loop.post(SimHandle((_set_outcome, self, stream, None), copy_context()))
+
+    def failed(self, error: OSError) -> None:
+        self.loop.post(SimHandle((_set_outcome, self, None, error), copy_context()))
 
 
 class TcpConnector:
@@ -116,9 +143,9 @@ class TcpConnector:
         address = self._net.resolve(source, host or LOOPBACK)
         own = LOOPBACK if address.startswith("127.") else source.address
         near = (own, local[1] if local is not None and local[1] else source.free_port(socket.SOCK_STREAM))
-        attempt = _ConnectAttempt(loop.create_future(), near, (address, port), self._net.scheduler.now)
-        attempt.retry_s = self._net.config.connect_retry_s
-        self._send_syn((loop, attempt))
+        attempt = _StreamAttempt(loop, near, (address, port))
+        attempt.future = loop.create_future()
+        self.send_syn(attempt)
         try:
             stream: SimStream = await attempt.future
         except BaseException:
@@ -126,13 +153,13 @@ class TcpConnector:
             raise
         return stream
 
-    def _send_syn(self, item: tuple[SimLoop, _ConnectAttempt]) -> None:
-        loop, attempt = item
+    def send_syn(self, attempt: ConnectAttempt) -> None:
+        loop = attempt.loop
         if attempt.given_up or loop.dead:
             return
         net, source = self._net, loop.host
         if net.scheduler.now - attempt.since >= net.config.tcp_timeout_s:
-            _settle(loop, attempt, error=_os_error(errno.ETIMEDOUT, f"connect to {attempt.target}"))
+            attempt.failed(_os_error(errno.ETIMEDOUT, f"connect to {attempt.target}"))
             return
         host = net.find(source, attempt.target[0])
         if host is source:
@@ -142,14 +169,14 @@ class TcpConnector:
         if host is not None and link is not None and not link.cut and not _lost(link.loss, source):
             net.scheduler.after(net.draw_s(link, source, host), self._syn_arrives, (loop, attempt, host))
         else:
-            self._retry(loop, attempt)
+            self._retry(attempt)
 
-    def _retry(self, loop: SimLoop, attempt: _ConnectAttempt) -> None:
+    def _retry(self, attempt: ConnectAttempt) -> None:
         """Schedule a retransmission of an unanswered SYN, with exponential backoff."""
-        self._net.scheduler.after(attempt.retry_s, self._send_syn, (loop, attempt))
+        self._net.scheduler.after(attempt.retry_s, self.send_syn, attempt)
         attempt.retry_s *= 2
 
-    def _syn_arrives(self, item: tuple[SimLoop, _ConnectAttempt, Host]) -> None:
+    def _syn_arrives(self, item: tuple[SimLoop, ConnectAttempt, Host]) -> None:
         loop, attempt, host = item
         if attempt.given_up or loop.dead:
             return
@@ -158,7 +185,7 @@ class TcpConnector:
         if host is not source:
             there, back = net.links.get(source.name, host.name), net.links.get(host.name, source.name)
             if host.down or there.cut or back.cut or _lost(back.loss, host):
-                self._retry(loop, attempt)
+                self._retry(attempt)
                 return
             back_s = net.draw_s(back, host, source)
         # Network.find has already ensured that a loopback address is reached only from its own host.
@@ -168,39 +195,18 @@ class TcpConnector:
             error = ConnectionRefusedError(
                 errno.ECONNREFUSED, f"Connect call failed {attempt.target}: nobody listens there on {host.name}"
             )
-            net.scheduler.after(back_s, _refused, (loop, attempt, error))
+            net.scheduler.after(back_s, attempt.failed, error)
         elif not server.takes():
-            self._retry(loop, attempt)
+            self._retry(attempt)
         else:
-            near = SimStream.pair(net, (loop, attempt.near), (server.get_loop(), attempt.target))
-            net.scheduler.after(back_s, _established, (loop, attempt, near))
-            server.connected(near.outgoing.target)
+            attempt.accepted(server, back_s)
 
 
 def _lost(probability: float, host: Host) -> bool:
     return probability > 0 and host.rng.random() < probability
 
 
-def _refused(item: tuple[SimLoop, _ConnectAttempt, OSError]) -> None:
-    loop, attempt, error = item
-    _settle(loop, attempt, error=error)
-
-
-def _established(item: tuple[SimLoop, _ConnectAttempt, SimStream]) -> None:
-    loop, attempt, stream = item
-    if attempt.given_up:
-        stream.abort()
-    else:
-        _settle(loop, attempt, stream=stream)
-
-
-def _settle(
-    loop: SimLoop, attempt: _ConnectAttempt, *, stream: SimStream | None = None, error: OSError | None = None
-) -> None:
-    loop.post(SimHandle((_set_outcome, attempt, stream, error), copy_context()))
-
-
-def _set_outcome(attempt: _ConnectAttempt, stream: SimStream | None, error: OSError | None) -> None:
+def _set_outcome(attempt: _StreamAttempt, stream: SimStream | None, error: OSError | None) -> None:
     future = attempt.future
     if future.done():
         if stream is not None:

@@ -113,8 +113,6 @@ class SimStream(asyncio.Transport):
 
     def arrived(self, data: bytes, fin: bool) -> None:
         config, rng = self.host.net.config, self.host.rng
-        if self.host.observer is not None:
-            data = self.host.observer.received("tcp", data)
         if len(data) > 1 and rng.random() < config.split:
             cut = rng.randrange(1, len(data))
             self._received.append(data[:cut])
@@ -254,8 +252,6 @@ class SimStream(asyncio.Transport):
             else:
                 buffer.popleft()
             self._buffer_bytes -= len(data)
-            if self.host.observer is not None:
-                data = self.host.observer.sent(flow.target.host.name, "tcp", data)
             flow.send(data)
         if not buffer and self._eof_wanted and not self._eof_sent:
             self._eof_sent = True

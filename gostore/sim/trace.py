@@ -9,11 +9,12 @@ Hashing can be turned off if the run is not compared with another. The run stays
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import struct
 from collections.abc import Callable
 from contextvars import ContextVar
-from typing import Final
+from typing import Any, Final
 
 # Entries are hashed in batches of this size, which is several times faster than hashing each on its own.
 _FLUSH_BYTES = 1 << 16
@@ -107,7 +108,14 @@ trace_factory: Final[ContextVar[Callable[..., Trace]]] = ContextVar("trace_facto
 
 def _name(callback: object) -> str:
     """Return a name for the callback that contains no memory address, so that the lines of two runs can be compared."""
-    owner = getattr(callback, "__self__", None)
+    name, task = describe_callback(callback)
+    return name if task is None else f"{name} {task.get_name()}"
+
+
+def describe_callback(callback: object) -> tuple[str, asyncio.Task[Any] | None]:
+    """Return a callback's name, and the task whose step it is, if any. This runs no code of the simulated program."""
+    if type(callback).__module__ not in ("builtins", "_asyncio"):
+        return type(callback).__name__, None
+    owner: Any = getattr(callback, "__self__", None)
     name = getattr(callback, "__qualname__", type(callback).__name__)
-    get_name = getattr(owner, "get_name", None)
-    return f"{name} {get_name()}" if callable(get_name) else str(name)
+    return name, owner if issubclass(type(owner), asyncio.Task) else None

@@ -216,6 +216,7 @@ class World:
     """
 
     node_class: ClassVar[type[SimNode]] = SimNode
+    scheduler_class: ClassVar[type[Scheduler]] = Scheduler
 
     def __init__(
         self,
@@ -226,7 +227,7 @@ class World:
         trace_sink: Callable[[str], None] | None = None,
         hashed: bool = True,
     ) -> None:
-        self.scheduler = Scheduler(seed, trace_factory.get()(trace_sink, hashed=hashed))
+        self.scheduler = self.scheduler_class(seed, trace_factory.get()(trace_sink, hashed=hashed))
         self.net = Network(self.scheduler, net)
         self.processor = processor if processor is not None else Processor()
         self.nodes: dict[str, SimNode] = {}

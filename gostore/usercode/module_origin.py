@@ -55,7 +55,7 @@ def is_own(name: str) -> bool:
     file = getattr(module, "__file__", None) or next(iter(getattr(module, "__path__", ())), None)
     if not isinstance(file, str) or name == "__main__" or not (file.endswith(".py") or hasattr(module, "__path__")):
         return False
-    return not _is_foreign(file)
+    return not is_library_file(file)
 
 
 def is_library(name: object) -> bool:
@@ -63,12 +63,12 @@ def is_library(name: object) -> bool:
     if not isinstance(name, str) or name == "__main__":
         return False
     if isinstance(file := getattr(sys.modules.get(name), "__file__", None), str):
-        return _is_foreign(file)
+        return is_library_file(file)
     return name.partition(".")[0] in sys.stdlib_module_names
 
 
 @functools.lru_cache(maxsize=10_000)
-def _is_foreign(file: str) -> bool:
+def is_library_file(file: str) -> bool:
     path = Path(file).resolve()
     return bool({"site-packages", "dist-packages"} & set(path.parts)) or any(map(path.is_relative_to, _FOREIGN))
 

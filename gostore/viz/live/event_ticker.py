@@ -45,6 +45,7 @@ SILENT: Final = (
     "chunk_collected",
     "view",
     "saved",
+    "operation",
 )
 SHOWN: Final = tuple(kind for kind in KINDS if kind not in SILENT)
 
@@ -307,6 +308,7 @@ _WORDS: Final[dict[str, _Words]] = {
     "policy_installed": lambda d, _, __, nodes: f"the class {d['name']} now decides the {d['slot']} on {_by(nodes)}",
     "policy_failed": lambda d, _, __, nodes: f"the {d['slot']} class {d['name']} failed on {_by(nodes)}: {d['error']}",
     "request": lambda d, n, *_: f"{n} receives request {d['name']}({', '.join(map(str, d['args']))})",
+    "writes_lost": lambda d, n, *_: f"{n} loses unsynced changes of {d['file']}",
     "note": lambda d, n, *_: f"{n} prints: {d['text']}",
     "altered": lambda d, n, *_: f"a fault changes a message from {n} to {d['to']} into {d['text']}",
     "task_failed": lambda d, n, *_: f"the task {d['task']} has failed on {n}: {d['error']}",

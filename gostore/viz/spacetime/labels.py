@@ -95,6 +95,15 @@ def _list(values: Sequence[Any]) -> str:
     return few if len(values) <= KEYS_SHOWN else f"{few} and {len(values) - KEYS_SHOWN} more"
 
 
+def describe_lost_writes(data: Mapping[str, Any]) -> str:
+    file, written, kept = printable(data["file"]), data["written"], data["kept"]
+    if kept < 0:
+        return f"loses the unsynced file {file}"
+    if written < 0:
+        return f"loses the unsynced removal of {file}"
+    return f"loses unsynced writes to {file}: it had {format_bytes(written)}, and has {format_bytes(kept)}"
+
+
 def describe_reply_event(data: Mapping[str, Any]) -> str:
     """Describe a node's reply, given its event's data: "replies to read: 3", or "acquires the lock"."""
     value = str(data["value"])
@@ -147,6 +156,8 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "reply": describe_reply_event,
     "deliver": lambda d: f"delivers {d['value'] if isinstance(d['value'], str) else stable_repr(d['value'], 2_000)}",
     "saved": lambda d: f"persists {format_bytes(d['bytes'])}",
+    "operation": lambda d: printable(d["text"]),
+    "writes_lost": describe_lost_writes,
     "note": lambda d: f"prints {printable(d['text'])}",
     "node_failed": lambda d: f"failed in {d['callback']}: {d['error']}" + (f", line {d['line']}" if d["line"] else ""),
     "fault": fault_words,

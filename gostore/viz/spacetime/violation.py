@@ -21,7 +21,7 @@ visible together.
 FACTS_MAX: Final = 12
 """Maximum number of facts that a failure's diagram marks. If there are more, the latest are marked."""
 
-TELLING: Final = ("reply", "deliver", "node_failed")
+TELLING: Final = ("reply", "deliver", "node_failed", "operation")
 """The kinds of events that clients and applications can observe."""
 
 
@@ -39,6 +39,8 @@ def violation(
     events = events_of(cluster, about) or _last_observable(cluster.events, time_s)
     if not events:
         return space_time(cluster.events, until_s=time_s, **options)
+    losses = [event for event in cluster.events if event.kind == "writes_lost" and event.time_s <= events[-1].time_s]
+    options.setdefault("landmarks", [(event, "data loss") for event in losses[-FACTS_MAX:]])
     return space_time(cluster.events, events, **{"events_max": ROWS_MAX, "violation": events, **options})
 
 
@@ -54,7 +56,7 @@ def events_of(cluster: Any, about: Iterable[Any]) -> list[Event]:
     keys = {(event.node, event.seq, event.time_s) for event in others}
     chosen = []
     for event in cluster.events:
-        if event.kind in ("request", "reply") and event.data["operation"] in numbers:
+        if event.kind in ("request", "reply", "operation") and event.data["operation"] in numbers:
             by_operation[event.data["operation"]] = event
         elif (event.node, event.seq, event.time_s) in keys:
             chosen.append(event)

@@ -2,27 +2,34 @@
 
 import _io
 import asyncio
+import gc
 import os
 import sqlite3
 import sys
-from contextlib import suppress
+import time
+import weakref
+from contextlib import closing, suppress
 
 import pytest
 
 import gostore as gs
 from gostore.sim.errors import DeterminismError
+from gostore.sim.hosts.cpython import unpatched
 
-# No patch can reach a function inside a tuple.
-CALLS = {
+SIMULATED = {
     "os.remove": (os.remove, "real"),
     "os.rename": (os.replace, "real", "other"),
     "os.mkdir": (os.mkdir, "other"),
     "os.truncate": (os.truncate, "real", 0),
     "os.chmod": (os.chmod, "real", 0),
+    "sqlite3.connect": (lambda name, connect=sqlite3.connect: connect(name).close(), "other"),
+}
+CALLS = {
     "os.link": (os.link, "real", "other"),
     "os.system": (os.system, "echo > real"),
     "open": (_io.FileIO, "real", "w"),
-    "sqlite3.connect": (sqlite3.connect, "other"),
+    "os.mkfifo": (getattr(os, "mkfifo", None), "other"),
+    "os.remove": (unpatched(os.remove), "real"),
 }
 
 
@@ -42,7 +49,7 @@ def test_an_original_function_is_refused_by_name_even_if_the_program_catches_the
         with suppress(Exception):
             await asyncio.to_thread(function, *args)
 
-    with pytest.raises(DeterminismError, match=rf"{name}\("), gs.simulate_hosts({"a": main}) as cluster:
+    with pytest.raises(DeterminismError, match=rf"^{name}"), gs.simulate_hosts({"a": main}) as cluster:
         cluster.run(asyncio.sleep(1))
 
 
@@ -56,3 +63,60 @@ def test_a_shared_module_cannot_write_a_file_while_a_host_imports_it(tmp_path, m
     with pytest.raises(DeterminismError, match=r"open\('real'"), gs.simulate_hosts({"a": main}):
         pass
     assert "writes_at_import" not in sys.modules
+
+
+@pytest.mark.parametrize("name", SIMULATED)
+def test_a_captured_function_changes_the_disk_of_the_host(name):
+    states = []
+
+    def main():
+        function, *args = SIMULATED[name]
+        states.append({entry.name: entry.stat() for entry in os.scandir()})
+        function(*args)
+        states.append({entry.name: entry.stat() for entry in os.scandir()})
+
+    with gs.simulate_hosts({"a": gs.Host(main)}):
+        assert states[0] != states[1]
+
+
+@pytest.mark.parametrize(
+    "write", [lambda file: print("x", file=file), lambda file: os.write(file.fileno(), b"x"), lambda f: f.truncate(0)]
+)
+def test_a_file_that_was_opened_beforehand_cannot_be_changed(write):
+    with open("real", "a") as file, pytest.raises(DeterminismError, match="real file"):
+        gs.simulate_hosts({"a": gs.Host(lambda: write(file))}).start_sync()
+
+
+@pytest.mark.parametrize("same_thread", [False, True])
+def test_a_database_that_was_opened_beforehand_cannot_be_changed(tmp_path, same_thread):
+    with closing(sqlite3.connect(tmp_path / "db", check_same_thread=same_thread)) as db:
+        with pytest.raises(DeterminismError, match="real file"):
+            gs.simulate_hosts({"a": gs.Host(lambda: db.execute("create table t (x)"))}).start_sync()
+        assert not db.execute("select * from sqlite_master").fetchall()
+
+
+class SharedLockFile:
+    def __del__(self):
+        os.remove("real")
+
+
+def test_finalizers_of_a_host_never_run_on_the_real_disk():
+    started = []
+
+    def main():
+        class LockFile:
+            def __del__(self):
+                os.remove("real")
+
+        garbage, shared = LockFile(), SharedLockFile()
+        garbage.cycle, shared.cycle = garbage, shared
+        weakref.finalize(garbage, os.remove, "real")
+        del garbage
+        started.append(True)
+        time.sleep(100)
+
+    with gs.simulate_hosts({"a": gs.Host(main)}) as cluster:
+        gc.collect()
+    del cluster
+    gc.collect()
+    assert started

@@ -7,10 +7,9 @@ import os
 import random
 import secrets
 import socket
-import sqlite3
+import ssl
 import subprocess
 import sys
-import threading
 import time
 import uuid
 from datetime import UTC, datetime
@@ -58,7 +57,7 @@ def test_clocks_are_virtual_and_blocking_takes_virtual_time():
         time.sleep(100)  # noqa: ASYNC251
         seen.update(blocked=monotonic(), year=datetime.now(UTC).year)
         job = asyncio.ensure_future(asyncio.to_thread(lambda: time.sleep(50) or socket.gethostname()))
-        await asyncio.sleep(110)
+        await asyncio.sleep(10)
         seen.update(beside=(monotonic(), job.done()), name=await job, done=monotonic())
 
     before = builtins.open, os.stat, time.sleep, monotonic, datetime
@@ -71,13 +70,12 @@ def test_clocks_are_virtual_and_blocking_takes_virtual_time():
 
 
 REFUSED = {
-    "thread": lambda: threading.Thread(target=print).start(),
-    "threading.Event": lambda: threading.Event().wait(),
-    "another process": lambda: subprocess.Popen([sys.executable, "-c", ""]),
-    "sqlite3.connect": lambda: sqlite3.connect("state.db"),
+    "subprocess.Popen": lambda: subprocess.Popen([sys.executable, "-c", ""]),
     "os.symlink": lambda: os.symlink("a", "b"),
-    "loop.add_reader": lambda: asyncio.get_running_loop().add_reader(0, print),
-    "endless loop": lambda: [time.sleep(60) for _ in itertools.count()],
+    "loop.add_reader": lambda: asyncio.new_event_loop().add_reader(0, print),
+    "wrap_socket": lambda: ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).wrap_socket(socket.socket(), server_side=True),
+    "zmq.Socket": lambda: __import__("zmq").Socket(None, 0),
+    "os.pipe": os.pipe,
 }
 
 

@@ -1,15 +1,35 @@
-"""Python's file objects and directory entries for the files of a simulated host (:mod:`gostore.sim.host_files`)."""
+"""Python's file objects and directory entries for the files of a simulated host (:mod:`gostore.sim.hosts.files`)."""
 
 from __future__ import annotations
 
 import errno
+import functools
+import importlib
+import inspect
 import io
 import os
 import stat
+import threading
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any, Final, Self
 
-from gostore.sim.host_files import FIRST_DESCRIPTOR, HostFiles
+from gostore.sim.determinism_guard import forbid
+from gostore.sim.hosts.audit import check_real_write
+from gostore.sim.hosts.cpython import Function
+from gostore.sim.hosts.files import FIRST_DESCRIPTOR, HostFiles
+from gostore.sim.hosts.process import HostProcess, Replacement
+from gostore.sim.hosts.sockets import FIRST_SOCKET
+
+OF_PATHS: Final = (
+    "stat lstat fstat statvfs access listdir mkdir rmdir remove unlink rename replace truncate chmod fchmod chown "
+    "fchown chflags utime open sync"
+)
+"""The functions of ``os`` that :class:`HostFiles` replaces for any argument."""
+
+_WRITING: Final = "write pwrite writev pwritev posix_fallocate"
+OF_DESCRIPTORS: Final = f"{_WRITING} close dup read pread readv preadv lseek ftruncate fsync fdatasync"
+"""The functions of ``os`` that take a descriptor. Those that :class:`HostFiles` lacks are refused."""
 
 _CREATION: Final = {"r": 0, "w": os.O_CREAT | os.O_TRUNC, "x": os.O_CREAT | os.O_EXCL, "a": os.O_CREAT | os.O_APPEND}
 
@@ -20,6 +40,12 @@ class _RawFile(io.RawIOBase):
     def __init__(self, files: HostFiles, fd: int, name: Any, mode: str, *, closefd: bool) -> None:
         self._files, self._fd, self._closefd = files, fd, closefd
         self.name, self.mode = name, mode
+        self.lock = threading.RLock()
+
+    @property
+    def closed(self) -> bool:
+        # Otherwise the garbage collector would flush the buffers of a dead process.
+        return self._files.has_ended or super().closed
 
     def fileno(self) -> int:
         return self._fd
@@ -40,8 +66,7 @@ class _RawFile(io.RawIOBase):
         return len(data)
 
     def write(self, data: Any) -> int:
-        # The garbage collector flushes the buffers of a dead process, which must not reach the disk.
-        return len(data) if self._files.has_ended else self._files.write(self._fd, data)
+        return self._files.write(self._fd, data)
 
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
         return self._files.lseek(self._fd, offset, whence)
@@ -51,9 +76,27 @@ class _RawFile(io.RawIOBase):
         return size
 
     def close(self) -> None:
-        if self._closefd:
-            self._files.descriptors.pop(self._fd, None)
+        if self.closed:
+            return
+        if self._closefd and self._fd in self._files.descriptors:
+            self._files.close(self._fd)
         super().close()
+
+
+@functools.cache
+def _thread_safe(buffered: type) -> type:
+    """Return a buffered stream's class with a lock for which simulated threads can wait, unlike for its own."""
+
+    def locked(method: Function) -> Function:
+        def call(stream: Any, *args: Any) -> Any:
+            with stream.raw.lock:
+                return method(stream, *args)
+
+        return call
+
+    names = ("write", "flush", "close", "seek", "truncate", "read", "read1", "readinto", "readline", "peek")
+    methods = {name: locked(inspect.unwrap(getattr(buffered, name))) for name in names if hasattr(buffered, name)}
+    return type(buffered.__name__, (buffered,), methods)
 
 
 def open_file(
@@ -65,7 +108,8 @@ def open_file(
     if len(kinds) != 1 or not set(mode) <= set("rwxabt+") or {"b", "t"} <= set(mode):
         raise ValueError(f"invalid mode: {mode!r}")
     flags = _CREATION[kinds[0]] | (os.O_RDWR if "+" in mode else os.O_RDONLY if "r" in mode else os.O_WRONLY)
-    fd = file if isinstance(file, int) else (opener or files.open)(os.fspath(file), flags)
+    opener = opener or functools.partial(files.open, mode=0o666)
+    fd = file if isinstance(file, int) else opener(os.fspath(file), flags)
     if fd is NotImplemented or fd < FIRST_DESCRIPTOR:
         is_opened = fd is not NotImplemented and fd is not file
         return open(fd, mode, buffering, encoding, errors, newline) if is_opened else NotImplemented
@@ -78,11 +122,12 @@ def open_file(
     if buffering == 0 and "b" in mode:
         return raw
     buffered: Any = io.BufferedRandom if "+" in mode else io.BufferedReader if "r" in mode else io.BufferedWriter
-    stream = buffered(raw, buffering if buffering > 1 else io.DEFAULT_BUFFER_SIZE)
+    stream = files.streams[fd] = _thread_safe(buffered)(raw, buffering if buffering > 1 else io.DEFAULT_BUFFER_SIZE)
     if "b" in mode:
         return stream
     text = io.TextIOWrapper(stream, encoding or "utf-8", errors, newline, line_buffering=buffering == 1)
     vars(text)["mode"] = mode
+    files.streams[fd] = text
     return text
 
 
@@ -109,6 +154,9 @@ class _DirectoryEntry:
     def is_symlink(self) -> bool:
         return stat.S_ISLNK(self.stat(follow_symlinks=False).st_mode)
 
+    def inode(self) -> int:
+        return int(self.stat(follow_symlinks=False).st_ino)
+
     def is_junction(self) -> bool:
         return False
 
@@ -130,3 +178,43 @@ class DirectoryScan(Iterator[_DirectoryEntry]):
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+
+def _of_files(function: Function) -> Function:
+    return lambda process, *args, **options: (
+        NotImplemented if process.files is None else function(process.files, *args, **options)
+    )
+
+
+def _of_descriptors(module: Any, name: str) -> Replacement:
+    def call(process: HostProcess, file: Any, *args: Any) -> Any:
+        fd = file if isinstance(file, int) else file.fileno()
+        if fd < FIRST_DESCRIPTOR:
+            return check_real_write(process, fd) if name in _WRITING.split() else NotImplemented
+        if fd >= FIRST_SOCKET or not hasattr(process.files, name):
+            forbid(f"{module.__name__}.{name} is not simulated for this descriptor; use the methods of its object")
+        return getattr(process.files, name)(fd, *args)
+
+    return Replacement(module, name, call)
+
+
+def _copy_in_kernel(files: HostFiles, *args: Any, **options: Any) -> None:
+    raise OSError(errno.ENOSYS, "os.sendfile and os.copy_file_range are not simulated")  # shutil then reads and writes
+
+
+def _has_kind(is_kind: Function, files: HostFiles, path: Any) -> bool:
+    return files.access(path, os.F_OK) and bool(is_kind(files.stat(path).st_mode)) if path else False
+
+
+def replacements() -> Iterator[Replacement]:
+    yield Replacement(io, "open", _of_files(open_file))
+    yield Replacement(os, "scandir", _of_files(DirectoryScan))
+    yield Replacement(os, "listxattr", _of_files(lambda *args, **options: []))
+    yield from (Replacement(os, name, _of_files(_copy_in_kernel)) for name in ("sendfile", "copy_file_range"))
+    yield from (Replacement(os, name, _of_files(getattr(HostFiles, name))) for name in OF_PATHS.split())
+    yield from (_of_descriptors(os, name) for name in OF_DESCRIPTORS.split())
+    with suppress(ImportError):
+        yield from (_of_descriptors(importlib.import_module("fcntl"), name) for name in ("flock", "lockf", "fcntl"))
+    if os.name == "nt":  # Windows tests paths in C
+        for name, is_kind in (("exists", bool), ("isfile", stat.S_ISREG), ("isdir", stat.S_ISDIR)):
+            yield Replacement(os.path, name, _of_files(functools.partial(_has_kind, is_kind)))

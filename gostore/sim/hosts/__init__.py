@@ -1,0 +1,8 @@
+"""A simulated operating system for ordinary Python programs (:func:`gostore.simulate_hosts`).
+
+A *process* (``process``) has threads, which are greenlets: a blocking call suspends its thread and returns to the
+simulator's scheduler. Above them run CPython's own event loop and transports (``event_loop``), on simulated sockets
+(``sockets``) and files (``files``). While hosts run, ``patches`` sends the standard library's calls to the running
+process, and ``audit`` refuses whatever would still reach the real machine. Only ``cpython`` knows the interpreter's
+memory layout.
+"""

@@ -1,0 +1,227 @@
+"""Changes to CPython's objects that Python code cannot make. Each is checked before it is made, and can be undone.
+
+Replacing ``time.time`` under its name misses every closure, default argument and C extension that holds the function.
+:func:`redirection` therefore changes the function object itself, which reaches all its holders at once.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import functools
+import gc
+import sys
+import threading
+from collections.abc import Callable
+from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
+from typing import Any, Final, NamedTuple
+
+from gostore.core.errors import NotSupported
+
+Function = Callable[..., Any]
+
+_WORD: Final = ctypes.c_size_t
+_METH_VARARGS_KEYWORDS: Final = 0x3
+_METH_FASTCALL: Final = 0x80
+_IMMUTABLE_TYPE: Final = 1 << 8
+_TP_FLAGS_WORD: Final = 19
+_THREAD_STATE_WORDS_MAX: Final = 64
+_ABSENT: Final = object()
+
+
+class Patch(NamedTuple):
+    """A reversible change. ``referents`` keeps the objects alive whose addresses it writes."""
+
+    apply: Callable[[], None]
+    undo: Callable[[], None]
+    referents: object = None
+
+
+class _MethodDef(ctypes.Structure):
+    _fields_ = (("name", _WORD), ("function", _WORD), ("flags", ctypes.c_int), ("doc", _WORD))
+
+
+def _api(name: str, result: Any, *arguments: Any) -> Any:
+    return ctypes.PYFUNCTYPE(result, *arguments)((name, ctypes.pythonapi))
+
+
+_new_builtin: Final = _api("PyCFunction_NewEx", ctypes.py_object, _WORD, _WORD, _WORD)
+_thread_state: Final = _api("PyThreadState_Get", _WORD)
+_thread_dictionary: Final = _api("PyThreadState_GetDict", _WORD)
+_increase_references: Final = _api("Py_IncRef", None, _WORD)
+_decrease_references: Final = _api("Py_DecRef", None, _WORD)
+
+
+def _require(condition: bool, what: str) -> None:
+    if not condition:
+        raise NotSupported(
+            f"simulated hosts do not know the layout of {what} in Python {sys.version}; use CPython 3.14"
+        )
+
+
+def _object_words(thing: object, count: int) -> Any:
+    """Return the first words of an object after its header, as a writable array."""
+    return (_WORD * count).from_address(id(thing) + object.__basicsize__)
+
+
+def _address(function: Any) -> int:
+    return ctypes.cast(function, ctypes.c_void_p).value or 0
+
+
+def _builtin_fields(function: Any) -> Any:
+    """Return ``m_ml``, ``m_self``, ``m_module``, ``m_weakreflist`` and ``vectorcall`` of a built-in function."""
+    fields = _object_words(function, 5)
+    has_size = BuiltinFunctionType.__basicsize__ == object.__basicsize__ + ctypes.sizeof(fields)
+    _require(has_size and fields[1] == id(function.__self__), "built-in functions")
+    return fields
+
+
+def unpatched(function: Function) -> Function:
+    """Return a copy of a function, which a later :func:`redirection` of the function does not affect."""
+    if isinstance(function, BuiltinFunctionType):
+        builtin: Function = _new_builtin(*_builtin_fields(function)[:3])
+        return builtin
+    if isinstance(function, MethodType):
+        return MethodType(function.__func__, function.__self__)
+    copy = FunctionType(function.__code__, function.__globals__, None, function.__defaults__, function.__closure__)
+    copy.__kwdefaults__ = function.__kwdefaults__
+    return copy
+
+
+def can_redirect(function: object) -> bool:
+    if isinstance(function, FunctionType):
+        return function.__closure__ is None
+    return isinstance(function, BuiltinFunctionType | MethodType)
+
+
+def redirection(function: Function, target: Function) -> Patch:
+    """Return the patch that makes every call of ``function`` a call of ``target``."""
+    if isinstance(function, BuiltinFunctionType):
+        return _builtin_redirection(function, target)
+    if isinstance(function, MethodType):
+        return _method_redirection(function, target)
+    code, defaults = function.__code__, function.__kwdefaults__
+
+    def apply() -> None:
+        function.__kwdefaults__ = {**(defaults or {}), "_redirected_to": target}
+        function.__code__ = _trampoline.__code__
+
+    def undo() -> None:
+        function.__code__ = code
+        function.__kwdefaults__ = defaults
+
+    return Patch(apply, undo)
+
+
+def _trampoline(*args: Any, _redirected_to: Function, **options: Any) -> Any:
+    return _redirected_to(*args, **options)
+
+
+def _builtin_redirection(function: Function, target: Function) -> Patch:
+    # The C function becomes PyObject_Call(self, args, kwargs), and its self a callable. That is a module, so that the
+    # function keeps its name and can still be pickled.
+    fields = _builtin_fields(function)
+    old = _MethodDef.from_address(fields[0])
+    new = _MethodDef(old.name, _address(ctypes.pythonapi.PyObject_Call), _METH_VARARGS_KEYWORDS, old.doc)
+    callee = type("Redirection", (ModuleType,), {"__call__": staticmethod(target)})(function.__name__)
+
+    def write(definition: int, owner: int, vectorcall: int) -> None:
+        fields[:] = definition, owner, fields[2], fields[3], vectorcall  # one step, which no thread can interrupt
+
+    apply = functools.partial(write, ctypes.addressof(new), id(callee), 0)
+    return Patch(apply, functools.partial(write, fields[0], fields[1], fields[4]), (function, new, callee))
+
+
+def _method_redirection(method: MethodType, target: Function) -> Patch:
+    fields = _object_words(method, 1)
+    _require(fields[0] == id(method.__func__), "methods")
+
+    def call(_: object, /, *args: Any, **options: Any) -> Any:
+        return target(*args, **options)
+
+    write = functools.partial(fields.__setitem__, 0)
+    return Patch(functools.partial(write, id(call)), functools.partial(write, fields[0]), (method, call))
+
+
+def class_method_redirection(method: Any, target: Function) -> Patch:
+    """Return the patch that makes every bound copy of a class method in C, like ``datetime.now``, call ``target``.
+
+    No exception can leave a ctypes callback, so an error of ``target`` becomes a ``SystemError``.
+    """
+    definition = _MethodDef.from_address(_builtin_fields(method)[0])
+
+    def call(cls: type, values: Any, count: int = 0, keywords: int = 0) -> int:
+        try:
+            names = ctypes.cast(keywords, ctypes.py_object).value if keywords else ()
+            options = {name: values[index] for index, name in enumerate(names, count)}
+            result = target(cls, *[values[index] for index in range(count)], **options)
+        except BaseException:
+            return 0
+        _increase_references(id(result))
+        return id(result)
+
+    parameters: list[Any] = [ctypes.py_object, ctypes.POINTER(ctypes.py_object)]
+    if definition.flags & _METH_FASTCALL:
+        parameters += [ctypes.c_ssize_t, _WORD]
+    callback = ctypes.PYFUNCTYPE(_WORD, *parameters)(call)
+    write = functools.partial(setattr, definition, "function")
+    return Patch(functools.partial(write, _address(callback)), functools.partial(write, definition.function), callback)
+
+
+def assignment(owner: Any, name: str, value: object) -> Patch:
+    """Return the patch that sets an attribute, also of a class that is written in C."""
+    saved: list[object] = []
+
+    def apply() -> None:
+        saved.append(vars(owner).get(name, _ABSENT))
+        _assign(owner, name, value)
+
+    return Patch(apply, lambda: _assign(owner, name, saved.pop()))
+
+
+def _assign(owner: Any, name: str, value: object) -> None:
+    if isinstance(owner, type) and owner.__flags__ & _IMMUTABLE_TYPE:
+        flags = ctypes.c_ulong.from_address(id(owner) + object.__basicsize__ + _TP_FLAGS_WORD * ctypes.sizeof(_WORD))
+        _require(flags.value == owner.__flags__, "classes")
+        flags.value &= ~_IMMUTABLE_TYPE
+        try:
+            _assign(owner, name, value)
+        finally:
+            flags.value |= _IMMUTABLE_TYPE
+    elif value is _ABSENT:
+        delattr(owner, name)
+    else:
+        setattr(owner, name, value)
+
+
+@functools.cache
+def _thread_local_words() -> tuple[int, int]:
+    """Return the offset and the number of the words of a thread state through which ``threading.local`` finds values.
+
+    Older versions use the thread's dictionary. Newer ones use a key object, which a sentinel follows.
+    """
+    probe = threading.local()
+    keys = [key for table in gc.get_referents(probe) if isinstance(table, dict) for key in table]
+    key_addresses = [id(key) for key in keys if type(key).__name__ == "_localdummy"]
+    wanted, count = (key_addresses[0], 2) if key_addresses else (_thread_dictionary(), 1)
+    words = (_WORD * _THREAD_STATE_WORDS_MAX).from_address(_thread_state())
+    index = next((index for index in range(len(words)) if words[index] == wanted), -1)
+    _require(index >= 0, "threads")
+    return index * ctypes.sizeof(_WORD), count
+
+
+class ThreadLocalStorage:
+    """One greenlet's values of all ``threading.local`` objects. Use it on the real thread that created it."""
+
+    def __init__(self) -> None:
+        offset, count = _thread_local_words()
+        self._words = (_WORD * count).from_address(_thread_state() + offset)
+        self._saved: list[Any] = [0] * count
+
+    def swap(self) -> None:
+        """Exchange these values with those of the real thread."""
+        self._words[:], self._saved = self._saved, self._words[:]
+
+    def free(self) -> None:
+        """Drop the values, which must be swapped out."""
+        while self._saved:
+            _decrease_references(self._saved.pop())

@@ -1,0 +1,152 @@
+"""The life of a simulated process, from its arguments and environment to its exit."""
+
+from __future__ import annotations
+
+import asyncio
+import atexit
+import inspect
+import os
+import pkgutil
+import runpy
+import signal
+import sys
+from collections.abc import Awaitable, Callable, Iterator
+from functools import partial
+from types import ModuleType
+from typing import Any, Final, NoReturn
+
+from gostore.sim.errors import DeterminismError
+from gostore.sim.host_program import Host, Program
+from gostore.sim.hosts.cpython import Function
+from gostore.sim.hosts.event_loop import HostLoop
+from gostore.sim.hosts.modules import OwnModules
+from gostore.sim.hosts.process import HostProcess, Replacement
+from gostore.sim.hosts.threads import join_threads
+
+FIRST_PID: Final = 5_000_000
+"""Simulated process ids are above all real ones."""
+
+CPUS: Final = 4
+"""The number of CPUs that a program sees. Thread pools take their size from it, so it is the same on every machine."""
+
+
+class _ExitHandlers(list[partial[object]]):
+    """The functions that a process has registered with ``atexit``."""
+
+
+def isolate(process: HostProcess, host: Host) -> None:
+    """Give a new process its own modules, environment and arguments."""
+    process.is_isolated = True
+    environ: Any = os.environ
+    own = {environ.encodekey(name): environ.encodevalue(value) for name, value in host.env.items()}
+    environment = environ._data | own
+    process.set_global(environ, "_data", environment)
+    if hasattr(os, "environb"):
+        process.set_global(os.environb, "_data", environment)
+    name = host.target if isinstance(host.target, str) else process.name
+    process.set_global(sys, "argv", [name, *host.argv])
+    folder = os.path.dirname(os.path.abspath(name)) if name.endswith(".py") else os.getcwd()
+    process.set_global(sys, "path", [folder, *sys.path])
+    process.part(OwnModules)["__main__"] = sys.modules["__main__"] if callable(host.target) else ModuleType("__main__")
+
+
+def run_program(process: HostProcess, program: Program | Host) -> None:
+    """Run a program on the main thread of its process, and then end the process as Python would."""
+    failure: BaseException | None = None
+    try:
+        if isinstance(program, Host):
+            started = _call_target(program.target)
+            if not inspect.isawaitable(started):
+                sys.exit(started if type(started) is int else None)  # as the script of an entry point does
+            _serve(process, lambda: started)
+        else:
+            _serve(process, program)
+    except DeterminismError:
+        return  # the run raises it
+    except (Exception, SystemExit, asyncio.CancelledError) as error:
+        failure = None if isinstance(error, SystemExit) and not error.code else error
+    if failure is None:  # a failure is reported at once, even if a thread would keep the process alive
+        join_threads(process)
+    _run_exit_handlers(process)
+    process.exit(failure)
+
+
+def _call_target(target: str | Program) -> object:
+    if callable(target):
+        return target()
+    if target.endswith(".py"):
+        return runpy.run_path(target, run_name="__main__")
+    if ":" in target:
+        return pkgutil.resolve_name(target)()
+    return runpy.run_module(target, run_name="__main__", alter_sys=True)
+
+
+def _serve(process: HostProcess, start: Callable[[], Awaitable[object]]) -> None:
+    """Run an ``async`` function, and the tasks and servers that it leaves behind, until it raises an exception."""
+    failures: list[Exception] = []
+
+    async def main() -> None:
+        try:
+            if not inspect.isawaitable(started := start()):
+                raise TypeError(
+                    f"the function of host {process.name} returned {started!r:.60}; define it with `async def`, or "
+                    "pass gs.Host(function)"
+                )
+            await started
+        except Exception as error:
+            failures.append(error)
+            loop.stop()
+
+    loop = process.node.event_loop = HostLoop(process)
+    loop.create_task(main(), name=f"{process.name}/main")
+    loop.run_forever()
+    if failures:
+        raise failures.pop()
+
+
+def _run_exit_handlers(process: HostProcess) -> None:
+    assert process.files is not None
+    handlers: list[Function] = [*reversed(process.part(_ExitHandlers)), process.files.flush_streams]
+    for handler in handlers:
+        try:
+            handler()
+        except Exception as error:
+            process.report(error)
+
+
+def _register(process: HostProcess, function: Function, /, *args: Any, **options: Any) -> Function:
+    process.part(_ExitHandlers).append(partial(function, *args, **options))
+    return function
+
+
+def _unregister(process: HostProcess, function: Function) -> None:
+    handlers = process.part(_ExitHandlers)
+    handlers[:] = [handler for handler in handlers if handler.func != function]
+
+
+def _exit_at_once(process: HostProcess, status: int = 128 + signal.SIGABRT) -> NoReturn:
+    try:
+        raise SystemExit(status)
+    except SystemExit as error:  # its traceback is needed for the report
+        process.exit(error if status else None)
+
+
+def _on_hosts(simulated: Function) -> Function:
+    """Restrict a replacement to hosts. The test code on the client's machine belongs to the real process."""
+    return lambda process, *args, **options: (
+        NotImplemented if process.files is None else simulated(process, *args, **options)
+    )
+
+
+def replacements() -> Iterator[Replacement]:
+    yield Replacement(atexit, "register", _on_hosts(_register))
+    yield Replacement(atexit, "unregister", _on_hosts(_unregister))
+    yield Replacement(os, "_exit", _on_hosts(_exit_at_once))
+    yield Replacement(os, "abort", _on_hosts(_exit_at_once))
+    yield Replacement(os, "getpid", _on_hosts(lambda process: FIRST_PID + process.index))
+    for name in ("putenv", "unsetenv"):
+        yield Replacement(os, name, lambda process, *args: None if process.is_isolated else NotImplemented)
+    yield Replacement(os, "cpu_count", lambda process: CPUS)
+    yield Replacement(os, "sched_getaffinity", lambda process, pid: set(range(CPUS)))
+    yield Replacement(signal, "signal", lambda process, number, handler: signal.SIG_DFL)
+    yield Replacement(signal, "set_wakeup_fd", lambda process, descriptor, **options: -1)

@@ -1,0 +1,141 @@
+"""Installs the simulated standard library while hosts run.
+
+Each module of this package lists its :class:`~gostore.sim.hosts.process.Replacement` objects. A function is redirected
+in place, so it does not matter how a program has obtained it, and a method is replaced in its class. Every call first
+asks whether a simulated process is running on the calling thread. If none is, the call goes to the determinism guard
+(:mod:`gostore.sim.determinism_guard`) or to the original.
+"""
+
+from __future__ import annotations
+
+import functools
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, contextmanager
+from types import ModuleType
+from typing import Any, Final
+
+from gostore.sim import determinism_guard
+from gostore.sim.hosts import (
+    audit,
+    event_loop,
+    file_objects,
+    finalizers,
+    main_thread,
+    modules,
+    output,
+    selector,
+    socket_objects,
+    sources,
+    threads,
+)
+from gostore.sim.hosts.cpython import Function, Patch, assignment, can_redirect, redirection, unpatched
+from gostore.sim.hosts.process import HostProcess, Replacement, current_process, real_thread_id
+from gostore.usercode.module_origin import is_library
+
+_GUARDED: Final = {(owner, name): new for owner, name, new in determinism_guard._PATCHES}
+_SIMULATED: Final = (event_loop, file_objects, finalizers, main_thread, modules, output, selector, socket_objects)
+
+FindProcess = Callable[[], HostProcess | None]
+
+
+def _dispatcher(simulated: Function, otherwise: Function, find_process: FindProcess) -> Function:
+    def dispatch(*args: Any, **options: Any) -> Any:
+        process = find_process()
+        if process is not None and (result := simulated(process, *args, **options)) is not NotImplemented:
+            return result
+        return otherwise(*args, **options)
+
+    return dispatch
+
+
+def _guarded(guard: Function, original: Function) -> Function:
+    """Apply the guard to simulated code that belongs to no host. The guard itself may call the original."""
+
+    def call(*args: Any, **options: Any) -> Any:
+        if determinism_guard.inside() and current_process() is None and not _is_called_by_guard():
+            return guard(*args, **options)
+        return original(*args, **options)
+
+    return call
+
+
+def _is_called_by_guard() -> bool:
+    return sys._getframe(3).f_globals is vars(determinism_guard)
+
+
+def _patches_for(replacement: Replacement, find_process: FindProcess) -> Iterator[Patch]:
+    owner, name, simulated = replacement
+    guard = _GUARDED.get((owner, name))
+    function = getattr(guard, "__wrapped__", None) or getattr(owner, name, None)
+    if function is None:
+        return  # this system or version lacks it
+    if isinstance(owner, ModuleType) and can_redirect(function):
+        otherwise = unpatched(function)
+        if guard is not None:
+            otherwise = _guarded(guard, otherwise)
+            yield assignment(owner, name, function)
+        yield redirection(function, _dispatcher(simulated, otherwise, find_process))
+        return
+    method = functools.wraps(function)(_dispatcher(simulated, guard or function, find_process))
+    yield assignment(owner, name, staticmethod(method) if name == "__new__" else method)
+
+
+def _compile(entries: Iterable[Replacement | Patch], find_process: FindProcess = current_process) -> list[Patch]:
+    patches: list[Patch] = []
+    for entry in entries:
+        patches += [entry] if isinstance(entry, Patch) else _patches_for(entry, find_process)
+    return patches
+
+
+_patches: Final = [
+    assignment(determinism_guard, "get_ident", real_thread_id),
+    *_compile(entry for module in (*_SIMULATED, sources, threads) for entry in module.replacements()),
+    *_compile(audit.refusals(), modules.responsible_process),
+]
+_examined: Final[set[str]] = set()
+_installations: Final[list[ExitStack]] = []
+
+
+def _library_patches(name: str, library: ModuleType) -> list[Patch]:
+    if name == "_sqlite3":
+        from gostore.sim.hosts import sqlite
+
+        return _compile(sqlite.replacements())
+    if name == "aiohttp.connector":  # the guard misses a module that is imported during a run
+        return [assignment(library, attribute, new) for _, attribute, new in determinism_guard._TAKEN]
+    if name == "uvloop":
+        return _compile(event_loop.uvloop_replacements(library))
+    refusals = _compile(audit.extension_refusals(name, library), modules.responsible_process)
+    return [*refusals, *sources.generator_patches(name, library)]
+
+
+def _apply(patches: Iterable[Patch]) -> None:
+    for patch in patches:
+        patch.apply()
+        _installations[0].callback(patch.undo)
+
+
+def cover_new_libraries() -> None:
+    """Patch the libraries that have been imported since the last call."""
+    for name in sorted(sys.modules.keys() - _examined):
+        _examined.add(name)
+        if type(library := sys.modules.get(name)) is ModuleType and name.partition(".")[0] != "gostore":
+            patches = _library_patches(name, library)
+            if patches and is_library(name):
+                _patches.extend(patches)
+                _apply(patches)
+
+
+@contextmanager
+def installed() -> Iterator[None]:
+    """Apply all patches for a while. Use it on the carrier thread, inside the determinism guard."""
+    audit.add_hook()
+    with ExitStack() as undo:
+        _installations.append(undo)
+        undo.callback(_installations.pop)
+        if len(_installations) == 1:
+            _apply(_patches)
+        with determinism_guard.suspended():
+            cover_new_libraries()
+        yield

@@ -1,0 +1,117 @@
+"""The clocks and the sources of randomness of a simulated process."""
+
+from __future__ import annotations
+
+import datetime
+import os
+import random
+import sys
+import tempfile
+import time
+import uuid
+from collections.abc import Iterator
+from types import ModuleType
+from typing import Any, Final
+
+from gostore.sim import determinism_guard
+from gostore.sim.hosts.cpython import Function, Patch, assignment, class_method_redirection
+from gostore.sim.hosts.process import HostProcess, Replacement, current_process
+
+_UUID_EPOCH: Final = 0x01B21DD213814000
+"""The Unix epoch in a time-based UUID (RFC 9562, section 5.1)."""
+
+
+def _wall_s(process: HostProcess) -> float:
+    return process.clock.wall_s()
+
+
+def _clock_s(process: HostProcess, clock: int) -> float:
+    return _wall_s(process) if clock == vars(time)["CLOCK_REALTIME"] else process.time()
+
+
+def _in_nanoseconds(clock: Function) -> Function:
+    return lambda *args: round(clock(*args) * 1e9)
+
+
+def _of_present_time(name: str) -> Function:
+    return lambda process, seconds=None: getattr(time, name)(_wall_s(process)) if seconds is None else NotImplemented
+
+
+def _strftime(process: HostProcess, template: str, moment: Any = None) -> Any:
+    return time.strftime(template, time.localtime()) if moment is None else NotImplemented
+
+
+# These go through time.time(), so they are right on real threads too.
+
+
+def _now(cls: type[datetime.datetime], tz: datetime.tzinfo | None = None) -> datetime.datetime:
+    return cls.fromtimestamp(time.time(), tz)
+
+
+def _utcnow(cls: type[datetime.datetime]) -> datetime.datetime:
+    return _now(cls, datetime.UTC).replace(tzinfo=None)
+
+
+def _today(cls: type[datetime.date]) -> datetime.date:
+    return cls.fromtimestamp(time.time())
+
+
+def _seed(process: HostProcess, generator: random.Random, a: Any = None, version: int = 2) -> None:
+    determinism_guard._real_seed(generator, process.entropy(16) if a is None else a, version)
+
+
+def _uuid1(process: HostProcess, node: int | None = None, clock_seq: int | None = None) -> uuid.UUID:
+    ticks = round(_wall_s(process) * 10**7) + _UUID_EPOCH
+    high = (ticks & 0xFFFFFFFF) << 32 | (ticks >> 32 & 0xFFFF) << 16 | ticks >> 48
+    sequence = int.from_bytes(process.entropy(2)) if clock_seq is None else clock_seq
+    return uuid.UUID(int=high << 64 | sequence << 48 | (uuid.getnode() if node is None else node), version=1)
+
+
+def _of_generator(name: str) -> Function:
+    return lambda process, *args, **options: getattr(process.rng, name)(*args, **options)
+
+
+def replacements() -> Iterator[Replacement | Patch]:
+    clocks: dict[str, Function] = {"time": _wall_s, "clock_gettime": _clock_s}
+    clocks |= dict.fromkeys(("monotonic", "perf_counter", "process_time", "thread_time"), HostProcess.time)
+    for name, clock in clocks.items():
+        yield Replacement(time, name, clock)
+        yield Replacement(time, f"{name}_ns", _in_nanoseconds(clock))
+    yield from (Replacement(time, name, _of_present_time(name)) for name in ("gmtime", "localtime", "ctime"))
+    yield Replacement(time, "asctime", lambda process, *moment: NotImplemented if moment else time.ctime())
+    yield Replacement(time, "strftime", _strftime)
+    yield Replacement(time, "sleep", HostProcess.sleep)
+    yield class_method_redirection(datetime.datetime.now, _now)
+    yield class_method_redirection(datetime.datetime.utcnow, _utcnow)
+    yield class_method_redirection(datetime.date.today, _today)
+    yield assignment(datetime.datetime, "now", classmethod(_now))  # so that a wrong argument raises the usual error
+
+    yield Replacement(os, "urandom", lambda process, size: process.entropy(size))
+    yield Replacement(os, "getrandom", lambda process, size, flags=0: process.entropy(size))
+    yield assignment(random, "_urandom", os.urandom)
+    yield Replacement(random.Random, "seed", _seed)
+    yield from (Replacement(random, name, _of_generator(name)) for name in determinism_guard._RANDOM_FUNCTIONS)
+    yield Replacement(uuid, "uuid1", _uuid1)
+    yield Replacement(uuid, "getnode", lambda process: process.host.index)
+    yield Replacement(tempfile, "_get_candidate_names", lambda process: iter(lambda: process.entropy(4).hex(), None))
+
+
+def _generator_method(generator: random.Random, name: str) -> Function:
+    def call(*args: Any) -> Any:
+        process = current_process()
+        return getattr(random.Random, name)(generator if process is None else process.rng, *args)
+
+    return call
+
+
+def generator_patches(name: str, library: ModuleType) -> Iterator[Patch]:
+    """Make a library's own ``random.Random()``, which was seeded at import, draw from the running process."""
+    if name.partition(".")[0] in sys.stdlib_module_names:
+        return
+    values = list(vars(library).values())
+    if name == "aiohttp._websocket.writer":  # the generator of its masks is a default argument
+        values += (library.WebSocketWriter.__init__.__kwdefaults__ or {}).values()
+    for value in values:
+        if type(value) is random.Random:
+            for method in ("random", "getrandbits"):
+                yield assignment(value, method, _generator_method(value, method))

@@ -1,0 +1,93 @@
+"""The module ``sqlite3`` on a simulated host. :mod:`gostore.sim.hosts.sqlite_vfs` connects it to the host's disk."""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+import threading
+import weakref
+from collections.abc import Iterator
+from functools import partial
+from typing import Any, Final
+from urllib.parse import quote
+
+from gostore.sim import determinism_guard
+from gostore.sim.determinism_guard import forbid
+from gostore.sim.hosts import sqlite_vfs
+from gostore.sim.hosts.audit import SQLITE_VFS
+from gostore.sim.hosts.cpython import Function, Patch
+from gostore.sim.hosts.process import HostProcess, Replacement
+
+_OPEN: Final[Function] = sqlite3.Connection.__init__
+_PARAMETERS: Final = "database timeout detect_types isolation_level check_same_thread factory cached_statements uri"
+_METHODS: Final = {
+    sqlite3.Connection: "execute executemany executescript commit rollback close __exit__ backup blobopen serialize",
+    sqlite3.Cursor: "execute executemany executescript fetchone fetchmany fetchall __next__ close",
+}
+"""The methods that may use files."""
+
+
+class _Ownership:
+    """The process and thread of a connection, and its mutex. SQLite's own sees only one real thread."""
+
+    def __init__(self, process: HostProcess, thread_id: int | None) -> None:
+        self.process = weakref.ref(process)
+        self.thread_id = thread_id
+        self.mutex = threading.RLock()
+
+    def __call__(self) -> int | None:
+        return self.thread_id
+
+
+_owners: Final[weakref.WeakValueDictionary[int, _Ownership]] = weakref.WeakValueDictionary()
+
+
+def _connect(process: HostProcess, connection: sqlite3.Connection, *args: Any, **options: Any) -> Any:
+    options |= zip(_PARAMETERS.split(), args, strict=False)
+    if process.files is None or "database" not in options:
+        return NotImplemented
+    name = os.fsdecode(options.pop("database"))
+    if sqlite_vfs.library() is not None:
+        if not (options.get("uri") and name.startswith("file:")):
+            name = f"file:{quote(name, safe=':')}"
+        name = name.partition("#")[0] + f"{'&' if '?' in name else '?'}vfs={SQLITE_VFS}"
+    elif name != ":memory:":
+        forbid("sqlite3.connect: this Python hides SQLite's C functions; use that of python.org, conda or your system")
+    owner = _Ownership(process, process.thread.ident if options.get("check_same_thread", True) else None)
+    _OPEN(connection, name, **options | {"uri": True, "check_same_thread": False})
+    # A connection takes neither attributes nor weak references, but it keeps its functions alive.
+    connection.create_function("gostore_thread_id", 0, owner)
+    _owners[id(connection)] = owner
+    return None
+
+
+def _call(method: Function, process: HostProcess, subject: Any, /, *args: Any, **options: Any) -> Any:
+    connection = subject.connection if isinstance(subject, sqlite3.Cursor) else subject
+    owner = _owners.get(id(connection))
+    if owner is None:
+        if process.files is not None and _has_real_file(connection):
+            forbid(f"sqlite3 {method.__name__}: this connection would use a real file; connect on the host")
+        return NotImplemented
+    if owner.process() is not process:
+        forbid(f"sqlite3 {method.__name__}: another process opened this connection; use gs.Host for private globals")
+    if owner.thread_id not in (None, process.thread.ident):
+        raise sqlite3.ProgrammingError("SQLite objects created in a thread can only be used in that same thread.")
+    with owner.mutex:
+        sqlite_vfs.seed_randomness(process)
+        return method(subject, *args, **options)
+
+
+def _has_real_file(connection: sqlite3.Connection) -> bool:
+    try:
+        with determinism_guard.suspended():
+            return any(file for _, _, file in sqlite3.Cursor(connection).execute("PRAGMA database_list"))
+    except sqlite3.ProgrammingError as error:
+        return "thread" in str(error)  # otherwise it is closed, which the call itself reports
+
+
+def replacements() -> Iterator[Replacement | Patch]:
+    yield Replacement(sqlite3.Connection, "__init__", _connect)
+    for cls, names in _METHODS.items():
+        for name in vars(cls).keys() & names.split():
+            yield Replacement(cls, name, partial(_call, getattr(cls, name)))
+    yield Patch(lambda: None, partial(sqlite_vfs.seed_randomness, None))

@@ -1,0 +1,167 @@
+"""A simulation (:class:`~gostore.sim.world.World`) whose machines run ordinary programs."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import tempfile
+import threading
+import weakref
+from collections.abc import Callable, Coroutine, Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import Context
+from functools import partial
+from typing import Any, Final, cast
+
+from gostore.sim import determinism_guard, finalizer_suppression
+from gostore.sim.host_program import Host, Program
+from gostore.sim.hosts import patches
+from gostore.sim.hosts.carrier import CARRIER
+from gostore.sim.hosts.event_loop import HostLoop
+from gostore.sim.hosts.events import PacketEvents, disk_losses
+from gostore.sim.hosts.files import HostFiles
+from gostore.sim.hosts.finalizers import may_clean_up_files
+from gostore.sim.hosts.main_thread import isolate, run_program
+from gostore.sim.hosts.modules import BOOTSTRAP, ModuleTables
+from gostore.sim.hosts.output import STREAMS, give_own_output
+from gostore.sim.hosts.process import HostProcess, Kernel
+from gostore.sim.hosts.task_failures import TaskRegistry
+from gostore.sim.hosts.threads import release_locks_of_dead
+from gostore.sim.loop import SimTask
+from gostore.sim.world import SimNode, World
+
+ABANDONED_WAIT_S: Final = 5.0
+"""How long the garbage collector waits for the carrier thread to free a simulation that nobody has closed."""
+
+
+class HostNode(SimNode):
+    """A simulated machine that runs an ordinary program, or the test code."""
+
+    loop: HostProcess
+    loop_class = HostProcess
+    packets: PacketEvents
+    on_exit: Callable[[BaseException | None], None]
+    """Called when the process ends by itself, with the reason unless the exit is clean."""
+
+    def __init__(self, *args: Any) -> None:
+        super().__init__(*args)
+        self.event_loop: HostLoop | None = None
+        """The loop that runs the host's ``async`` function."""
+        self.hidden_files: set[str] = set()
+        """The real paths that the host has replaced or removed."""
+
+    def start(self) -> None:
+        super().start()
+        process, life = self.loop, f"{self.name}:{self.incarnation}"
+        process.node, process.entropy = self, self.env.entropy
+        process.rng, process.timing = self._scheduler.rng(f"random:{life}"), self._scheduler.rng(f"timing:{life}")
+        process.files = None if self.name == self.host.net.client else HostFiles(process)
+        self.packets, self.event_loop = PacketEvents(self.env), None
+        give_own_output(process)
+        process.set_global(BOOTSTRAP, "_module_locks", {})
+        process.set_global(asyncio.events, "_event_loop_policy", None)
+        if process.files is None:
+            self.event_loop = HostLoop(process)
+            process.start_thread(partial(_run_test_code, self.event_loop), threading.main_thread())
+
+    def execute(self, program: Program | Host) -> None:
+        """Run a program in the process that has just started."""
+        if isinstance(program, Host):
+            isolate(self.loop, program)
+        self.loop.start_thread(partial(run_program, self.loop, program), threading.main_thread())
+
+    def spawn(self, coroutine: Coroutine[Any, Any, Any], *, name: str) -> SimTask:
+        if self.event_loop is None:
+            coroutine.close()
+            raise RuntimeError(f"{self.name} runs no async function, so it has no event loop for further tasks")
+        task: SimTask = Context().run(self.event_loop.create_task, coroutine, name=f"{self.name}/{name}")
+        return task
+
+    def stop_process(self) -> None:
+        if not self.loop.dead:
+            if self.loop.files is not None:
+                self.loop.files.interrupt_writes()
+            self._scheduler.after(0.0, release_locks_of_dead, self._scheduler)
+        super().stop_process()
+
+    def cut_power(self) -> None:
+        self.host.net.power_cut(self.host)
+        self.stop_process()
+        with disk_losses(self.disk, self.env):
+            self.disk.power_cut()
+
+
+def _run_test_code(loop: HostLoop) -> None:
+    while True:
+        try:
+            loop.run_forever()
+        except (SystemExit, KeyboardInterrupt) as error:
+            loop.scheduler.fail(error)
+
+
+class HostWorld(World):
+    """A simulation of ordinary programs. Each process imports the packages ``private_modules`` anew."""
+
+    node_class = HostNode
+    scheduler_class = Kernel
+    scheduler: Kernel
+
+    def __init__(self, seed: int | str = 0, *, private_modules: Iterable[str] = (), **options: Any) -> None:
+        super().__init__(seed, **options)
+        tempfile.gettempdir()  # its first call writes a file, which must not happen in one run only
+        kernel = self.scheduler
+        kernel.modules = ModuleTables(private_modules, patches.cover_new_libraries)
+        kernel.around = partial(_running_hosts, kernel)
+        self._finalizer.detach()
+        self._finalizer: Any = weakref.finalize(self, _close, kernel, ABANDONED_WAIT_S)
+
+    def unretrieved_errors(self) -> Iterator[tuple[str, BaseException]]:
+        """Yield the host and the exception of each task that has failed without anybody awaiting it, once."""
+        for process in cast(list[HostProcess], self.scheduler.loops):
+            for error in process.part(TaskRegistry).unretrieved_errors():
+                yield process.name, error
+
+    def close(self) -> None:
+        self._check_idle()
+        if self._finalizer.detach():
+            _close(self.scheduler, None)
+
+
+@contextmanager
+def _running_hosts(kernel: Kernel) -> Iterator[None]:
+    kernel.streams.update({name: getattr(sys, name) for name in STREAMS})
+    with patches.installed():
+        # The surrounding program may have released a lock or filled a queue meanwhile.
+        for subject in list(kernel.waiting):
+            kernel.notify(subject)
+        try:
+            yield
+        finally:
+            kernel.load(None)
+
+
+def _close(kernel: Kernel, timeout_s: float | None) -> None:
+    kernel.dead = True
+    CARRIER.leave(kernel, partial(_dispose, kernel), timeout_s)
+
+
+def _dispose(kernel: Kernel) -> None:
+    """Free the processes of a closed simulation without running their code."""
+    processes = cast(list[HostProcess], kernel.loops)
+    threads = [thread for process in processes for thread in process.threads.values()]
+    for process in processes:
+        process.crash()
+    finalizer_suppression.silence([*processes, *(thread.variables() for thread in threads)], may_clean_up_files)
+    release_locks_of_dead(kernel)
+    # A finalizer that runs nevertheless fails at its first system call, which is not worth a report.
+    hook, sys.unraisablehook = sys.unraisablehook, lambda _: None
+    try:
+        with determinism_guard.installed(kernel), patches.installed():
+            for thread in threads:
+                thread.discard()
+            for process in processes:
+                process.dispose()
+    finally:
+        sys.unraisablehook = hook
+    release_locks_of_dead(kernel)
+    kernel.clear()

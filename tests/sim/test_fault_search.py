@@ -1,0 +1,199 @@
+"""The search for faults finds planted bugs of hosts and protocols, shrinks their schedules, and passes correct code."""
+
+import asyncio
+import itertools
+import os
+import sqlite3
+from contextlib import closing, suppress
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+import gostore as gs
+from gostore.core.errors import BadRequest, NotSupported
+from gostore.faults import Step
+from gostore.sim.errors import NoFaultWarning
+
+MISTAKES = ["in place", "no flush", "no fsync", "no fsync of the directory", "remove first", "reply first"]
+
+
+class StateFile:
+    def __init__(self, mistake):
+        self.mistake = mistake
+
+    def load(self):
+        return Path("/state").read_bytes() if os.path.exists("/state") else b""
+
+    def save(self, value):
+        with open("/state" if self.mistake == "in place" else "/state.new", "wb") as file:
+            file.write(value)
+            if self.mistake != "no flush":
+                file.flush()
+            if self.mistake != "no fsync":
+                os.fsync(file)
+        if self.mistake == "remove first":
+            Path("/state").unlink(missing_ok=True)
+        os.replace(file.name, "/state")
+        if self.mistake != "no fsync of the directory":
+            os.fsync(directory := os.open("/", os.O_RDONLY))
+            os.close(directory)
+
+
+class Database:
+    mistake = None
+
+    def __init__(self, journal, synchronous):
+        self.db = sqlite3.connect("/db")
+        self.db.executescript(
+            f"pragma journal_mode={journal}; pragma synchronous={synchronous}; create table if not exists t (x, pad)"
+        )
+        assert self.db.execute("pragma integrity_check").fetchall() == [("ok",)]
+
+    def load(self):
+        return b"".join(value for (value,) in self.db.execute("select x from t"))
+
+    def save(self, value):
+        with self.db:
+            self.db.execute("delete from t")
+            self.db.execute("insert into t values (?, randomblob(9000))", [value])
+
+
+async def server(kind, *options):
+    async def handle(reader, writer):
+        with closing(writer):
+            value = (await reader.readuntil()).strip()
+            if value and store.mistake == "reply first":
+                writer.write(b"\n")
+            if value:
+                store.save(value)
+            writer.write(store.load().hex().encode() + b"\n")
+
+    store = kind(*options)
+    await asyncio.start_server(handle, port=1)
+
+
+async def call(value):
+    async with asyncio.timeout(1):
+        reader, writer = await asyncio.open_connection("db", 1)
+        with closing(writer):
+            writer.write(value.encode() + b"\n")
+            return bytes.fromhex((await reader.readuntil()).decode()).decode("latin-1") or None
+
+
+async def writes_and_reads(cluster):
+    for number in range(4):
+        with suppress(OSError, EOFError):
+            await cluster.history.record("writer", "write", "x", f"value {number}", call(f"value {number}"))
+        for _ in range(20):
+            await asyncio.sleep(0.5)
+            with suppress(OSError, EOFError):
+                await cluster.history.record("reader", "read", "x", None, call(""))
+                break
+
+
+def search(*store, **options):
+    return gs.search_faults({"db": partial(server, *store)}, writes_and_reads, **options)
+
+
+@pytest.mark.parametrize("mistake", MISTAKES)
+def test_a_mistake_in_saving_is_found_shrunk_and_replayed(mistake):
+    found = search(StateFile, mistake, seeds=50)
+    assert (found.outcome, len(found.schedule)) == ("violated", 1)
+    pasted = eval(f"dict({repr(found)[repr(found).index('seeds=[') :]})", {"Step": Step})
+    assert search(StateFile, mistake, **pasted).violation == found.violation
+    assert search(StateFile, None, **pasted)
+    print(mistake, found.checked.seen)
+
+
+@pytest.mark.parametrize("seeds", [10, pytest.param(1000, marks=pytest.mark.slow)])
+def test_correct_saving_passes(seeds):
+    result = search(StateFile, None, seeds=seeds)
+    assert result
+    assert result.checked.seen["faults"] > 2 * seeds
+
+
+@pytest.mark.parametrize("seeds", [5, pytest.param(100, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("journal", ["delete", "truncate", "wal"])
+def test_sqlite_keeps_its_commits_unless_syncs_are_off(journal, seeds):
+    assert search(Database, journal, "full", seeds=seeds, faults="crash")
+    assert search(Database, journal, "off", faults="crash").outcome == "violated"
+
+
+def test_the_diagram_marks_the_operations_and_the_lost_writes():
+    diagram = search(StateFile, "no fsync").space_time()
+    assert {event.kind for event in diagram.run.facts} == {"operation"}
+    assert "/state" in {event.data["file"] for event, _ in diagram.run.landmarks}
+    assert "/state" in diagram.text()
+
+
+class Forgetful:
+    def __init__(self, me):
+        self.value = None
+
+    def on_request(self, request):
+        if request.kind == "write":
+            self.value = request.args[0]
+        request.reply(self.value)
+
+
+async def requests(cluster):
+    for request in [("write", 1), *[("read",)] * 8]:
+        with suppress(gs.GoStoreError):
+            await cluster.ask("n1", *request)
+        await asyncio.sleep(1)
+
+
+def test_a_protocol_is_searched_in_the_same_way():
+    run = partial(gs.search_faults, Forgetful, requests, "register", nodes=1)
+    found = run()
+    assert (found.outcome, len(found.schedule)) == ("violated", 1)
+    assert run(seeds=[found.seed], schedule=found.schedule).violation == found.violation
+    assert run(faults="network", seeds=3).outcome == "inconclusive"
+
+
+HOSTS = {"db": partial(server, StateFile, None)}
+
+
+def test_a_schedule_is_shrunk_to_the_faults_that_matter():
+    async def at_most_one_restart(cluster):
+        assert cluster.sim.node("db").incarnation <= 2
+
+    found = gs.search_faults(HOSTS, lambda cluster: asyncio.sleep(60), at_most_one_restart)
+    assert [step.word in ("kill", "power_cut") for step in found.schedule] == [True, True]
+
+
+def test_an_unhandled_error_or_a_failure_that_does_not_repeat_is_inconclusive():
+    runs = itertools.count()
+
+    async def flaky(cluster):
+        assert next(runs)
+
+    assert gs.search_faults(HOSTS, flaky).outcome == "inconclusive"
+    assert gs.search_faults(HOSTS, lambda cluster: call("x")).outcome == "inconclusive"
+
+
+@pytest.mark.parametrize("bad", [{"seeds": 0}, {"seed": 1}, {"faults": "x"}, {"max_down": -1}, {"schedule": [1]}])
+def test_bad_arguments_are_refused(bad):
+    with pytest.raises(BadRequest):
+        search(StateFile, None, **bad)
+
+
+def test_random_faults_crash_a_lone_host_and_cut_off_its_clients():
+    async def scenario():
+        faults = asyncio.create_task(cluster.random_faults(60, "network", clients=True))
+        with pytest.raises(TimeoutError):  # noqa: PT012
+            while not faults.done():
+                await asyncio.gather(call(""), asyncio.sleep(0.5))
+        await faults
+
+    with gs.simulate_hosts(HOSTS) as cluster:
+        assert len(cluster.random_faults_sync(30, "crash")) == cluster.sim.node("db").incarnation - 1 > 0
+        cluster.run(scenario())
+        for arguments in ((30, "network"), (0.1, "crash")):
+            with pytest.warns(NoFaultWarning):
+                cluster.random_faults_sync(*arguments)
+        with pytest.raises(BadRequest):
+            cluster.faults.kill_sync("client")
+    with gs.simulate(Forgetful, 1) as cluster, pytest.raises(NotSupported):
+        cluster.random_faults_sync(9, clients=True)
