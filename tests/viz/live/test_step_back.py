@@ -187,7 +187,7 @@ def test_a_restart_repeats_what_preceded_the_view():
             view.step()
 
 
-@pytest.mark.parametrize("opened", ["debugger", "diagram"])
+@pytest.mark.parametrize("opened", ["view", "debugger", "diagram"])
 def test_closing_frees_the_cluster(opened, capsys):
     cluster = gs.simulate(Copy, 2).start_sync()
     cluster.ask_sync("n1", "write", 1)
@@ -201,6 +201,7 @@ def test_closing_frees_the_cluster(opened, capsys):
     del cluster
     if opened == "diagram":
         del widget
-    gc.collect()  # finalizes the simulation, which holds the journal until then
+    with gs.simulate(Copy, 1) as later:  # the runtime keeps the node that ran last
+        later.ask_sync("n1", "write", 1)
     gc.collect()
     assert [reference() for reference in references] == [None, None]
