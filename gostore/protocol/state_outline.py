@@ -13,7 +13,7 @@ import sys
 from collections import deque
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from gostore.protocol.node import Me, Request
 from gostore.protocol.state_observer import _fields_of
@@ -133,7 +133,7 @@ def _named_nodes(value: Any, nodes: Container[str], depth: int) -> set[str]:
 def _finite(value: Any) -> float | None:
     if isinstance(value, bool | enum.Enum) or not isinstance(value, numbers.Real):
         return None
-    return float(value) if abs(value) <= sys.float_info.max else None
+    return float(value) if -sys.float_info.max <= cast(float, value) <= sys.float_info.max else None
 
 
 def _last_cells(entries: Sequence[Any]) -> tuple[tuple[int, str, str], ...]:

@@ -322,7 +322,7 @@ class LiveViewController(Following, Steering):
     # -- in the view's threads
 
     def _tick(self) -> None:
-        if self._navigator is not None and self._source is not self._navigator.original:
+        if self._navigator is not None and self._watch().cluster is not self._navigator.original:
             with self._exclusive():
                 self._navigator.follow_user()
         advanced = self._clock is not None and self._clock.advance(visible=self.seen)

@@ -178,6 +178,8 @@ class ClusterView(PictureView, LiveViewController):
 
     def graph(self) -> nx.DiGraph:
         """Return the cluster state that the live view currently shows, as a networkx graph."""
+        if getattr(self._source, "topology", None) is not None:
+            return self.cluster.graph()
         with self._drawing:
             return graph_of(copy.deepcopy(self._snapshot))
 

@@ -24,7 +24,7 @@ _displays: list[_Display] = []
 def open_debugger(diagram: Any) -> Any:
     """Return a new debugger for a diagram that is being displayed."""
     shell = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
-    request = getattr(getattr(shell, "kernel", None), "get_parent", dict)() or {}
+    request: dict[str, Any] = getattr(getattr(shell, "kernel", None), "get_parent", dict)() or {}
     owner = request.get("content", {}).get("comm_id") or request.get("metadata", {}).get("cellId")
     execution = request.get("header", {}).get("msg_id")
     for earlier in _displays:

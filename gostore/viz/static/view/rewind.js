@@ -6,7 +6,7 @@
 
 const FILM_S = 300; // seconds of live frames that are kept
 const FILM_MAX = 6000;
-const FILM_NODES_MAX = 300000; // bounds the frames times the nodes, and so the memory
+const FILM_NODES_MAX = 100000; // bounds the frames times the nodes, and so the memory
 const STEP_MS = 60; // interval between two playback steps
 const SPEEDS = [1, 0.1];
 const PACES = [0.1, 0.2, 0.5, 1];
