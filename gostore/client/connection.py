@@ -463,7 +463,7 @@ class Connection:
             return Unreachable("no member of the cluster is known")
         silent = [name for name in self.members if name in self._shunned or not self.is_usable(name)]
         if len(silent) < len(self.members) <= 2 * len(silent):
-            diagnosis = f"{last.message}; the cluster has lost its majority: no answer from {', '.join(silent)}"
+            diagnosis = f"{last.message}; no majority of the nodes is reachable: no answer from {', '.join(silent)}"
             last = error_from_wire([last.code, diagnosis, last.definite, last.details])
         if last.definite and not all_definite:
             return Timeout(f"{last.message} (an earlier attempt may have succeeded)")

@@ -15,6 +15,9 @@ from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 RENEWALS_PER_TTL: Final = 4
 """How often a lease is renewed within its time to live. More renewals survive more lost requests."""
 
+URGENT_REVOKE_S: Final = 1.0
+"""How long the revocation of a lease may delay an exception or a cancellation."""
+
 
 async def call_leases(connection: Connection, function: str, *args: Any, **options: Any) -> Any:
     """Call one of the db service's functions for leases, with retries. Raises ``NotSupported`` at an old node."""
@@ -160,9 +163,10 @@ class Lease(SyncTwins):
             self._connection().env.tasks.start(renew(), name="lease renewal")
             await asyncio.sleep(interval_s)
 
-    async def _close(self) -> None:
-        with suppress(GoStoreError):  # Without renewals, the lease ends by itself.
-            await self.revoke()
+    async def _close(self, *, is_urgent: bool) -> None:
+        with suppress(GoStoreError, TimeoutError):  # Without renewals, the lease ends by itself.
+            async with asyncio.timeout(URGENT_REVOKE_S if is_urgent else max(self.ttl_s, URGENT_REVOKE_S)):
+                await self.revoke()
 
     def __await__(self) -> Generator[Any, None, Self]:
         return self.grant().__await__()
@@ -172,13 +176,13 @@ class Lease(SyncTwins):
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
         if kind is not GeneratorExit:  # A coroutine that is being closed cannot wait.
-            await self._runner.run(self._close())
+            await self._runner.run(self._close(is_urgent=kind is not None))
 
     def __enter__(self) -> Self:
         return self.grant_sync(keep_alive=True)
 
-    def __exit__(self, *_: object) -> None:
-        self._runner.run_sync(self._close())
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        self._runner.run_sync(self._close(is_urgent=kind is not None))
 
     def __repr__(self) -> str:
         return f"<lease {self.id or '(not granted)'} of {self.ttl_s:g} s>"

@@ -31,9 +31,6 @@ TTL_S: Final = 10.0
 JOIN_ATTEMPTS_MAX: Final = 256
 """The most attempts to join a queue. Contenders that arrive together conflict on its counter."""
 
-LEAVE_TIMEOUT_S: Final = 1.0
-"""How long a contender that gives up tries to leave the queue. Otherwise its key stays until its lease expires."""
-
 
 class ElectedLeader(NamedTuple):
     """The leader of an election: the ``value`` that it has published, and its fencing ``token``."""
@@ -107,12 +104,10 @@ class _Contender(SyncTwins):
                     if await self._db.exists(CONTAINER, queue[-2]):
                         await watch.poll(min(left_s, self._ttl_s))
 
-    async def _give_up(self) -> None:
+    async def _give_up(self, *, is_urgent: bool = True) -> None:
         lease, self.lease = self.lease, None
         if lease is not None:
-            with suppress(GoStoreError, TimeoutError):
-                async with asyncio.timeout(LEAVE_TIMEOUT_S):
-                    await lease.revoke()
+            await lease._close(is_urgent=is_urgent)
 
     def _held_lease(self) -> Lease:
         if self.lease is None:
@@ -228,11 +223,11 @@ class LeaderElection(_Contender):
     proclaim_sync = sync_twin(proclaim)
 
     async def resign(self) -> None:
-        """Let the next candidate lead. Call this also after the leadership was lost, before the next campaign."""
-        lease, self.lease = self.lease, None
-        if lease is not None:
-            with suppress(LeaseExpired):
-                await lease.revoke()
+        """Let the next candidate lead: now or, if the cluster cannot be reached, when the lease expires.
+
+        Call this also after the leadership was lost, before the next campaign.
+        """
+        await self._give_up(is_urgent=False)
 
     resign_sync = sync_twin(resign)
 

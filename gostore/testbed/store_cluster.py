@@ -238,7 +238,7 @@ class Testbed(Cluster):
         """Call a remote function like :meth:`call`, on the node that owns ``key`` on the consistent-hashing ring.
 
         If that node is down or refuses the call, the next owner is called. If it fails during the call, the error is
-        indefinite, and the call is not repeated.
+        indefinite, and the call is not repeated. Pass a function's own parameter named ``key`` by position.
         """
 
         async def request(owner: str, left_s: float) -> Any:

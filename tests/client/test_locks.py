@@ -88,6 +88,19 @@ def test_an_observer_follows_the_election(cluster: SimCluster) -> None:
     cluster.run(scenario())
 
 
+def test_a_leader_without_a_majority_learns_it_and_can_campaign_again(cluster: SimCluster) -> None:
+    election = cluster.db.election("e", ttl_s=2)
+    election.campaign_sync("ada")
+    for name in ("n2", "n3"):
+        cluster.faults.kill_sync(name)
+    election.wait_lost_sync()
+    election.resign_sync()
+    with pytest.raises(gs.GoStoreError, match=r"majority.*n2, n3"):
+        election.leader_sync()
+    cluster.faults.restart_sync("n2")
+    assert election.campaign_sync("ada") == 2
+
+
 @pytest.mark.processes
 def test_a_second_client_joins_by_directory_and_loses_its_lock_when_it_leaves(tmp_path: Path) -> None:
     with gs.launch(1, path=tmp_path, db={"shards": 2}) as cluster:

@@ -8,6 +8,7 @@ import traceback
 from collections.abc import Sequence
 from typing import Any, Final
 
+from gostore.client.commit_batching import AGAIN
 from gostore.client.service_calls import TYPED_CALL, confirm_alive, decode_value, encode_value, route_to_owner
 from gostore.comm import Call, Reply, remote, service
 from gostore.comm.dispatch import DECLINED
@@ -66,8 +67,8 @@ class RemoteFunctions:
         await life.wait_ready(_wait_s(call), is_from_on_start=call.data == FROM_ON_START)
         try:
             return await self._run(call, name, *self._arguments(name, given))
-        except (PolicyError, BadRequest, UnknownFunction) as error:
-            if call.is_one_way:
+        except GoStoreError as error:
+            if call.is_one_way and not isinstance(error, AGAIN):  # An outage loses a cast, as the network may.
                 life.report(name, error)
             raise
 
