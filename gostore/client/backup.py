@@ -32,7 +32,7 @@ from typing import Any, BinaryIO, Final
 
 from gostore.client.backup_file import MAGIC, LeasedRows, Reader, Writer
 from gostore.client.connection import PATIENCE_S, TIMEOUT_S, Connection
-from gostore.client.leases import call_leases, grant_lease
+from gostore.client.coordination.leases import call_leases, grant_lease
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import (

@@ -12,8 +12,8 @@ from typing import Any, Final, Self, TypeVar
 
 from gostore.client import backup
 from gostore.client.connection import TIMEOUT_S, Connection
-from gostore.client.leases import Lease, id_of
-from gostore.client.locks import TTL_S, DistributedLock, LeaderElection
+from gostore.client.coordination.leases import Lease, id_of
+from gostore.client.coordination.locks import TTL_S, DistributedLock, LeaderElection
 from gostore.client.object_reads import KeyRange, ObjectReader, Step
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.client.watch import Watch

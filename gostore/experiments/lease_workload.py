@@ -16,8 +16,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
-from gostore.client.leases import Lease
-from gostore.client.locks import DistributedLock
+from gostore.client.coordination.leases import Lease
+from gostore.client.coordination.locks import DistributedLock
 from gostore.client.objects import DbHandle, TransactionHandle
 from gostore.client.watch import Watch
 from gostore.core.env_interfaces import Rng

@@ -36,6 +36,7 @@ from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.value_walk import is_plain_value
 from gostore.protocol.values import map_scalars, pack, short, unpack
 from gostore.usercode.runtime.error_reports import failure_facts
+from gostore.usercode.runtime.output_capture import NOTE_CHARACTERS
 from gostore.usercode.runtime.resource_limits import lift
 from gostore.usercode.runtime.virtual_time import Clock
 
@@ -48,7 +49,6 @@ CIRCLE_MAX: Final = 20_000
 CIRCLE_PER_NODE_MAX: Final = 100
 """In a large cluster, that limit is this many for each node, so that a leader can send heartbeats to all."""
 
-NOTE_CHARACTERS: Final = 500
 DELIVERED_SHOWN: Final = 5
 
 

@@ -9,7 +9,7 @@ from unittest.mock import patch
 import pytest
 
 import gostore as gs
-from gostore.client import locks
+from gostore.client.coordination import locks
 from gostore.core.lease_records import LEASES
 from gostore.experiments.soak import SoakPlan, run_one
 from gostore.services.db import state_machine

@@ -479,7 +479,7 @@ class DbService:
         """Return the status of every shard in the cluster, as reported by its leader; see :meth:`all_shards`."""
         return await self.all_shards()
 
-    # Remote functions for leases (gostore.client.leases)
+    # Remote functions for leases (gostore.client.coordination.leases)
 
     @remote
     async def supports_leases(self, call: Call) -> None:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import enum
+import inspect
 import logging
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import dataclass
 from pprint import pprint
 from typing import Any
@@ -15,6 +17,8 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import NodeFailureWarning, NotSupported
+from gostore.core.policy_slots import PolicySource
+from gostore.lab.class_under_test import ProtocolSubject
 from gostore.testbed.protocol_cluster import ProtocolCluster
 
 log = logging.getLogger("mine")
@@ -187,6 +191,16 @@ def test_an_unseen_failure_warns_at_the_stop(cluster: Any) -> None:
     fail(cluster)
     with pytest.warns(NodeFailureWarning, match="my mistake"):
         cluster.stop_sync()
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+def test_the_graders_sandbox_captures_the_same_output() -> None:
+    imports = "import enum, logging, sys\nfrom pprint import pprint\nlog = logging.getLogger('mine')\n"
+    source = PolicySource("AsProtocol", imports + "".join(map(inspect.getsource, (Colour, talk, AsProtocol))))
+    with closing(ProtocolSubject(source)) as subject, subject.simulate(1, 1) as cluster:
+        cluster.ask_sync("n1", "talk")
+        assert [event.data["text"] for event in cluster.events.of_kind("note")] == ["started", *OUTPUT]
 
 
 def test_a_search_shows_no_output_but_keeps_it_in_the_counterexample(capfd: pytest.CaptureFixture[str]) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from gostore.client.leases import Lease
+from gostore.client.coordination.leases import Lease
 from gostore.core.errors import BadRequest, LeaseExpired, NotSupported
 from gostore.core.lease_records import ATTACHED, LEASES
 from gostore.core.ring_tokens import shard_of

@@ -14,7 +14,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 from urllib.parse import quote
 
-from gostore.client.leases import Lease
+from gostore.client.coordination.leases import Lease
 from gostore.core.errors import BadRequest, Compacted, Fenced, GoStoreError, LeaseExpired, NotFound, Timeout
 from gostore.core.keyvalue import Value
 from gostore.core.lease_records import check_ttl

@@ -1,0 +1,1 @@
+"""Coordination between clients of the database: leases, locks and leader elections."""
