@@ -36,7 +36,8 @@ ROOT: Final = DOCS.parent
 LIMITS: Final[dict[str, tuple[tuple[str, str, str], ...]]] = {
     "model checker": (
         ("nodes", "explore.model.object_states:NODES_MAX", ""),
-        ("timeouts, and crashes", "check.specification:BUDGET_MAX", ""),
+        ("timeouts", "check.specification:TIMERS_MAX", ""),
+        ("crashes", "check.specification:BUDGET_MAX", ""),
         ("global states", "explore:MAX_STATES", "max_states="),
         ("time", "explore:LIMIT_S", "limit_s="),
         ("memory", "", "max_memory="),

@@ -243,6 +243,7 @@ SCENARIOS = {
     "reliable": Scenario({"channels": "reliable"}),
     "graph": Scenario({"nodes": nx.star_graph([1, 2, 3])}),
     "rounds": Scenario({"channels": "synchronous"}),
+    "maximum delay": Scenario({"max_delay_s": 0.5, "deadlock": False}),
     "clock drift": Scenario({"clock_drift": 0.05, "deadlock": False}),
     "17 nodes": Scenario({"nodes": 17}, 17),
 }
@@ -345,9 +346,7 @@ def is_written(nodes):
     return nodes["n1"].is_written
 
 
-@pytest.mark.parametrize(
-    "feature", a_third_of(feature for feature in SCENARIOS if feature not in ("17 nodes", "clock drift"))
-)
+@pytest.mark.parametrize("feature", a_third_of(feature for feature in SCENARIOS if feature != "17 nodes"))
 def test_reachability_liveness_and_the_random_mode_work_in_every_scenario(feature):
     right, wrong = (SCENARIOS[feature].specification(is_wrong) for is_wrong in (False, True))
     assert gs.explore(right, mode="random", max_states=300).outcome == "inconclusive"
@@ -359,10 +358,9 @@ def test_reachability_liveness_and_the_random_mode_work_in_every_scenario(featur
     assert gs.replay(gs.explore(cut_off).token, cut_off).violation.startswith("is_written stays false for ever")
 
 
-@pytest.mark.parametrize("other", [{"mode": "random"}, {"eventually": is_written}, {"symmetric": ["n2", "n3"]}])
-def test_clock_drift_is_refused_by_the_searches_without_real_time(other):
-    with pytest.raises(ConfigError, match=f"clock_drift cannot be combined with {next(iter(other))}"):
-        gs.explore(SCENARIOS["clock drift"].specification(is_wrong=False), **other)
+def test_clock_drift_is_refused_with_symmetry():
+    with pytest.raises(ConfigError, match="clock_drift cannot be combined with symmetric"):
+        gs.explore(SCENARIOS["clock drift"].specification(is_wrong=False), symmetric=["n2", "n3"])
 
 
 def test_an_altered_message_breaks_the_right_class_in_a_replay_and_in_a_game():

@@ -22,6 +22,7 @@ from gostore.check.predicates import (
     invariant_violation,
     name_of,
     open_predicate,
+    reads_messages,
     satisfies,
 )
 from gostore.check.property_names import describe_property
@@ -195,7 +196,8 @@ def _check_predicate(run: Any, argument: str, predicate: Predicate, names: Seque
     apps = getattr(run, "running_instances", run.instances)()
     checked = CheckCoverage((name_of(predicate),), seen={"nodes": len(apps)})
     properties = (describe_property(argument, name_of(predicate)),)
-    if apps and satisfies(argument, predicate, apps, names):
+    messages = run.messages_in_flight() if reads_messages(predicate) else None
+    if apps and satisfies(argument, predicate, apps, names, messages):
         return CheckResult("fine", _PRESENT_STATE, checked=checked, properties=properties)
     return replace(inconclusive(open_predicate(argument, predicate)), checked=checked, properties=properties)
 

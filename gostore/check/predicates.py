@@ -22,7 +22,7 @@ from gostore.protocol.state_graph import with_graph
 from gostore.protocol.topology import topology_in
 from gostore.usercode.copied_names import refuse_copied_names
 
-Predicate = Callable[[Mapping[str, Any]], object]
+Predicate = Callable[..., object]
 
 Invariant = Callable[..., object]
 """A function of the nodes' objects by name and, if it has a second parameter, of the messages in flight."""
@@ -199,21 +199,31 @@ def open_predicate(argument: str, predicate: Predicate) -> str:
     return f"{subject_of(argument, predicate)} was not seen to be true {when}"
 
 
-def satisfies(argument: str, predicate: Predicate, nodes: Mapping[str, Any], names: Collection[str] = ()) -> bool:
+def satisfies(
+    argument: str,
+    predicate: Predicate,
+    nodes: Mapping[str, Any],
+    names: Collection[str] = (),
+    messages: Sequence[MessageInFlight] | None = None,
+) -> bool:
     """Return whether ``predicate`` is true of ``nodes``, which maps the name of each running node to its object.
 
     ``argument`` is the name under which the user has passed the function. The predicate is false if it looks up one of
     ``names`` that is not running. Raises :class:`ConfigError` if it behaves like an invariant; its other exceptions
-    propagate.
+    propagate. ``messages`` is required if the predicate reads the messages in flight.
     """
     refuse_copied_names(predicate, nodes)
+    if messages is not None and reads_messages(predicate):
+        return evaluate_predicate(argument, predicate, nodes, names, list(messages))
     return evaluate_predicate(argument, predicate, nodes, names)
 
 
-def evaluate_predicate(argument: str, predicate: Predicate, nodes: Mapping[str, Any], names: Collection[str]) -> bool:
+def evaluate_predicate(
+    argument: str, predicate: Predicate, nodes: Mapping[str, Any], names: Collection[str], *in_flight: object
+) -> bool:
     """Do what :func:`satisfies` does, for a predicate that it has accepted for the classes of these nodes."""
     try:
-        result: Any = predicate(with_graph(nodes, names))
+        result: Any = predicate(with_graph(nodes, names), *in_flight)
     except KeyError as error:
         if _missing_node(error, nodes, names) is not None:
             return False

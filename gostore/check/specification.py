@@ -27,7 +27,10 @@ from gostore.protocol.roles import node_names, role_of, roles_in, with_protocol
 from gostore.protocol.topology import NetworkxGraph, Topology
 
 BUDGET_MAX: Final = 50
-"""The largest value allowed for ``timers`` and for ``crashes``."""
+"""The largest value allowed for ``crashes``, and the largest budget that a game passes to a search."""
+
+TIMERS_MAX: Final = 1_000
+"""The largest value allowed for ``timers``."""
 
 NODES_MAX: Final = 100_000
 """The largest number of nodes in a specification. An engine may have a lower limit, which it then reports."""
@@ -44,8 +47,15 @@ DEFAULT_TIMERS: Final = _DefaultBudget(2)
 
 DEFAULT_NODES: Final = 3
 
-ASSUMPTIONS: Final = {"clock_drift": None, "clock_resolution_s": None, "clock_ticks": None, "deadlock": True}
-"""The fields about time and deadlocks, with their defaults."""
+ASSUMPTIONS: Final = {
+    "clock_drift": None,
+    "clock_resolution_s": None,
+    "clock_ticks": None,
+    "max_delay_s": None,
+    "fair_draws": False,
+    "deadlock": True,
+}
+"""The fields about time, fairness and deadlocks, with their defaults."""
 
 TICKS_MAX: Final = 1_000
 
@@ -81,8 +91,8 @@ class Specification:
     * ``partition`` lists groups of nodes between which no message arrives, as for ``cluster.faults.partition``.
     * ``prune`` is a predicate over the nodes. A search checks a state in which it is true, but does not continue there.
     * ``clock_drift`` makes a search model real time: timers expire on time, and the rate of each clock is off by at
-      most this fraction. If the class reads its clock, time advances in ``clock_ticks`` ticks of
-      ``clock_resolution_s``. By default, a search derives both from the numbers in the class.
+      most this fraction. ``max_delay_s`` does so too, and lets each message arrive within that time unless it is lost.
+      ``clock_ticks`` ticks of ``clock_resolution_s`` replace continuous time for a class that reads its clock.
     * ``symmetric`` names interchangeable nodes: a role, a list of nodes, or a list of several such groups. An
       exhaustive search verifies the symmetry, and visits one of the states that differ only in these names.
 
@@ -96,7 +106,8 @@ class Specification:
       ``(sender, receiver, value)``.
     * ``sometimes`` and ``eventually`` are predicates: they receive the same argument as ``always``, but return True if
       their condition holds. ``sometimes`` must be true in some reachable state. ``eventually`` must become true once
-      faults stop.
+      faults stop; with ``fair_draws``, it must do so with probability 1, whatever the order of the steps is.
+      ``sometimes`` and ``prune`` may have a second parameter for the messages in flight.
     * Each of ``always``, ``sometimes`` and ``eventually`` may be a list of functions, which are checked separately.
     * ``deadlock=False`` checks the safety of ``check`` alone: a request may then wait for ever.
 
@@ -126,6 +137,8 @@ class Specification:
     clock_drift: float | None = None
     clock_resolution_s: float | None = None
     clock_ticks: int | None = None
+    max_delay_s: float | None = None
+    fair_draws: bool = False
     deadlock: bool = True
 
     def __post_init__(self) -> None:
@@ -171,7 +184,7 @@ class Specification:
             raise ConfigError(f"nodes = {nodes!r:.100}: expected a number of nodes, or a list of distinct names")
         if roles_in(self.protocol) and is_count and nodes not in (DEFAULT_NODES, len(self.names)):
             raise ConfigError(f"nodes = {nodes}: the roles already give the number of nodes; change their counts")
-        _validate_budget("crashes", self.crashes)
+        _validate_budget("crashes", self.crashes, BUDGET_MAX)
 
     def _validate_steering(self) -> None:
         """Check the form of ``timers`` and ``partition``. Their names are checked on use: the nodes may be replaced."""
@@ -215,10 +228,14 @@ class Specification:
             raise ConfigError(f"clock_ticks must be between 1 and {TICKS_MAX:,}, got {ticks!r:.100}")
         if drift is None and (resolution_s is not None or ticks is not None):
             raise ConfigError("clock_resolution_s= and clock_ticks= need clock_drift=; pass 0 for perfect clocks")
+        delay_s = self.max_delay_s
+        if delay_s is not None and not (type(delay_s) in (int, float) and least_s <= delay_s <= most_s):
+            raise ConfigError(f"max_delay_s must be between {least_s} and {most_s:,}, got {delay_s!r:.100}")
 
     def _validate_properties(self) -> None:
-        if type(self.deadlock) is not bool:
-            raise ConfigError(f"deadlock must be True or False, got {self.deadlock!r:.100}")
+        for name in ("deadlock", "fair_draws"):
+            if type(getattr(self, name)) is not bool:
+                raise ConfigError(f"{name} must be True or False, got {getattr(self, name)!r:.100}")
         if self.prune is not None and not callable(self.prune):
             raise ConfigError(
                 f"prune = {self.prune!r:.100}: expected a function of the nodes' objects, which returns True or False"
@@ -238,16 +255,15 @@ class Specification:
         self._validate_messages()
 
     def _validate_messages(self) -> None:
-        for argument in ("sometimes", "eventually", "prune"):
-            for predicate in filter(reads_messages, functions_in(getattr(self, argument))):
-                raise ConfigError(
-                    f"{argument} = {name_of(predicate)} has two parameters, but only an invariant (always=) receives "
-                    "the messages in flight; let it take the nodes alone"
-                )
+        for predicate in filter(reads_messages, functions_in(self.eventually)):
+            raise ConfigError(
+                f"eventually = {name_of(predicate)} has two parameters, but only always=, sometimes= and prune= "
+                "receive the messages in flight; let it take the nodes alone"
+            )
         for argument in ("partition", "symmetric"):
-            if getattr(self, argument) and self.message_invariants:
+            if getattr(self, argument) and self.message_functions:
                 raise ConfigError(
-                    f"{argument} cannot be combined with the invariant {name_of(self.message_invariants[0])}, which "
+                    f"{argument} cannot be combined with {name_of(self.message_functions[0])}, which "
                     "reads the messages in flight; leave out one of the two"
                 )
 
@@ -374,6 +390,16 @@ class Specification:
         return {name: getattr(self, name) for name, default in ASSUMPTIONS.items() if getattr(self, name) != default}
 
     @property
+    def is_timed(self) -> bool:
+        """Whether a search models real time."""
+        return self.clock_drift is not None or self.max_delay_s is not None
+
+    @property
+    def has_ticks(self) -> bool:
+        """Whether the user has asked for ticks instead of continuous time."""
+        return self.clock_resolution_s is not None or self.clock_ticks is not None
+
+    @property
     def reads_nodes(self) -> bool:
         """Whether a user's function receives the nodes' objects, or their replies to ``peek``."""
         return any(one is not None for one in (self.always, self.sometimes, self.eventually, self.prune))
@@ -432,6 +458,13 @@ class Specification:
 
         others = with_byzantine(self.protocol, names, self.others, self.byzantine, channels)
         return prepare_nodes(self.protocol, others, channels, names)
+
+    @property
+    def message_functions(self) -> tuple[Invariant, ...]:
+        """The invariants and predicates that read the messages in flight."""
+        return tuple(
+            filter(reads_messages, (*self.invariants, *functions_in(self.sometimes), *functions_in(self.prune)))
+        )
 
     def without(self, *functions: str) -> Self:
         """Return a copy without the named functions of the nodes, and without ``peek`` if no other one is left."""
@@ -494,9 +527,9 @@ def _filled(roles: Mapping[str, Any], protocol: Any) -> Mapping[str, Any]:
     return with_protocol(given, protocol)
 
 
-def _validate_budget(name: str, value: Any) -> None:
-    if type(value) is not int or not 0 <= value <= BUDGET_MAX:
-        raise ConfigError(f"{name} must be between 0 and {BUDGET_MAX}, got {value!r}")
+def _validate_budget(name: str, value: Any, most: int = TIMERS_MAX) -> None:
+    if type(value) is not int or not 0 <= value <= most:
+        raise ConfigError(f"{name} must be between 0 and {most:,}, got {value!r}")
 
 
 def _is_invariant(check: Any) -> bool:

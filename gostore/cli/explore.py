@@ -92,14 +92,16 @@ from gostore.system.extras import how_to_install
 )  # fmt: skip
 @click.option(
     "--clock-resolution", "clock_resolution_s", type=float, metavar="SECONDS",
-    help="The length of a clock tick, if the class reads its clock. By default, the search treats each numeric "
-    "constant in the class as a possible duration, and tries ticks of half that duration.",
+    help="The length of a clock tick. With --clock-ticks, it replaces continuous time.",
 )  # fmt: skip
 @click.option(
     "--clock-ticks",
     type=int,
-    help="Maximum clock ticks per execution, if the class reads its clock. By default, the search chooses the number.",
+    help="Maximum clock ticks per execution, if the class reads its clock.",
 )
+@click.option("--max-delay", "max_delay_s", type=float, metavar="SECONDS", help="The maximum delay of a message.")
+@click.option("--fair-draws", is_flag=True, help="Check --eventually with probability 1.")
+@click.option("--no-reductions", is_flag=True, help="Use the plain reference search.")
 @click.option("--no-deadlock", is_flag=True, help="Do not report a request that waits for ever as a deadlock.")
 @click.option(
     "--symmetric", multiple=True, metavar="NODE,...",
@@ -151,6 +153,9 @@ def explore(
     clock_drift: float | None,
     clock_resolution_s: float | None,
     clock_ticks: int | None,
+    max_delay_s: float | None,
+    fair_draws: bool,
+    no_reductions: bool,
     no_deadlock: bool,
     symmetric: tuple[str, ...],
     partition: tuple[str, ...],
@@ -187,12 +192,18 @@ def explore(
         protocol, _network(nodes, graph, is_directed=directed), channels=channels,
         ask=requests, timers=_timers(timers), crashes=crashes, check=_check(check),
         consistency=consistency, clock_drift=clock_drift, clock_resolution_s=clock_resolution_s,
-        clock_ticks=clock_ticks, deadlock=not no_deadlock,
+        clock_ticks=clock_ticks, max_delay_s=max_delay_s, fair_draws=fair_draws, deadlock=not no_deadlock,
         initial=FROM_HISTORY if initial is None else json_or_text(initial), kinds=_kinds(kinds),
         symmetric=_groups(symmetric), partition=_groups(partition), peek=peek, **functions,
     )  # fmt: skip
     result = search(
-        spec, mode=mode, seed=seed, limit_s=limit_s, max_states=max_states or MAX_STATES, max_memory=max_memory
+        spec,
+        mode=mode,
+        seed=seed,
+        limit_s=limit_s,
+        max_states=max_states or MAX_STATES,
+        max_memory=max_memory,
+        reductions=not no_reductions,
     )
     witness = result.witness
     if wants_json():

@@ -30,6 +30,8 @@ MAX_STATES: Final = 3_000_000
 
 LIMIT_S: Final = 45.0
 
+SIMULATIONS: Final = 6
+
 
 @renamed_keywords(worlds_max="max_states")
 @accepts_specification
@@ -57,10 +59,14 @@ def explore(
     clock_drift: float | None = None,
     clock_resolution_s: float | None = None,
     clock_ticks: int | None = None,
+    max_delay_s: float | None = None,
+    fair_draws: bool = False,
     deadlock: bool = True,
     start: Any = None,
     mode: str = "exhaustive",
     seed: int | str | None = None,
+    reductions: bool = True,
+    simulations: int = SIMULATIONS,
     limit_s: float = LIMIT_S,
     max_states: int = MAX_STATES,
     max_memory: float | str | None = None,
@@ -88,7 +94,7 @@ def explore(
     ``eventually`` must become true in every fair execution once faults stop; a counterexample is a stuck state or a
     cycle. ``docs/liveness.md`` states the fairness assumption. Each of ``always``, ``sometimes`` and ``eventually`` may
     be a list of functions. An invariant with a second parameter also receives the messages in flight, as a list of
-    ``(sender, receiver, value)``.
+    ``(sender, receiver, value)``; so do ``sometimes`` and ``prune``.
 
     Messages can be lost, reordered and duplicated. ``timers`` and ``crashes`` bound the number of timer expiries and
     crashes, summed over all nodes; executions with fewer are tried first. ``others``, ``byzantine`` and
@@ -97,8 +103,14 @@ def explore(
 
     By default time is not measured: the timers of different nodes expire in any order, and a result that depends on
     ``me.now()`` is inconclusive. With ``clock_drift=0.05``, timers expire on time, and each clock's rate is off by at
-    most 5 %, so that leases can be verified. For a class that reads its clock, time then advances in ``clock_ticks``
-    ticks of ``clock_resolution_s``; see ``docs/time.md``. ``deadlock=False`` lets requests wait for ever.
+    most 5 %, so that leases can be verified. Clock readings are then symbolic, so the search covers all times, unless
+    ``clock_ticks`` ticks of ``clock_resolution_s`` are asked for. ``max_delay_s`` models time too, and bounds the delay
+    of each message that is not lost. With ``fair_draws``, ``eventually`` must hold with probability 1.
+    ``deadlock=False`` lets requests wait for ever.
+
+    Before it reports that safety holds, the search runs ``simulations`` seeded simulations in which any number of
+    timers may expire. A failure within the bounds is a violation. One beyond them makes the result inconclusive, or is
+    only noted if ``timers`` was given. ``reductions=False`` selects the plain reference search, without symmetry.
 
     ``symmetric`` names interchangeable nodes: a role, a list of nodes, or a list of several such groups. The search
     then visits one of the states that differ only in these names. It verifies that the classes and the properties
@@ -136,6 +148,7 @@ def explore(
             initial=initial, kinds=kinds, always=always, peek=peek, symmetric=symmetric, sometimes=sometimes,
             eventually=eventually, partition=partition, prune=prune, consistency=consistency, clock_drift=clock_drift,
             clock_resolution_s=clock_resolution_s, clock_ticks=clock_ticks, deadlock=deadlock, start=start, mode=mode,
+            max_delay_s=max_delay_s, fair_draws=fair_draws, reductions=reductions, simulations=simulations,
             seed=seed, limit_s=limit_s, max_states=max_states, max_memory=max_memory, interrupts=interrupts,
         )  # fmt: skip
 

@@ -105,7 +105,7 @@ def _repeated_violation(trace: Trace, rules: Rules, failure: Failure) -> str:
     config = trace.setup
 
     def is_repeated() -> bool:
-        walk = Walk(config.rules(rules.network, rules.budget))
+        walk = Walk(config.rules(rules.network, rules.budget, trace.token.answers))
         try:
             for step in trace.token.steps:
                 walk.take(walk.step_of(step))

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any, NamedTuple
 
-from gostore.explore.model.approximations import Approximation, Cause
+from gostore.explore.model.approximations import Approximation, Cause, Remedy
 from gostore.explore.model.global_state import Rules
 from gostore.explore.model.network import Network
 from gostore.explore.search.subsumption_search import Failure
@@ -58,6 +58,8 @@ class Findings:
     stopped: str = ""
     """Why the search was cut off, or ""."""
     approximations: tuple[Approximation, ...] = ()
+    remedies: tuple[Remedy, ...] = ()
+    """Changes that would remove some of the approximations. They have not been validated yet."""
     remarks: tuple[str, ...] = ()
     """Sentences that follow the verdict."""
     unanswered: str = ""

@@ -88,6 +88,10 @@ class SearchLimits:
         """Add visited states. If that exceeds a limit, end the block of :meth:`applied`."""
         self.states += states
         self.check_states(self.states)
+        self.check_time()
+
+    def check_time(self) -> None:
+        """Call :meth:`check_resources` if that is due."""
         if time.monotonic() > min(self.end_s, self._looked_s + LOOK_S):
             self.check_resources()
 

@@ -6,6 +6,7 @@ invariant "the predicate is false". ``eventually`` is checked by :mod:`gostore.e
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
@@ -13,21 +14,34 @@ from functools import partial
 from typing import Any, Final
 
 from gostore.check.initial_value import FROM_HISTORY
-from gostore.check.predicates import Predicate, functions_in, name_of, satisfies, subject_of
+from gostore.check.predicates import Predicate, functions_in, name_of, reads_messages, satisfies, subject_of
 from gostore.explore.confirmation import confirm, confirm_witness
-from gostore.explore.findings import FailureKind, Findings, Violation
+from gostore.explore.findings import Counterexample, FailureKind, Findings, Violation
 from gostore.explore.limits import INTERRUPTED, SearchLimits
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.liveness.stop_states import LivenessSearch
-from gostore.explore.model.approximations import Cause
+from gostore.explore.liveness.timed_model import TimedFairModel
+from gostore.explore.liveness.trace_verdict import timed_stall
+from gostore.explore.model.approximations import Cause, Remedy
 from gostore.explore.model.global_state import Budget
 from gostore.explore.model.network import Network
 from gostore.explore.model.observations import Observations
+from gostore.explore.search.subsumption_search import Failure
+from gostore.explore.search.timed_search import TimedSearch
 from gostore.explore.search_config import Setup
+from gostore.explore.timing.choice import NO_PAUSES
+from gostore.explore.timing.concrete_trace import exact_counterexamples
+from gostore.explore.timing.continuous_time import ContinuousTime
+from gostore.explore.timing.ticks import describe_seconds
 from gostore.explore.vacuity import NO_EXCEPTION, PRUNED_START
+from gostore.explore.walk import state_after
 
 TIME_SHARE: Final = 2 / 3
 """The share of the remaining time that a search may use while other properties wait for theirs."""
+
+SANDBOXED_CLOCK: Final = "the class reads its clock in another process, where readings cannot be symbolic"
+
+UNCONFIRMED_STALL: Final = "it stays false in an execution over ranges of times, but in no simulation with exact ones"
 
 SafetySearch = Callable[[Setup, SearchLimits], Findings]
 """Searches exhaustively for a violation of the check and the invariants of a configuration."""
@@ -63,6 +77,16 @@ def with_predicate(config: Setup, argument: str, predicate: Predicate) -> Setup:
     return replace(config, spec=config.spec.replace(**{argument: predicate}))
 
 
+def with_covered_time(findings: Findings, search: TimedSearch) -> Findings:
+    """Return ``findings`` with the time that the bounds of a complete search in continuous time cover."""
+    if not isinstance(search.rules.timing, ContinuousTime):
+        return findings
+    if search.covered_s == math.inf:
+        return findings.with_remark("The bounds cover any length of time.")
+    remark = f"The bounds cover the first {describe_seconds(search.covered_s)}; then the timeouts may be used up."
+    return replace(findings, bounds={**findings.bounds, "time_s": search.covered_s}).with_remark(remark)
+
+
 class WatchedPredicate:
     """A user's predicate that notes whether it has ever returned anything but None, as an invariant rarely does."""
 
@@ -70,8 +94,8 @@ class WatchedPredicate:
         self.__name__, self.subject = name_of(predicate), subject_of(argument, predicate)
         self._predicate, self._is_always_none = predicate, True
 
-    def __call__(self, nodes: Mapping[str, Any]) -> object:
-        result = self._predicate(nodes)
+    def __call__(self, nodes: Mapping[str, Any], messages: Any = None) -> object:
+        result = self._predicate(nodes) if messages is None else self._predicate(nodes, messages)
         self._is_always_none &= result is None
         return result
 
@@ -99,10 +123,14 @@ def _check_safety(config: Setup, searched: Setup, search: SafetySearch, limits: 
 def _check_reachability(config: Setup, search: SafetySearch, function: Predicate, limits: NewLimits) -> Findings:
     config, predicate = with_predicate(config, "sometimes", function), WatchedPredicate("sometimes", function)
 
-    def is_false(nodes: Mapping[str, Any]) -> str | None:
-        return "the predicate is true" if satisfies("sometimes", predicate, nodes, config.names) else None
+    def is_false_with(nodes: Mapping[str, Any], messages: Any) -> str | None:
+        return "the predicate is true" if satisfies("sometimes", predicate, nodes, config.names, messages) else None
 
-    negation = _without_check(config, always=is_false)
+    def is_false(nodes: Mapping[str, Any]) -> str | None:
+        return is_false_with(nodes, None)
+
+    invariant = is_false_with if reads_messages(function) else is_false
+    negation = replace(_without_check(config, always=invariant), seeks_witness=True)
     searched = negation.settled(lambda: search(negation, limits()))
     findings = replace(searched, properties=(predicate.__name__,), approximations=(), unanswered="")
     if findings.counterexample is not None:
@@ -129,23 +157,45 @@ def _check_reachability(config: Setup, search: SafetySearch, function: Predicate
 def _check_liveness(config: Setup, function: Predicate, limits: NewLimits) -> Findings:
     config = with_predicate(config, "eventually", function)
     predicate, derived = WatchedPredicate("eventually", function), _without_check(config, always=None)
-    findings = confirm(config, derived.settled(lambda: _search_liveness(derived, predicate, limits())))
+
+    def search(searched: Setup) -> Findings:
+        return confirm(config, searched.settled(lambda: _search_liveness(searched, predicate, limits())))
+
+    # Drifting timers shift against each other for many periods before a zone repeats. Perfect clocks are one of the
+    # cases, and show most cycles at once.
+    findings = search(_without_check(derived, clock_drift=0)) if config.spec.clock_drift else Findings()
+    if findings.violation is None and not findings.stopped:
+        findings = search(derived)
     if findings.violation is None or findings.violation.kind is not FailureKind.LIVENESS:
         return findings
     return replace(findings, violation=findings.violation._replace(hint=predicate.hint(derived)))
 
 
 def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchLimits) -> Findings:
-    rules = config.rules(Network.of(config.channels), Budget(config.spec.timer_budget, config.spec.crashes))
-    search, found = LivenessSearch(FairModel(rules, predicate), predicate.subject, limits), None
+    spec = config.spec
+    rules = config.rules(Network.of(config.channels), Budget(spec.timer_budget, spec.crashes), all_times=True)
+    if spec.is_timed and not isinstance(rules.timing, ContinuousTime):
+        return Findings().with_approximation(Cause.CLOCK, describe_undecided(predicate, SANDBOXED_CLOCK))
+    model = (TimedFairModel if spec.is_timed else FairModel)(rules, predicate)
+    search, found = LivenessSearch(model, predicate.subject, limits, fair_draws=spec.fair_draws), None
     with limits.applied():
         found = search.run()
+    if found is not None and isinstance(model, TimedFairModel):
+        found = _with_exact_times(config, model, predicate, found)
+        search.cycles.undecided = "" if found else UNCONFIRMED_STALL
+    reached = search.searches[0]
+    if isinstance(reached, TimedSearch) and search.covered and (spec.has_default_timers or not search.is_tested):
+        reached.record_stopped_time(has_default_budget=True)
+    if search.covered and not search.is_tested:
+        rules.nodes.approximations.suggest(Remedy({"timers": 2 * spec.timer_budget + 2}, "to reach further states"))
     findings = Findings(
         (predicate.__name__, NO_EXCEPTION),
         limits.states,
         seen={"completed_requests": len(config.observed.completed)},
         uses_timers=rules.nodes.has_timers,
         approximations=tuple(config.observed.approximations),
+        remedies=tuple(config.observed.approximations.remedies),
+        remarks=(f"{NO_PAUSES} {rules.timing}",) if spec.is_timed else (),
     )
     if found is not None:  # a reply that is missing because of an exception says nothing about the predicate
         is_void = found[1].kind == "eventually" and config.observed.peek_error
@@ -159,8 +209,29 @@ def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchL
         findings = replace(findings, seen={**findings.seen, "complete_fault_levels": level})
         is_cut_off = limits.stopped == INTERRUPTED or not undecided
         return findings.cut_off(limits.stopped) if is_cut_off else findings
+    if isinstance(reached, TimedSearch):
+        findings = with_covered_time(findings, reached)
     remark = f"Once faults stop, {predicate.subject} becomes true in every fair execution."
     return replace(findings, covered=Network(search.covered)).with_remark("" if findings.approximations else remark)
+
+
+def _with_exact_times(
+    config: Setup, model: TimedFairModel, predicate: WatchedPredicate, found: Counterexample
+) -> Counterexample | None:
+    """Return a counterexample over zones with exact times, if a simulation that continues it avoids the goal too."""
+    rules, failure = found
+    if failure.kind != "eventually":
+        return next(exact_counterexamples(config, rules, failure), None)
+    last = state_after(rules, failure.steps)
+    endings = [()] if model.pending(model.state_of(last)) else model.false_endings(last)
+    for exact_rules, exact in exact_counterexamples(config, rules, failure, endings):
+        if exact.kind != "eventually":
+            return exact_rules, exact
+        if stall := timed_stall(
+            FairModel(exact_rules, predicate), state_after(exact_rules, exact.steps), len(exact.steps)
+        ):
+            return exact_rules, Failure(stall.describe(predicate.subject), exact.kind, exact.steps)
+    return None
 
 
 def describe_undecided(goal: Predicate, cause: str) -> str:

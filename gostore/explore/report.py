@@ -18,15 +18,16 @@ from gostore.core.plural import plural
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, verdict_line
 from gostore.explore.findings import FailureKind, Findings, Violation
 from gostore.explore.limits import INTERRUPTED
-from gostore.explore.model.approximations import Approximations, Cause, derive_outcome
+from gostore.explore.model.approximations import Approximations, Cause, Remedy, derive_outcome
 from gostore.explore.model.global_state import Budget
 from gostore.explore.model.network import DOUBLES, Network
+from gostore.explore.remedies import RANDOM_MODE, SearchOptions, valid_remedies
 from gostore.explore.result import Exploration
 from gostore.explore.search_config import Setup
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import topology_in
 
-RANDOM_ADVICE: Final = 'To look for deeper bugs, try mode="random"; to finish, lower the bounds or steer the search.'
+SMALLER_ADVICE: Final = "To finish, lower the bounds or steer the search."
 
 _NETWORKS: Final = {
     Network.GROWING: "messages may be lost, reordered and duplicated",
@@ -39,7 +40,12 @@ _DUPLICATES: Final = {Network.GROWING: "unlimited", Network.ONCE: DOUBLES, Netwo
 
 
 def build_result(
-    spec: Specification, config: Setup | None, budget: Budget, parts: Sequence[Findings], wall_s: float = 0.0
+    spec: Specification,
+    config: Setup | None,
+    budget: Budget,
+    parts: Sequence[Findings],
+    options: SearchOptions,
+    wall_s: float = 0.0,
 ) -> Exploration:
     """Return the result for the searches ``parts`` of ``spec``. Only the last of them can have a violation.
 
@@ -49,12 +55,18 @@ def build_result(
     record = Approximations(() if violation else (entry for part in parts for entry in part.approximations))
     searches = [part for part in parts if part.witness is None]
     stops = [part.stopped for part in parts if part.approximations and not violation]
+    candidates = [remedy for part in parts if part.approximations for remedy in part.remedies]
+    if _is_too_large(parts):
+        candidates.append(RANDOM_MODE)
+    remedies = tuple(valid_remedies(spec, options, candidates if record.text() else ()))
+    reason = "; ".join([record.text(), *(str(remedy) for remedy in remedies if "mode" not in remedy.changes)])
     report = _Report(spec, budget, parts, record)
     return Exploration(
         outcome=derive_outcome(violation.text if violation else "", record),
-        summary=report.summary() + _describe_ignored_attributes(spec),
+        summary=report.summary(reason, remedies) + _describe_ignored_attributes(spec),
         violation=violation.text if violation else "",
-        reason=record.text(),
+        reason=reason,
+        remedies=remedies,
         checked=report.checked(),
         spec=spec,
         states=report.states,
@@ -73,6 +85,10 @@ def build_result(
     )
 
 
+def _is_too_large(parts: Sequence[Findings]) -> bool:
+    return any(part.stopped not in ("", INTERRUPTED) and "mode" not in part.bounds for part in parts)
+
+
 class _Report:
     """The words and figures for the searches ``parts``, which have left out what is in ``record``."""
 
@@ -83,13 +99,13 @@ class _Report:
         # The verdict has the narrower bound on duplicates.
         self._network = Network.ONCE if Network.ONCE in covered else next(iter(covered), None)
 
-    def summary(self) -> str:
+    def summary(self, reason: str, remedies: Sequence[Remedy]) -> str:
         """Return the verdict, followed by the remarks of the searches."""
         spec, parts = self._spec, self._parts
         if (violation := parts[-1].violation) is not None:
             return f"{self._violated(violation)} {violation.hint}".rstrip()
         reachable = describe_properties(spec, "sometimes")
-        if reason := self._record.text():
+        if reason:
             sentences = [verdict_line(INCONCLUSIVE, [*_universal_subjects(spec), *reachable], reason)]
             sentences.append(f"Bounds: {self._scope()}.")
         elif subjects := _universal_subjects(spec):
@@ -100,8 +116,9 @@ class _Report:
         if all(part.covered is not None or part.witness is not None for part in parts) and self._network:
             sentences.append(self._size(is_exhaustive=not reason))
         sentences += [remark for part in parts for remark in part.remarks]
-        if any(part.stopped not in ("", INTERRUPTED) and "mode" not in part.bounds for part in parts):
-            sentences.append(RANDOM_ADVICE)
+        sentences += [f"{one.purpose.capitalize()}, try {one.arguments}." for one in remedies if "mode" in one.changes]
+        if _is_too_large(parts):
+            sentences.append(SMALLER_ADVICE)
         return " ".join(dict.fromkeys(sentences))
 
     def _violated(self, violation: Violation) -> str:
@@ -163,7 +180,11 @@ def describe_bounds(spec: Specification, budget: Budget, *, uses_timers: bool) -
         bounds.append(f"the partition {' | '.join(map(' '.join, spec.sides))}")
     if spec.prune is not None:
         bounds.append(f"states are not expanded once {subject_of('prune', spec.prune)} is true")
-    if spec.clock_drift is not None:
+    if spec.max_delay_s is not None:
+        bounds.append(f"delays of at most {spec.max_delay_s:g} s")
+    if spec.fair_draws:
+        bounds.append("fair random draws")
+    if spec.is_timed:
         bounds.append(f"a clock drift of {100 * spec.clock_drift:.4g} %" if spec.clock_drift else "perfect clocks")
     if not spec.deadlock:
         bounds.append("no check for deadlocks")

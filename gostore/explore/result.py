@@ -15,6 +15,7 @@ from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.trace_events import JournalContinuation
 from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint, turning_point
 from gostore.explore.findings import FailureKind
+from gostore.explore.model.approximations import Remedy
 from gostore.explore.model.global_state import Budget
 from gostore.explore.replay.counterexample import CounterexampleReplay
 from gostore.explore.search_config import Setup
@@ -67,6 +68,8 @@ class Exploration(Verdict):
     """The part of ``reason`` that says why a property was not evaluated even once, or ""."""
     unidentified: str
     """Why a search that was cut off could not recognize some node states when they recurred, or ""."""
+    remedies: tuple[Remedy, ...] = ()
+    """The validated remedies that an inconclusive verdict names. Each has ``changes``, as keyword arguments."""
     _setup: Setup | None
     _budget: Budget
 

@@ -14,7 +14,6 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final
 
-from gostore.check.deliveries import RELIABLE_BROADCAST
 from gostore.check.specification import Specification
 from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import ConfigError
@@ -26,11 +25,12 @@ from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED, LOOK_STATES, SearchLimits
 from gostore.explore.memory_limit import MemoryLimit, parse_max_memory
 from gostore.explore.merging.schedule import MergingSchedule, TransitionsReplaced
-from gostore.explore.model.approximations import Cause
+from gostore.explore.model.approximations import Cause, Remedy
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.model.object_states import NAMES
-from gostore.explore.properties import check_properties
+from gostore.explore.properties import check_properties, with_covered_time
+from gostore.explore.remedies import SearchOptions
 from gostore.explore.report import build_result
 from gostore.explore.result import Exploration
 from gostore.explore.sampling.session import RANDOM_TIMERS, sample
@@ -51,11 +51,14 @@ from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.selection import AnySearch, can_pack, safety_search, unpacked_search, unpacked_searches
 from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.search.subsumption_search import Failure, Search
+from gostore.explore.search.timed_search import TimedSearch
 from gostore.explore.search.turns import FIRST_WORLDS, GLANCE_WORLDS, turns, worlds_saved
 from gostore.explore.search.unbounded_state import growing_attribute
 from gostore.explore.search_config import Setup, setup_for
+from gostore.explore.second_opinion import with_second_opinion
 from gostore.explore.symmetry.renaming import Symmetry
 from gostore.explore.timing.choice import NO_PAUSES
+from gostore.explore.timing.concrete_trace import with_exact_times
 from gostore.explore.vacuity import SearchCoverage
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.system.gc_tuning import fewer_collections
@@ -66,14 +69,13 @@ SHORTER_MAX: Final = 4
 STUCK_STATES_MAX: Final = 60_000
 """The number of states that the search for deadlocks may visit even if less than that is left of ``max_states``."""
 
-MODES: Final = ("exhaustive", "random")
-
 
 @renamed_keywords(worlds_max="max_states")
 def search(
     protocol: Any, nodes: Any = 3, *, start: Any, limit_s: float, max_states: int,
     max_memory: float | str | None = None, mode: str = "exhaustive", seed: int | str | None = None,
-    restarts: bool = True, interrupts: Interrupts | None = None, **fields: Any,
+    restarts: bool = True, reductions: bool = True, simulations: int = 0, interrupts: Interrupts | None = None,
+    **fields: Any,
 ) -> Exploration:  # fmt: skip
     """Validate the limits and run the model checker. :func:`gostore.explore` documents the arguments.
 
@@ -85,12 +87,15 @@ def search(
     limit_s, max_states, seed = map(from_numpy_scalar, (limit_s, max_states, seed))
     restarts = restarts or spec.channels == SYNCHRONOUS  # the rules of rounds have no restart to leave out
     _validate_limits(limit_s, max_states)
-    _validate_mode(spec, mode, seed, restarts=restarts)
+    start = getattr(start, "cluster", start)  # a replay is accepted in place of its cluster
+    options = SearchOptions(start, mode, seed, restarts, reductions, from_numpy_scalar(simulations))
+    if reductions is False:
+        spec = spec.replace(symmetric=None)
+    options.validate(spec)
     memory = MemoryLimit(parse_max_memory(from_numpy_scalar(max_memory)), len(spec.names))
     interrupts = interrupts or Interrupts()
     started_s, is_random = time.monotonic(), mode == "random"
     budget = Budget(RANDOM_TIMERS if is_random and spec.has_default_timers else spec.timer_budget, spec.crashes)
-    start = getattr(start, "cluster", start)  # a replay is accepted in place of its cluster
     latest: SearchLimits | None = None
     """The limits of the search whose findings are not among the ``parts`` yet."""
 
@@ -100,14 +105,15 @@ def search(
         return latest
 
     def search_safety(config: Setup, limits: SearchLimits) -> Findings:
-        return _SearchSession(config, budget, limits, restarts).run()
+        findings = with_exact_times(config, _SearchSession(config, budget, limits, restarts).run())
+        return with_second_opinion(config, budget, findings, limits, options.simulations)
 
     parts: list[Findings] = []
     config, stopped, end_s = None, "", started_s + limit_s
     with memory.applied(), fewer_collections():
         try:
             with interrupts.allowed():
-                config = setup_for(spec, start)
+                config = replace(setup_for(spec, start), reductions=reductions)
                 if is_random:
                     parts = sample(config, budget, 0 if seed is None else seed, partial(limits_until, end_s))
                 else:
@@ -122,7 +128,7 @@ def search(
     stopped = INTERRUPTED if interrupts.has_occurred else stopped
     if stopped and not (parts and (parts[-1].violation or parts[-1].stopped == stopped)):
         parts.append(Findings(states=latest.states if latest else 0).cut_off(stopped))
-    result = build_result(spec, config, budget, parts, time.monotonic() - started_s)
+    result = build_result(spec, config, budget, parts, options, time.monotonic() - started_s)
     return replace(result, stopped=INTERRUPTED) if stopped == INTERRUPTED else result
 
 
@@ -131,27 +137,6 @@ def _validate_limits(limit_s: object, max_states: object) -> None:
         raise ConfigError(f"limit_s = {limit_s!r}: expected seconds, more than 0")
     if type(max_states) is not int or max_states < 1:
         raise ConfigError(f"max_states = {max_states!r}: expected a number of states, 1 or more")
-
-
-def _validate_mode(spec: Specification, mode: str, seed: object, *, restarts: bool) -> None:
-    if mode not in MODES:
-        raise ConfigError(f"mode = {mode!r}: expected {' or '.join(map(repr, MODES))}")
-    if seed is not None and type(seed) not in (int, str):
-        raise ConfigError(f"seed = {seed!r}: expected an integer or a string")
-    if seed is not None and mode != "random":
-        raise ConfigError(f"seed = {seed!r}: an exhaustive search has no seed; add mode='random', or leave it out")
-    if spec.clock_drift is not None and mode == "random":
-        raise ConfigError("clock_drift cannot be combined with mode='random', whose timers may be late; leave out one")
-    if not restarts and (spec.check != RELIABLE_BROADCAST or mode == "random" or spec.predicates):
-        raise ConfigError(
-            f"restarts = False: only an exhaustive search with check={RELIABLE_BROADCAST!r} and without sometimes= or "
-            "eventually= can model nodes that stay down; otherwise use crashes=0 for safety, or partition= for liveness"
-        )
-    if mode == "random" and spec.message_invariants:
-        raise ConfigError(
-            "mode = 'random' does not track when a message is lost, so it cannot check an invariant that reads the "
-            "messages in flight; search exhaustively, or use cluster.always(...) in simulations"
-        )
 
 
 @dataclass(slots=True)
@@ -184,8 +169,13 @@ class _SearchSession:
         """
         found = None
         with self.limits.applied():
-            rules = self.config.rules(Network.of(self.config.channels), self._safety_budget)
-            may_merge = rules.timing is None and not rules.rounds and not self.config.spec.symmetric_groups
+            rules = self.config.rules(Network.of(self.config.channels), self._safety_budget, all_times=True)
+            may_merge = (
+                self.config.reductions
+                and rules.timing is None
+                and not rules.rounds
+                and not self.config.spec.symmetric_groups
+            )
             self._merging = MergingSchedule(rules.nodes, self.limits.max_states, is_allowed=may_merge)
             self.searches = self._begin(rules)
             with self._bounded_callbacks(), closing(self._merging):
@@ -224,6 +214,8 @@ class _SearchSession:
         if ended.failure is not None:
             return ended, ended.failure
         rules = ended.rules
+        if isinstance(ended, TimedSearch):
+            ended.record_stopped_time(has_default_budget=self.config.spec.has_default_timers)
         if not rules.clients.judge.judges_end:
             return None
         if rules.skipped_ending:
@@ -347,9 +339,12 @@ class _SearchSession:
 
         Return None if the protocol needs no such search, or if it is too large.
         """
-        if isinstance(ended, ReferenceSearch):
+        if isinstance(ended, ReferenceSearch) and not ended.has_losses:
             return ended
         rules, checker = self._without_faults(ended.rules), ended.checker.without_invariant
+        if isinstance(ended, ReferenceSearch):
+            lossless = unpacked_search(rules, checker=checker())
+            return lossless if self._finish(lossless, self._ending_states_max(0)) else None
         search = self._exact or ExactlyOnceSearch(rules, checker=checker())
         search.stop_at_deadlock()
         is_open = search.failure is None and not search.complete
@@ -410,7 +405,8 @@ class _SearchSession:
         for visited, waiting in enumerate(waiting_requests(self._without_faults(rules)), 1):
             if waiting:
                 doubt = f"deadlock freedom was not decided, because {cause}, and in some execution {waiting}"
-                record.add(Cause.ENDING, f"{doubt}; pass deadlock=False to check safety alone")
+                record.add(Cause.ENDING, doubt)
+                record.suggest(Remedy({"deadlock": False}, "to check safety alone"))
                 return
             if visited == most:
                 self._open_ending = f"the deadlock check reached its limit of {most:,} states; raise max_states"
@@ -433,9 +429,12 @@ class _SearchSession:
             seen={"completed_requests": len(self.config.observed.completed)},
             uses_timers=first.rules.nodes.has_timers,
             approximations=tuple(self.config.observed.approximations),
+            remedies=tuple(self.config.observed.approximations.remedies),
         )
         if (timing := first.rules.timing) is not None:
             findings = findings.with_remark(f"{NO_PAUSES} {timing}")
+        if isinstance(self._ended, TimedSearch) and is_complete:
+            findings = with_covered_time(findings, self._ended)
         if (symmetry := first.checker.reduction()) is None:
             return findings
         return replace(
@@ -495,7 +494,7 @@ class _SearchSession:
         if findings.unidentified:
             findings = findings.with_remark(f"Equal states were searched repeatedly, because {findings.unidentified}.")
         findings = findings.with_remark(self._reduction_remark())
-        if stopped == INTERRUPTED or self.config.peek is not None:
+        if stopped == INTERRUPTED or self.config.peek is not None or rules.is_symbolic:
             return findings
         self.searches.clear()  # free memory for the long random execution
         self._ended = self._exact = None

@@ -23,11 +23,12 @@ from gostore.explore.model.global_state import PEEK, Budget, Rules
 from gostore.explore.model.history_monitor import HistoryMonitor
 from gostore.explore.model.monitors import Check, PlannedRequest, PropertyMonitor, make_monitor
 from gostore.explore.model.network import Network
-from gostore.explore.model.object_states import NODES_MAX, HiddenStateFound
+from gostore.explore.model.object_states import NODES_MAX, HiddenStateFound, RemoteProgramHost
 from gostore.explore.model.observations import AssumptionRevised, Observations
 from gostore.explore.model.steering import Steering
 from gostore.explore.model.transitions import NodeTransitions, TrackedStateParts
 from gostore.explore.timing.choice import timing_for
+from gostore.explore.timing.symbolic_nodes import SymbolicTransitions
 from gostore.programs.program import Program
 from gostore.protocol.byzantine import byzantine_nodes
 from gostore.protocol.class_loading import Runnable
@@ -60,6 +61,9 @@ class Setup:
     start: SimProtocolCluster | None = None
     parts: TrackedStateParts = field(default_factory=TrackedStateParts)
     observed: Observations = field(default_factory=Observations)
+    reductions: bool = True
+    seeks_witness: bool = False
+    """Whether the invariant is the negation of a predicate of ``sometimes``."""
     classes: ClassTable = field(init=False, compare=False)
     """The user's classes of typed values, in which the properties see requests, replies and deliveries."""
     invariants: Invariants = field(init=False, compare=False)
@@ -94,11 +98,22 @@ class Setup:
     def peek(self) -> str | None:
         return self.spec.peek
 
-    def rules(self, network: str, budget: Budget, answers: str = BRANCHING) -> Rules:
+    @property
+    def sees_losses(self) -> bool:
+        """Whether a lost message differs from one that is still in flight."""
+        return bool(self.spec.message_functions) or self.spec.max_delay_s is not None
+
+    @property
+    def _can_be_symbolic(self) -> bool:
+        is_local = not any(isinstance(program, RemoteProgramHost) for program in self.programs)
+        return is_local and self.parts.clock and self.spec.is_timed and not self.spec.has_ticks
+
+    def rules(self, network: str, budget: Budget, answers: str = BRANCHING, *, all_times: bool = False) -> Rules:
         """Build the transition rules that the model checker searches, for a network model and a fault budget.
 
         ``answers`` is the kind of the nodes' random generator, for which an old token names another. The rules may
-        raise :class:`HiddenStateFound`, so use them within :meth:`settled`.
+        raise :class:`HiddenStateFound`, so use them within :meth:`settled`. With ``all_times``, clock readings are
+        symbolic if time is continuous.
         """
         numbered = {
             client * REQUESTS_MAX + position: ask
@@ -116,13 +131,23 @@ class Setup:
             before = summarize_initial_history(judge, self.start, names, others)
         if self.peek is not None:
             requests[PEEK] = self.peek, ()
-        nodes = NodeTransitions(list(self.programs), names, requests, self.parts, answers, self.observed.approximations)
+        transitions = SymbolicTransitions if all_times and self._can_be_symbolic else NodeTransitions
+        nodes = transitions(list(self.programs), names, requests, self.parts, answers, self.observed.approximations)
         nodes.is_fifo = network == Network.FIFO
         nodes.connect(topology_in(self.names), self.channels)
         clients = Clients([list(asks) for asks in self.asks], judge, before)
         kind = AgreementRules if judge.rejects_conflicts else Rules
-        timing = timing_for(self.spec, nodes, (argument for ask in numbered.values() for argument in ask.args))
-        return kind(nodes, clients, network, budget, self.peek, self.start, Steering.of(self.spec), timing)
+        timing = timing_for(self.spec, nodes, self.observed.time_scales)
+        return kind(
+            nodes,
+            clients,
+            network,
+            budget,
+            self.peek,
+            self.start,
+            Steering.of(self.spec, reductions=self.reductions),
+            timing,
+        )
 
     def _monitor(self, asks: Mapping[int, PlannedRequest]) -> PropertyMonitor:
         spec, names = self.spec, list(self.names)
@@ -177,20 +202,7 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
         )
     program, overrides, _ = spec.prepare(names, spec.channels)
     requests = parse_client_requests(spec.ask, names)
-    if spec.symmetric_groups and start is not None:
-        raise ConfigError(
-            "symmetric= cannot be combined with start=: the nodes of a running simulation are in different states, so "
-            "they are not interchangeable; leave out one of the two"
-        )
-    if spec.clock_drift is not None and (spec.symmetric_groups or spec.eventually is not None):
-        other = "symmetric" if spec.symmetric_groups else "eventually"
-        raise ConfigError(f"clock_drift cannot be combined with {other}; leave out one of the two, or search twice")
-    if spec.channels == SYNCHRONOUS and (spec.symmetric_groups or spec.clock_drift is not None):
-        other = "symmetric" if spec.symmetric_groups else "clock_drift"
-        raise ConfigError(
-            f"channels={SYNCHRONOUS!r} cannot be combined with {other}: a round has a fixed order of senders, and no "
-            f"duration; leave out {other}"
-        )
+    validate_combination(spec, start)
     if start is not None:
         check_start(start, names, {name: overrides.get(name, program) for name in names}, spec.channels)
         # Reserve the request numbers that the simulation has used, by adding clients without requests.
@@ -204,8 +216,29 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
             "seeds instead: gs.simulate(protocol=gs.program(...)), or `gostore test`"
         )
     config = Setup(names, classes, requests, spec, start)
-    config.settled(lambda: config.rules("growing", Budget()))
+    config.settled(lambda: config.rules("growing", Budget(), all_times=True))
     return config
+
+
+def validate_combination(spec: Specification, start: SimProtocolCluster | None) -> None:
+    """Raise :class:`ConfigError` for fields that the model checker cannot honour together."""
+    if spec.symmetric_groups and start is not None:
+        raise ConfigError(
+            "symmetric= cannot be combined with start=: the nodes of a running simulation are in different states, so "
+            "they are not interchangeable; leave out one of the two"
+        )
+    timed = "max_delay_s" if spec.clock_drift is None else "clock_drift"
+    if spec.is_timed and spec.symmetric_groups:
+        raise ConfigError(f"{timed} cannot be combined with symmetric; leave out one of the two, or search twice")
+    if spec.has_ticks and (spec.eventually is not None or spec.max_delay_s is not None):
+        other = "max_delay_s" if spec.eventually is None else "eventually"
+        raise ConfigError(f"{other}= needs continuous time; leave out clock_resolution_s= and clock_ticks=")
+    if spec.channels == SYNCHRONOUS and (spec.symmetric_groups or spec.is_timed):
+        other = "symmetric" if spec.symmetric_groups else timed
+        raise ConfigError(
+            f"channels={SYNCHRONOUS!r} cannot be combined with {other}: a round has a fixed order of senders, and no "
+            f"duration; leave out {other}"
+        )
 
 
 def _on_graph_of(start: SimProtocolCluster | None, spec: Specification) -> Specification:

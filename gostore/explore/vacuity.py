@@ -67,7 +67,7 @@ class SearchCoverage:
 
     def _pruned_start(self) -> str:
         rules = self._rules
-        return PRUNED_START if rules.has_pruned and rules.is_pruned(rules.first().nodes) else ""
+        return PRUNED_START if rules.has_pruned and rules.prunes(rules.first()) else ""
 
     def _requests(self) -> Iterator[tuple[int, PlannedRequest]]:
         for client, asks in enumerate(self._config.asks):
@@ -79,7 +79,11 @@ class SearchCoverage:
         return f"the request `{ask.kind}` of client {ask.client} is {fate}"
 
     def _idle(self) -> str:
-        steps = (event for state, event, _ in self._rules.nodes.callbacks_run() if state >= 0 and event != _PEEK_EVENT)
+        steps = (
+            event
+            for state, event, _ in self._rules.nodes.callbacks_run()
+            if state >= 0 and event[:2] != _PEEK_EVENT[:2]
+        )
         if any(self._config.asks) or self._observed.delivered or any(steps):
             return ""
         if self._rules.nodes.topology is not None and self._rules.count == 1:

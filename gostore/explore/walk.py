@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import copy
+import functools
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -75,6 +76,8 @@ class Walk:
                 what = self.rules.nodes.states[self.world.nodes[node]].timers[what][0]
             elif kind == "start":
                 what = tuple(map(tuple, what))
+            elif kind == "wait" and all(type(number) is float for number in what):  # exact times
+                what = tuple(what)
             elif kind == "wait":
                 resolution_s, seconds, slow = what
                 what = float(resolution_s), float(seconds), int(slow)
@@ -123,3 +126,8 @@ def draws_by_incarnation(rules: Rules, steps: Iterable[TokenStep]) -> dict[tuple
             lives[node] += 1
             draws[node, lives[node]] = list(restart.draws)
     return draws
+
+
+def state_after(rules: Rules, steps: Iterable[Step]) -> GlobalState:
+    """Return the global state to which ``steps`` lead from the initial one. Raises :class:`ViolationFound`."""
+    return functools.reduce(rules.after, steps, rules.first())

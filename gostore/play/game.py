@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
-from gostore.check.predicates import Invariants, Predicate, SkippedState, functions_in, name_of, satisfies, subject_of
+from gostore.check.predicates import Invariants, Predicate, SkippedState, functions_in, name_of, subject_of
 from gostore.core.errors import BadRequest, PolicyError
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.shortening import shrink_counterexample
@@ -23,7 +23,7 @@ from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step,
 from gostore.explore.model.network import Network
 from gostore.explore.model.object_states import HiddenStateFound
 from gostore.explore.model.transitions import Outcome
-from gostore.explore.search.state_checker import guilty_nodes, violation_in
+from gostore.explore.search.state_checker import guilty_nodes, is_reached_in, violation_in
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search_config import Setup
 from gostore.explore.walk import TokenStep, Walk, encode_steps
@@ -220,9 +220,9 @@ class Game:
         """Evaluate ``sometimes`` and ``eventually`` for the execution through ``positions`` to the new ``position``."""
         spec, rules, nodes = self.found.spec, position.walk.rules, position.walk.world.nodes
         position.reached = () if position.parent is None else positions[position.parent].reached
-        for predicate in () if rules.is_restarting(nodes) else functions_in(spec.sometimes):
+        for predicate in functions_in(spec.sometimes):
             name = name_of(predicate)
-            if name not in position.reached and satisfies("sometimes", predicate, rules.apps(nodes), self.names):
+            if name not in position.reached and is_reached_in(rules, predicate, position.walk.world):
                 position.reached += (name,)
         if not self._goals or position.wrong:
             return
@@ -279,7 +279,7 @@ class Game:
     @property
     def is_pruned(self) -> bool:
         """Whether the specification's ``prune`` is true in the current position, so that no step follows."""
-        return self._safely(lambda: self.now.walk.rules.is_pruned(self.now.walk.world.nodes))
+        return self._safely(lambda: self.now.walk.rules.prunes(self.now.walk.world))
 
     def possible(self) -> list[Step]:
         """Return the enabled steps, without the drops of a lossy network. There are none after a violation."""
@@ -341,7 +341,7 @@ class Game:
             if rules.rounds is not None and rules.rounds.is_within(world.nodes):
                 off = "the round ends first"
             expiring = [step.what for step in steps if step.kind == "timer" and step.node == node]
-            for index in state.due() if not rules.is_pruned(world.nodes) else ():
+            for index in state.due() if not rules.prunes(world) else ():
                 if (name := state.timers[index][0]) not in expiring:
                     yield Option(node, "timer", f"timer {name}", Step("timer", node, name), off)
             if state.is_up and not world.left.crashes and rules.rounds is None:
@@ -402,7 +402,7 @@ class Game:
     @property
     def keeps_drops(self) -> bool:
         """Whether :meth:`steps` includes the steps that drop a message."""
-        return self.found.channels != "lossy" or self.now.kind == "eventually" or self.found.invariants.reads_messages
+        return self.found.channels != "lossy" or self.now.kind == "eventually" or self.found.sees_losses
 
     def fewest(self) -> tuple[GameTokenStep, ...]:
         """Shrink the current execution by removing unneeded steps one at a time, and return those that remain."""

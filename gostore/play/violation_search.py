@@ -73,7 +73,7 @@ def find_violation(found: Setup, budget: Budget, limit_s: float, *, is_partial: 
     if result.violation:
         return SearchAnswer(result.counterexample)
     searched = plural(result.states, "state")
-    if not covers_game and not whole.message_invariants:  # random executions cannot evaluate these
+    if not covers_game and not whole.has_ticks:  # random executions have no ticks
         sampled = random_search(found, budget, RANDOM_STEPS, end_s)
         if sampled.violation:
             return SearchAnswer(sampled.counterexample)

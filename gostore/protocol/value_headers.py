@@ -24,6 +24,8 @@ FROZENSET: Final = 4
 DATACLASS: Final = 5
 NAMED_TUPLE: Final = 6
 ENUM: Final = 7
+SYMBOL: Final = 64
+"""A symbolic number of the model checker. It is never stored, and never leaves the process of a search."""
 MIXED_ENUM: Final = 8
 """The extension code for members that equal a plain value, as those of an ``IntEnum`` do."""
 

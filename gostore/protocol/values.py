@@ -22,7 +22,17 @@ import msgpack
 
 from gostore.protocol.peer_names import OtherNodes
 from gostore.protocol.value_classes import NO_CLASSES, ClassTable, Encoded, UnsupportedValue, without_attributes
-from gostore.protocol.value_headers import DATACLASS, EMBEDDED, ENUM, FROZENSET, MIXED_ENUM, NAMED_TUPLE, SET, TUPLE
+from gostore.protocol.value_headers import (
+    DATACLASS,
+    EMBEDDED,
+    ENUM,
+    FROZENSET,
+    MIXED_ENUM,
+    NAMED_TUPLE,
+    SET,
+    SYMBOL,
+    TUPLE,
+)
 from gostore.protocol.value_text import stable_repr
 from gostore.protocol.value_walk import ATOMS, DEPTH_MAX, Opened, expand_collection, fold, is_shallow, types_by_level
 from gostore.usercode.runtime.new_sets import NEW_SETS
@@ -141,6 +151,12 @@ def copy_value(value: Any, classes: ClassTable) -> Any:
     return unpack(pack(value, classes), classes)
 
 
+def register_symbol(cls: type, to_parts: Callable[[Any], list[Any]], from_parts: Callable[[list[Any]], Any]) -> None:
+    """Let the model checker's symbolic numbers, which are instances of ``cls``, pass through messages and saves."""
+    _symbols[cls] = to_parts
+    _COLLECTIONS[SYMBOL] = from_parts
+
+
 def embed_packed(data: bytes) -> msgpack.ExtType:
     """Wrap the output of :func:`pack` so that it can be embedded in another message. :func:`unpack_embedded` decodes
     it.
@@ -205,6 +221,8 @@ def _encoded(value: Any) -> Encoded | None:
     """Return the extension code and the parts of a tuple, set or typed value, or None for any other value."""
     classes = _sender[0]
     _has_converted[0] = True
+    if type(value) in _symbols:
+        return SYMBOL, _symbols[type(value)](value)
     if classes.has_types:
         if (encoded := classes.encode(value)) is not None:
             return encoded
@@ -322,6 +340,7 @@ _BUFFER_BYTES: Final = 4096
 _packers: Final = [_new_packer(depth) for depth in range(_RECURSION_MAX + 2)]
 """One msgpack packer for each nesting depth of extensions, because a packer is not reentrant."""
 _packer: Final = _packers[0]
+_symbols: Final[dict[type, Callable[[Any], list[Any]]]] = {}
 _sender: Final = [NO_CLASSES]
 """Holds the classes of the running call of :func:`pack`."""
 _has_converted: Final = [False]

@@ -46,9 +46,9 @@ class RecordingReplay(ReplayResult):
         self, recording: Recording, programs: Mapping[str, Runnable], spec: Specification, until: int | None = None,
         steps: list[RecordedStep] | None = None,
     ) -> None:  # fmt: skip
-        if spec.message_invariants:
+        if reading := spec.without("prune").message_functions:
             raise BadRequest(
-                f"the invariant {name_of(spec.message_invariants[0])} reads the messages in flight, but a recording "
+                f"{name_of(reading[0])} reads the messages in flight, but a recording "
                 "does not say when a message was lost; check it with cluster.always(...) or gs.explore"
             )
         self.recording = recording

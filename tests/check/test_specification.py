@@ -64,7 +64,7 @@ def test_replace_validates_and_keeps_the_other_fields():
         ({"nodes": []}, "distinct names"),
         ({"nodes": ["a", "a"]}, "distinct names"),
         ({"nodes": ["a", ""]}, "distinct names"),
-        ({"timers": 51}, "between 0 and 50"),
+        ({"timers": 1_001}, "between 0 and 1,000"),
         ({"crashes": 1.0}, "between 0 and 50"),
         ({"always": "lock"}, "expected a function"),
         ({"check": anything_goes, "always": anything_goes}, "only one of them"),

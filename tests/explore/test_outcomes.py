@@ -64,7 +64,7 @@ def test_a_result_that_holds_says_what_it_checked():
     assert result.checked.properties == ("register", "anything_goes", "no exception")
     bounds = {"nodes": 1, "requests": 2, "channels": "lossy", "timers": 1, "crashes": 0, "duplicates": "unlimited"}
     assert result.checked.bounds == bounds
-    assert result.checked.seen == {"states": result.states, "completed_requests": 2}
+    assert result.checked.seen == {"states": result.states, "completed_requests": 2, "simulations": 6}
 
 
 def test_named_nodes_initial_and_kinds_reach_the_monitor_and_the_replay():

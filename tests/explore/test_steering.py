@@ -66,8 +66,8 @@ def test_roles_stand_for_their_nodes():
     ("steering", "message"),
     [
         ({"timers": {"n4": 1}}, "timers: node 'n4' does not exist"),
-        ({"timers": {"n1": -1}}, "must be between 0 and 50"),
-        ({"timers": {"n1": 30, "n2": 30}}, "the sum of timers"),
+        ({"timers": {"n1": -1}}, "must be between 0 and 1,000"),
+        ({"timers": {"n1": 600, "n2": 600}}, "the sum of timers"),
         ({"partition": ["n1", "n2"]}, "expected a list of groups"),
         ({"partition": [["n1"], ["n1", "n2"]]}, "n1 is in two groups"),
         ({"partition": [["n1", "n2", "n3"]]}, "its only group has all nodes"),
@@ -97,7 +97,7 @@ def test_the_command_has_every_option():
     )
     assert (status, report["witness"], report["checked"]["bounds"]["seed"]) == (1, None, 4)
     assert report["found"].startswith("confirmed stays false for ever")
-    for options in ("--timers n1", "--timers 51", "--timers n1=1,n1=2", "--sometimes absent", "--seed 1"):
+    for options in ("--timers n1", "--timers 1001", "--timers n1=1,n1=2", "--sometimes absent", "--seed 1"):
         assert run_command("Election", options)[0] == 2
 
 

@@ -18,22 +18,29 @@ from gostore.explore.search.subsumption_search import Failure
 STEPS_MAX: Final = 150_000
 """The number of steps that all attempts together may execute. That takes a few seconds."""
 
+TIMED_STEPS_MAX: Final = 10_000
+"""The same if time is measured. Few transitions are memoized then."""
 
-def shorten(rules: Rules, steps: Sequence[Step], is_target: Callable[[GlobalState], object] | str) -> list[Step]:
+
+def shorten(
+    rules: Rules, steps: Sequence[Step], is_target: Callable[[GlobalState], object] | str, steps_max: int = STEPS_MAX
+) -> list[Step]:
     """Return a subsequence of ``steps`` that still reaches a target, and from which no single step can be removed.
 
     ``is_target`` is a test of global states, or the kind of :class:`ViolationFound` that the last step must raise. A
     very long execution may keep steps that it does not need.
     """
-    return _Shortener(rules, steps, is_target).run()
+    return _Shortener(rules, steps, is_target, steps_max).run()
 
 
-def shrink_counterexample(rules: Rules, failure: Failure, invariants: Invariants) -> Failure:
+def shrink_counterexample(
+    rules: Rules, failure: Failure, invariants: Invariants, steps_max: int = STEPS_MAX
+) -> Failure:
     """Return a counterexample without the steps that its violation does not need."""
     if not failure.steps:
         return failure
     if failure.kind not in ("always", "waits"):
-        return Failure(failure.what, failure.kind, shorten(rules, failure.steps, failure.kind))
+        return Failure(failure.what, failure.kind, shorten(rules, failure.steps, failure.kind, steps_max))
     latest = failure.what
 
     def is_violated(world: GlobalState) -> bool:
@@ -45,7 +52,7 @@ def shrink_counterexample(rules: Rules, failure: Failure, invariants: Invariants
         latest = violation or latest  # every execution that reaches a target replaces the previous one
         return bool(violation)
 
-    steps = shorten(rules, failure.steps, is_violated)
+    steps = shorten(rules, failure.steps, is_violated, steps_max)
     return Failure(latest, failure.kind, steps)
 
 
@@ -55,7 +62,10 @@ def is_enabled(rules: Rules, world: GlobalState, step: Step, taken: Sequence[Ste
         return all(one.kind == "start" for one in taken) and opening_of([*taken, step])[-1] == step
     if rules.network.is_lossy and step.kind == "lose":  # only a game and an invariant of messages have this step
         return bool(world.under_way >> step.what & 1)
-    if rules.network.is_lossy:  # listing the deliveries of all other messages would take most of the time
+    if rules.timing is not None:
+        return rules.timing.allows(rules, world, step)
+    if rules.network.is_lossy and rules.steering.prune_with_messages is None:
+        # listing the deliveries of all other messages would take most of the time
         message = 1 << step.what if step.kind in ("message", "double") else 0
         world = world._replace(under_way=world.under_way & message)
     return (step if step.cut else step._replace(draws=())) in rules.steps(world)  # any draws are possible
@@ -64,10 +74,13 @@ def is_enabled(rules: Rules, world: GlobalState, step: Step, taken: Sequence[Ste
 class _Shortener:
     """The shortest execution so far, with the global state before each of its steps."""
 
-    def __init__(self, rules: Rules, steps: Sequence[Step], is_target: Callable[[GlobalState], object] | str) -> None:
+    def __init__(
+        self, rules: Rules, steps: Sequence[Step], is_target: Callable[[GlobalState], object] | str, steps_max: int
+    ) -> None:
         self._rules, self._is_target = rules, is_target
         self._steps, self._worlds = list(steps), [rules.first()]
         self._executed = 0
+        self._steps_max = steps_max if rules.timing is None else min(steps_max, TIMED_STEPS_MAX)
 
     def run(self) -> list[Step]:
         if not self._attempt(0, self._steps):
@@ -90,7 +103,7 @@ class _Shortener:
         rules, is_target = self._rules, self._is_target
         steps, worlds = self._steps[:kept], self._worlds[: kept + 1]
         is_reached = not kept and callable(is_target) and is_target(worlds[0])
-        for step in rest if self._executed < STEPS_MAX else ():
+        for step in rest if self._executed < self._steps_max else ():
             if is_reached:
                 break
             self._executed += 1

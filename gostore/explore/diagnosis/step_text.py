@@ -7,7 +7,6 @@ from typing import Final
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.transitions import Outcome
-from gostore.explore.timing.ticks import Ticks
 from gostore.explore.walk import Walk
 from gostore.protocol.message_labels import describe_request
 from gostore.protocol.message_labels import text_of as content_of
@@ -62,8 +61,8 @@ def text_of(rules: Rules, world: GlobalState, step: Step, *, shows_copy: bool = 
         case "start":
             text = f"{name} starts"
         case "wait":
-            assert isinstance(rules.timing, Ticks), "only discrete time has this step"
-            text = rules.timing.describe_wait(rules, step)
+            assert rules.timing is not None, "only a model of time has this step"
+            text = rules.timing.describe_wait(rules, world, step)
         case _:
             is_up = rules.nodes.states[world.nodes[step.node]].is_up
             text = f"{name} crashes and restarts" if is_up else f"{name} restarts"

@@ -17,6 +17,7 @@ from random import Random
 from typing import Final
 
 from gostore.explore.liveness.fair_model import FairModel, Timer
+from gostore.explore.liveness.timed_model import TimedFairModel
 from gostore.explore.model.continuation import REDRAWING_STEPS, FairState
 from gostore.explore.model.global_state import Step, ViolationFound
 
@@ -32,18 +33,22 @@ EXPIRIES_MAX: Final = 40
 TOLERANCE_S: Final = 1e-7
 
 RANDOM_NUMBERS: Final = "callbacks drew the same random numbers each time"
+ADVERSE_ORDER: Final = "the order of messages and timers worked against each random draw"
 LATE_TIMERS: Final = "some timers were much later than others"
 STOPPED_CLOCK: Final = "no time passed while messages were in flight"
 
 
-def doubt_about(model: FairModel, first: FairState, cycle: Sequence[Step]) -> str:
+def doubt_about(model: FairModel, first: FairState, cycle: Sequence[Step], *, fair_draws: bool = False) -> str:
     """Return the abstraction on which the steps ``cycle`` from ``first`` rely, or "" if the cycle is confirmed."""
     transitions, rng = model.rules.nodes, Random(1)
-    if transitions.reads_clock:
-        return STOPPED_CLOCK
     states = [first]
     for step in cycle:
         states.append(model.after(states[-1], step))
+    if isinstance(model, TimedFairModel):
+        has_draws = any(model.outcome(state, step).drawn for state, step in zip(states, cycle, strict=False))
+        return RANDOM_NUMBERS if has_draws and not fair_draws else model.doubt_about_time(states, cycle)
+    if transitions.reads_clock:
+        return STOPPED_CLOCK
     is_punctual = _fits_durations(model, states, cycle)
     with transitions.drawing_from(rng):
         before = transitions.redraws
@@ -52,6 +57,8 @@ def doubt_about(model: FairModel, first: FairState, cycle: Sequence[Step]) -> st
         draws = transitions.redraws > before
         if (is_punctual and not draws) or not _escapes(model, model.state(*first[:3]), rng):
             return ""
+    if draws and fair_draws:
+        return ADVERSE_ORDER
     return RANDOM_NUMBERS if draws else LATE_TIMERS
 
 

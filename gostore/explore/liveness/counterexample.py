@@ -26,6 +26,8 @@ def build_counterexample(
     but may leave further messages in flight, and need not mark duplicates.
     """
     model = cycles.model
+    if model.rules.timing is not None:
+        return _timed_counterexample(model.rules, [*stem, *(cycles.counterexample(root) or ())], name)
     is_reliable = not model.rules.network.is_lossy
     rules = model.rules if is_reliable else model.rules.again(Network.GROWING, model.rules.budget)
     stem = [step._replace(kind="message") if step.kind == "double" else step for step in stem]
@@ -44,6 +46,16 @@ def build_counterexample(
     steps = [*stem, *(cycles.counterexample(root) or ())]
     rules = rules.again(rules.network, budget_of(steps))
     return rules, _first_failure(model, rules, steps, name)
+
+
+def _timed_counterexample(rules: Rules, steps: list[Step], name: str) -> tuple[Rules, Failure]:
+    """Return the ``steps`` over zones, which still need exact times."""
+    rules = rules.again(rules.network, budget_of(steps))
+    try:
+        _worlds(rules, steps)
+    except ViolationFound as error:
+        return rules, Failure(str(error), error.kind, steps)
+    return rules, Failure(f"{name} stays false", "eventually", steps)
 
 
 def _worlds(rules: Rules, steps: Sequence[Step]) -> list[GlobalState]:

@@ -11,11 +11,13 @@ A state is *passed* when its component is complete and has no such cycle. Later 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import Final
 
-from gostore.explore.liveness.confirmation import doubt_about
+from gostore.explore.liveness.confirmation import LATE_TIMERS, RANDOM_NUMBERS, doubt_about
+from gostore.explore.liveness.end_components import Edge, Graph, end_components
 from gostore.explore.liveness.fair_model import FairModel
+from gostore.explore.model.approximations import Remedy
 from gostore.explore.model.continuation import FairState
 from gostore.explore.model.global_state import Step, ViolationFound
 
@@ -38,7 +40,10 @@ DOUBTS_MAX: Final = 8
 SAMPLED_STATES: Final = 50
 """The number of states of an endless execution whose attributes are compared, to name one that keeps changing."""
 
-Edge = tuple[Step, FairState]
+_REMEDIES: Final = {
+    RANDOM_NUMBERS: Remedy({"fair_draws": True}, "to check it with probability 1"),
+    LATE_TIMERS: Remedy({"clock_drift": 0}, "to let timers expire on time"),
+}
 
 
 class _Found(Exception):
@@ -59,7 +64,10 @@ class CycleSearch:
     ``worlds`` counts the visited states, and ``visit`` is called for each; it may raise an exception to end the search.
     """
 
-    def __init__(self, model: FairModel, visit: Callable[[], None], *, shallow: bool = False) -> None:
+    def __init__(
+        self, model: FairModel, visit: Callable[[], None], *, shallow: bool = False, fair_draws: bool = False
+    ) -> None:
+        self._fair_draws = fair_draws
         self.model, self.visit, self.shallow = model, visit, shallow
         self.undecided = ""
         self.worlds = 0
@@ -73,7 +81,7 @@ class CycleSearch:
 
     def counterexample(self, root: FairState) -> list[Step] | None:
         """Return steps from ``root`` to a stuck state, once around a cycle, or to a violation of safety; or None."""
-        while root not in self._passed and root not in self._failed and not self.model.is_goal(root.nodes):
+        while root not in self._passed and root not in self._failed and not self.model.has_goal(root):
             try:
                 self._search(root)
             except _Restart:  # this happens at most once for circulating messages, and once for the depth
@@ -122,14 +130,14 @@ class CycleSearch:
         self.visit()
         model, edges = self.model, self._edges.setdefault(state, [])
         steps = model.steps(state, circulating=self._circulating)
-        if not steps:
+        if not steps and not (model.rules.timing and model.pending(state)):  # otherwise, no real time is in its zone
             raise _Found(self._route(root, {state}, self._edges)[0])
         for step in steps:
             try:
                 after = model.after(state, step)
             except ViolationFound:
                 raise _Found([*self._route(root, {state}, self._edges)[0], step]) from None
-            if after not in self._passed and not model.is_goal(after.nodes):
+            if after not in self._passed and not model.has_goal(after):
                 edges.append((step, after))
         return iter(edges)
 
@@ -161,20 +169,28 @@ class CycleSearch:
         """Raise :class:`_Found` if the strongly connected ``states`` have a fair cycle that can be confirmed."""
         if self._doubts >= DOUBTS_MAX:
             return
-        members = set(states)
+        graphs: Iterable[Graph] = [{state: self._edges[state] for state in set(states)}]
+        if self._fair_draws:
+            graphs = end_components(self.model, self._edges, states, circulating=self._circulating)
+        for graph in graphs:
+            self._test_component(root, graph)
+
+    def _test_component(self, root: FairState, members: Graph) -> None:
         stem, entry = self._route(root, members, self._edges)
         cycle = self._fair_cycle(entry, members)
         if cycle is None:
             if not self._circulating:
                 self._circulating = True
                 raise _Restart
-        elif doubt := doubt_about(self.model, entry, cycle):
+        elif doubt := doubt_about(self.model, entry, cycle, fair_draws=self._fair_draws):
+            if doubt in _REMEDIES:
+                self.model.rules.nodes.approximations.suggest(_REMEDIES[doubt])
             self._doubts += 1
             self._give_up(f"a cycle violates the property only if {doubt}, which may be impossible in a real run")
         else:
             raise _Found(stem + cycle)
 
-    def _fair_cycle(self, entry: FairState, members: Collection[FairState]) -> list[Step] | None:
+    def _fair_cycle(self, entry: FairState, members: Graph) -> list[Step] | None:
         """Return a cycle through ``entry`` in which no step stays pending, or None if the ``members`` have none."""
         model, state = self.model, entry
         cycle: list[Step] = []
@@ -183,7 +199,7 @@ class CycleSearch:
             ending = {
                 source: edge
                 for source in members
-                for edge in self._edges[source]
+                for edge in members[source]
                 if edge[1] in members and waiting - (model.pending(edge[1]) - model.served(source, edge[0]))
             }
             if not ending:
@@ -196,9 +212,7 @@ class CycleSearch:
                 cycle.append(step)
         return cycle + self._route(state, {entry}, members)[0]
 
-    def _route(
-        self, first: FairState, targets: Collection[FairState], within: Collection[FairState]
-    ) -> tuple[list[Step], FairState]:
+    def _route(self, first: FairState, targets: Collection[FairState], within: Graph) -> tuple[list[Step], FairState]:
         """Return the fewest steps from ``first`` through ``within`` to one of the ``targets``, and that target."""
         came_from: dict[FairState, Edge] = {}
         queue = [first]
@@ -209,7 +223,7 @@ class CycleSearch:
                     step, earlier = came_from[earlier]
                     steps.append(step)
                 return steps[::-1], state
-            for step, following in self._edges[state]:
+            for step, following in within[state]:
                 if following in within and following not in came_from:
                     came_from[following] = step, state
                     queue.append(following)

@@ -16,12 +16,15 @@ from __future__ import annotations
 import math
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from contextlib import suppress
+from typing import Final
 
 from gostore.check.predicates import Predicate, satisfies
 from gostore.explore.model.continuation import Continuations, FairState, reachable
 from gostore.explore.model.global_state import Rules, Step, ViolationFound
 from gostore.explore.model.timer_order import TimerBounds, after_expiry, may_expire, with_timer, without_timer
 from gostore.explore.model.transitions import Outcome
+
+WAITS_S: Final = (0.0, *(10.0**power for power in range(-3, 11)))
 
 Timer = tuple[int, Hashable]
 """The index of a node and the name of one of its timers."""
@@ -66,12 +69,22 @@ class FairModel(Continuations):
         """Return whether all nodes are up and satisfy the goal."""
         is_goal = self._judged.get(nodes)
         if is_goal is None:
-            are_up = self.are_up(nodes)
-            names = self._transitions.topology or self._transitions.names
-            is_goal = are_up and satisfies("eventually", self._goal, self.rules.apps(nodes), names)
-            self._judged[nodes] = is_goal
-            self.has_seen_false |= are_up and not is_goal
+            is_goal = self._judged[nodes] = self._satisfies_goal(nodes)
+            self.has_seen_false |= not is_goal and self.are_up(nodes)
         return is_goal
+
+    def _satisfies_goal(self, nodes: tuple[int, ...]) -> bool:
+        names = self._transitions.topology or self._transitions.names
+        return self.are_up(nodes) and satisfies("eventually", self._goal, self.rules.apps(nodes), names)
+
+    def has_goal(self, state: FairState) -> bool:
+        """Return whether every execution through ``state`` has reached the goal."""
+        return self.is_goal(state.nodes)
+
+    def stays_false(self, nodes: tuple[int, ...]) -> bool:
+        """Return whether the goal is false now and after each of :data:`WAITS_S`: clocks run without any step."""
+        later = self._transitions.later
+        return not any(self.is_goal(tuple(later(one, seconds) for one in nodes)) for seconds in WAITS_S)
 
     # enabled steps
 
@@ -117,7 +130,11 @@ class FairModel(Continuations):
     def served(self, state: FairState, step: Step) -> set[Step]:
         """Return the pending steps whose wait ``step`` ends: itself, and the timers that it restarts."""
         restarted = (Step("timer", step.node, name) for name, _ in self.outcome(state, step).timers_set)
-        return {step._replace(draws=()), *restarted}
+        return {Step(*step[:3]), *restarted}
+
+    def choice(self, state: FairState, step: Step) -> Hashable:
+        """Return what the scheduler decides of ``step``. The rest is decided by random draws."""
+        return step[:3]
 
     def time_left(self, state: FairState) -> dict[Timer, float]:
         """Return an upper bound on the seconds that each pending timer has left."""

@@ -6,7 +6,8 @@ An execution that avoids the goal therefore either passes a *quiet* one, in whic
 messages for ever. Unless messages can circulate, the quiet states are enough. With lossy channels, that is one state
 for each combination of node states and client state, and the searches for safety find all of those.
 
-``prune`` bounds only the executions before faults stop, so pruned states are searched with their messages.
+``prune`` bounds only the executions before faults stop, so pruned states are searched with their messages. If time is
+measured, a timer may come before a message, so each loss is a step and every state is searched.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.model.transitions import CallbackLimitReached
 from gostore.explore.search.deadlock import cyclic_deliveries
 from gostore.explore.search.duplicating_search import DuplicatingSearch
-from gostore.explore.search.selection import AnySearch, unpacked_search
+from gostore.explore.search.selection import AnySearch, can_pack, unpacked_search
 from gostore.explore.search.subsumption_search import Failure, Search
 from gostore.explore.search.turns import Race
 
@@ -49,8 +50,8 @@ class LivenessSearch:
     the network model whose states have all been checked, once there is one.
     """
 
-    def __init__(self, model: FairModel, name: str, limits: SearchLimits) -> None:
-        self.cycles = CycleSearch(model, limits.count)
+    def __init__(self, model: FairModel, name: str, limits: SearchLimits, *, fair_draws: bool = False) -> None:
+        self.cycles = CycleSearch(model, limits.count, fair_draws=fair_draws)
         self.covered = ""
         self.has_passed_start = False
         """Whether the executions without any fault have been searched."""
@@ -60,6 +61,9 @@ class LivenessSearch:
         """Maps each running search to the number of its states that have been checked."""
         if not rules.network.is_lossy:
             self._checked[unpacked_search(rules)] = 0
+        elif not can_pack(rules):
+            once = rules.again(Network.ONCE, rules.budget._replace(doubles=DOUBLES))
+            self._checked[unpacked_search(once, has_losses=rules.timing is not None)] = 0
         else:
             self._checked[Search(rules.again(Network.ONCE, rules.budget._replace(doubles=DOUBLES)))] = 0
             if rules.steering.prune is None:
@@ -143,7 +147,10 @@ class LivenessSearch:
         """Yield the states in which faults may stop, given the reachable state ``world``, that need a search."""
         model, nodes, clients = self._model, world.nodes, world.clients
         is_reliable = not rules.network.is_lossy
-        if self._circulates or rules.is_pruned(nodes):
+        if rules.timing is not None:
+            yield model.state_of(world)
+            return
+        if self._circulates or rules.prunes(world):
             if not model.is_goal(nodes) and not (rules.rounds and rules.rounds.is_within(nodes)):
                 root = model.state(nodes, clients, rules.in_flight(world))
                 yield from (root,) if is_reliable else self._with_losses(root)

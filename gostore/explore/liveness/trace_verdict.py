@@ -13,8 +13,10 @@ from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.failure_trace import FailureTrace
 from gostore.explore.liveness.confirmation import doubt_about
 from gostore.explore.liveness.fair_model import FairModel
+from gostore.explore.liveness.timed_model import stalls_in_simulation
 from gostore.explore.model.continuation import FairState
 from gostore.explore.model.global_state import GlobalState, Rules, Step
+from gostore.explore.timing.exact_time import ExactTime
 
 REPEATS_MAX: Final = 1_000
 """The number of times that a cycle is repeated to see whether the order of the timers allows it for ever."""
@@ -28,16 +30,20 @@ REACHED_LANDMARK: Final = "the target state is reached"
 class Stall(NamedTuple):
     """The end of an execution of ``length`` steps in which the goal stays false for ever.
 
-    The last ``cycle`` steps repeat. If that is 0, the execution is stuck.
+    The last ``cycle`` steps repeat. If that is 0, the execution is stuck, unless it ``goes_on``: with exact times,
+    no state repeats.
     """
 
     length: int
     cycle: int
+    goes_on: bool = False
 
     def describe(self, name: str) -> str:
         """Return the sentence that reports the violation of the predicate ``name``."""
         if not self.cycle:
             when = f"after step {self.length}" if self.length else "from the start"
+            if self.goes_on:
+                return f"{name} stays false for ever: {when}, the same timers and messages can repeat without end"
             return f"{name} stays false for ever: {when}, no message is in flight and no timer is set"
         first = self.length - self.cycle + 1
         steps = f"step {first} forms" if self.cycle == 1 else f"steps {first} to {self.length} form"
@@ -48,7 +54,16 @@ def stall_of(rules: Rules, goal: Predicate, token: Token) -> Stall | None:
     """Return how the steps of a replay token violate ``eventually=goal`` at their end, or None if they do not."""
     trace = FailureTrace.of(rules, token.steps)
     is_complete = len(trace.worlds) > len(trace.steps)
+    if is_complete and isinstance(rules.timing, ExactTime):
+        return timed_stall(FairModel(rules, goal), trace.worlds[-1], len(trace.steps))
     return stall_at_end(FairModel(rules, goal), trace.worlds, trace.steps) if is_complete else None
+
+
+def timed_stall(model: FairModel, last: GlobalState, length: int) -> Stall | None:
+    """Confirm the counterexample of a search over zones, whose ``length`` steps with exact times lead to ``last``."""
+    if not stalls_in_simulation(model, last):
+        return None
+    return Stall(length, 0, goes_on=bool(model.pending(model.state_of(last))))
 
 
 def stall_at_end(model: FairModel, worlds: Sequence[GlobalState], steps: Sequence[Step]) -> Stall | None:
@@ -61,6 +76,8 @@ def stall_at_end(model: FairModel, worlds: Sequence[GlobalState], steps: Sequenc
     if model.is_goal(last.nodes):
         return None
     end = model.state_of(last)
+    if model.rules.timing is not None and (model.pending(end) or not model.stays_false(last.nodes)):
+        return None  # Only a search over zones can tell that timed steps repeat.
     if not model.pending(end):
         return Stall(len(steps), 0)
     for index in reversed(range(len(steps))):

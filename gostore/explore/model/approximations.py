@@ -7,9 +7,9 @@ only place that decides that a property holds.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from enum import StrEnum
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from gostore.core.verdict import CheckOutcome, outcome_of
 
@@ -22,6 +22,8 @@ class Cause(StrEnum):
 
     NOT_REPRODUCED = "not reproduced"
     """The model has a counterexample, but a simulation does not reproduce it."""
+    SIMULATION = "simulation"
+    """A simulation fails beyond a bound that the user has not chosen."""
     SAMPLING = "sampling"
     """Only random executions were run."""
     LIMIT = "limit"
@@ -49,12 +51,34 @@ class Approximation(NamedTuple):
     text: str
 
 
+class Remedy(NamedTuple):
+    """The ``changes`` to the arguments of a search that serve a ``purpose``: ``gs.explore(spec, **remedy.changes)``."""
+
+    changes: Mapping[str, Any]
+    purpose: str
+
+    @property
+    def arguments(self) -> str:
+        """The changes as they are written in a call."""
+        return ", ".join(f"{name}={value!r}".replace("'", '"') for name, value in self.changes.items())
+
+    def __str__(self) -> str:
+        return f"pass {self.arguments} {self.purpose}"
+
+
 class Approximations:
     """The approximations that a search has made so far. Iteration yields them in the order of :class:`Cause`."""
 
     def __init__(self, entries: Iterable[Approximation] = ()) -> None:
         self._texts: dict[Cause, list[str]] = {cause: [] for cause in Cause}
+        self.remedies: list[Remedy] = []
+        """The remedies for the entries. They have not been validated yet."""
         self.extend(entries)
+
+    def suggest(self, remedy: Remedy) -> None:
+        """Record the remedy for an approximation."""
+        if remedy not in self.remedies:
+            self.remedies.append(remedy)
 
     def add(self, cause: Cause, text: str) -> None:
         """Record an approximation. An empty or repeated ``text`` is ignored."""

@@ -112,7 +112,7 @@ class Continuations:
             return Outcome(state.nodes[node], ())
         if kind == "request":
             what = self.rules.clients.request(state.clients, what)
-        event = Event("start" if kind == "restart" else kind, what, step.draws)
+        event = Event("start" if kind == "restart" else kind, what, step.draws, step.clock)
         return self._transitions.after(state.nodes[node], event)
 
     def after(self, state: FairState, step: Step, outcome: Outcome | None = None) -> FairState:

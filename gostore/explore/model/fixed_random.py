@@ -28,6 +28,9 @@ BRANCHING: Final = "branching"
 SAMPLING: Final = "sampling"
 """The same for the random mode, which enumerates only a few branches of a callback and otherwise draws afresh."""
 
+EXACT: Final = "exact"
+"""The same as :data:`BRANCHING`, for an execution whose steps have exact times if time is measured."""
+
 KINDS: Final = ("any", "lowest", "highest")
 """The kinds that the tokens of earlier releases name. They give every callback the same sequence of numbers.
 

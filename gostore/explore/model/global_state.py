@@ -17,10 +17,11 @@ save, is a step that replaces that start at the beginning of an execution; see :
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from itertools import chain, product
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
+from gostore.check.messages_in_flight import MessageInFlight, describe_in_flight
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.clients import Clients
 from gostore.explore.model.monitors import Rejection
@@ -28,6 +29,7 @@ from gostore.explore.model.network import Network
 from gostore.explore.model.rescue import RescueSearch
 from gostore.explore.model.steering import Steering
 from gostore.explore.model.step import Step, ViolationFound
+from gostore.explore.model.timing import Timing
 from gostore.explore.model.transitions import Event, Message, NodeTransitions, Outcome
 from gostore.protocol.node import Deliver, Failed
 from gostore.protocol.values import unpack
@@ -40,6 +42,8 @@ __all__ = ["PEEK", "Budget", "GlobalState", "Rules", "Step", "Timing", "Violatio
 
 PEEK: Final = -1
 """The number of the hypothetical request with which ``peek`` finds out what a node would reply. No client sends it."""
+
+T = TypeVar("T")
 
 _START: Final = Event("start")
 
@@ -68,33 +72,6 @@ class GlobalState(NamedTuple):
     time: Any = None
 
 
-class Timing(Protocol):
-    """A model of real time, which decides when timers may expire; see :mod:`gostore.explore.timing`.
-
-    Its ``str`` is a sentence that states the resolution.
-    """
-
-    def begin(self, rules: Rules, world: GlobalState, starts: Sequence[Outcome]) -> GlobalState:
-        """Return an initial state with its time. ``starts`` are the outcomes that have set its timers."""
-        ...
-
-    def after(self, rules: Rules, before: GlobalState, step: Step, after: GlobalState) -> GlobalState:
-        """Return the state ``after``, to which ``step`` has led from ``before``, with its time."""
-        ...
-
-    def is_due(self, rules: Rules, world: GlobalState, node: int, index: int) -> bool:
-        """Return whether the pending timer ``index`` of ``node`` may expire now."""
-        ...
-
-    def waits(self, rules: Rules, world: GlobalState) -> Iterator[Step]:
-        """Yield the steps in which time passes."""
-        ...
-
-    def includes(self, time: Any, other: Any) -> bool:
-        """Return whether a state with ``time`` has all executions of the same state with the ``other`` time."""
-        ...
-
-
 class Rules:
     """The transition system of a protocol: its initial global state, the enabled steps, and their successor states.
 
@@ -121,7 +98,7 @@ class Rules:
         self._start = start
         self.steering = steering or Steering()
         self.timing = timing
-        self._pruned: dict[tuple[int, ...], bool] = {}
+        self._pruned: dict[Hashable, bool] = {}
         self.count = len(nodes.names)
         self.rounds = nodes.rounds
         self.rescue = RescueSearch(self)
@@ -178,6 +155,39 @@ class Rules:
             pruned = self._pruned[nodes] = not self.is_restarting(nodes) and bool(prune(self.apps(nodes)))
         return pruned
 
+    def prunes(self, state: GlobalState) -> bool:
+        """Return whether the steering gives ``state`` no successors, at every time for which that state stands."""
+        prune, with_messages = self.steering.prune, self.steering.prune_with_messages
+        if with_messages is None and (prune is None or self.timing is None):
+            return self.is_pruned(state.nodes)
+
+        def is_true() -> bool:
+            if self.is_restarting(state.nodes):
+                return False
+            if with_messages is not None:
+                return with_messages(self.apps(state.nodes), messages=self.messages_in(state))
+            return prune is not None and prune(self.apps(state.nodes))
+
+        key = "prune", state.nodes, with_messages and state.under_way
+        if (key, state.time) not in self._pruned:
+            self._pruned[key, state.time] = all(self.results(state, key, is_true))
+        return self._pruned[key, state.time]
+
+    @property
+    def is_symbolic(self) -> bool:
+        """Whether clock readings are symbolic. A step then runs only one callback, so each restart is a step."""
+        return self.timing is not None and self.timing.is_symbolic
+
+    def results(self, state: GlobalState, key: Hashable, function: Callable[[], T]) -> Iterable[T]:
+        """Return the results that a user's property has in ``state``; see :meth:`Timing.results`."""
+        return (function(),) if self.timing is None else self.timing.results(state, key, function)
+
+    def messages_in(self, state: GlobalState) -> list[MessageInFlight]:
+        """Return the messages in flight, as a user's property receives them."""
+        names, messages = self.nodes.names, map(self.nodes.messages.__getitem__, self.in_flight(state))
+        packed = [(names[message.sender], names[message.to], message.data) for message in messages]
+        return describe_in_flight(packed, self.clients.judge.classes, is_fifo=self.network is Network.FIFO)
+
     def travelling(self, sent: tuple[int, ...]) -> tuple[int, ...]:
         """Return those of the messages ``sent`` that enter the network, because they cross no partition."""
         if self.steering.groups is None and not self.steering.failed_links:
@@ -190,13 +200,22 @@ class Rules:
         If the search starts from a running simulation, return the state of that simulation instead. Raises
         :class:`ViolationFound`.
         """
-        return self._started(()) if self._start is None else self._moment(self._empty(), self._start)
+        return self._with_time(*self.started(()))
+
+    def started(self, opening: Iterable[Step]) -> tuple[GlobalState, list[Outcome]]:
+        """Return the state after the first starts ``opening``, without its time, and the outcomes that lead to it."""
+        if self._start is None:
+            return self._started(map(_start_entry, opening))
+        return self._moment(self._empty(), self._start)
+
+    def _with_time(self, state: GlobalState, starts: Sequence[Outcome]) -> GlobalState:
+        return state if self.timing is None else self.timing.begin(self, state, starts)
 
     def _empty(self) -> GlobalState:
         queues: Any = tuple(() for _ in range(self.count**2)) if self.network is Network.FIFO else 0
         return GlobalState((-1,) * self.count, self.clients.first, queues, self.budget, self.steering.timers or ())
 
-    def _started(self, starts: Iterable[tuple[int, ...]]) -> GlobalState:
+    def _started(self, starts: Iterable[tuple[int, ...]]) -> tuple[GlobalState, list[Outcome]]:
         """Return the global state after the first start of all nodes.
 
         ``starts`` holds (node, cut, *draws), as in a :class:`Step`, for each node that crashes or takes another branch.
@@ -207,7 +226,7 @@ class Rules:
             cut, draws = chosen.get(node, (0, ()))
             world = self._finish(world, node, self.nodes.start(node, draws), cut)
             outcomes += self._effects(self.nodes.start(node, draws), cut)
-        return world if self.timing is None else self.timing.begin(self, world, outcomes)
+        return world, outcomes
 
     def start_cuts(self, taken: Sequence[Step]) -> Iterator[Step]:
         """Yield the steps that can follow ``taken``, in which a node's first start crashes or takes another branch.
@@ -241,7 +260,7 @@ class Rules:
                     if cuts_in(opening) == crashes:
                         yield opening
 
-    def _moment(self, world: GlobalState, cluster: SimProtocolCluster) -> GlobalState:
+    def _moment(self, world: GlobalState, cluster: SimProtocolCluster) -> tuple[GlobalState, list[Outcome]]:
         """Return the global state that corresponds to the current state of a simulated cluster."""
         names, drivers = self.nodes.names, cluster.drivers()
         states = [
@@ -256,7 +275,7 @@ class Rules:
         ]
         world = world._replace(nodes=tuple(states), under_way=self._with(world.under_way, tuple(sent)))
         adopted = [Outcome(number, (), timers_set=self.nodes.states[number].timers) for number in states]
-        return world if self.timing is None else self.timing.begin(self, world, adopted)
+        return world, adopted
 
     def sent_before(self, first: GlobalState | None) -> list[list[int]]:
         """Return, for each node, the numbers of the messages that it has sent before the first step.
@@ -279,7 +298,7 @@ class Rules:
 
     def steps(self, world: GlobalState) -> Iterator[Step]:
         """Yield every enabled step of the global state ``world``, except crashes during a node's first start."""
-        if self.is_pruned(world.nodes):
+        if self.prunes(world):
             return
         if self.rounds is not None:
             for step in self.rounds.steps(world.nodes, self.in_flight(world)):
@@ -302,7 +321,7 @@ class Rules:
                     yield from self.variants(world, Step("double", node, message))
             for step in self.expiries(world, node):
                 yield from self.variants(world, step)
-            if left.crashes and self.network.is_lossy:
+            if left.crashes and self.network.is_lossy and not self.is_symbolic:
                 yield from (Step("restart", node, draws=draws) for draws, _ in self.nodes.branches(number, _START))
             if left.crashes and self._may_stay_down(number, left.crashes):
                 yield Step("crash", node)
@@ -356,6 +375,11 @@ class Rules:
 
     def variants(self, world: GlobalState, step: Step) -> Iterator[Step]:
         """Yield ``step`` for each branch of its callback, and for each crash that can interrupt that branch."""
+        if self.timing is not None:
+            for branch, outcome in self.timing.branches(self, world, step):
+                yield branch
+                yield from (branch._replace(cut=cut) for cut in self.cuts(outcome, world.left.crashes))
+            return
         for draws, outcome in self.outcome(world, step).branches():
             yield step._replace(draws=draws) if draws else step
             for cut in self.cuts(outcome, world.left.crashes) if world.left.crashes else ():
@@ -367,7 +391,7 @@ class Rules:
         ``crashes`` is the number of crashes that the execution may still use. If it is 0, nothing is yielded.
         """
         for number in self.crash_points(outcome) if crashes > 0 else ():
-            if self.network.is_lossy:
+            if self.network.is_lossy and not self.is_symbolic:
                 yield number
             down = outcome.cuts[number - 1].state
             if self._may_stay_down(down, crashes) or self.has_random_restart(down):
@@ -430,19 +454,19 @@ class Rules:
         """Return the event that ``step`` passes to its node."""
         match step.kind:
             case "message" | "double":
-                return Event("message", self.nodes.original(step.what), step.draws)
+                return Event("message", self.nodes.original(step.what), step.draws, step.clock)
             case "request":
-                return Event("request", self.clients.request(world.clients, step.what), step.draws)
+                return Event("request", self.clients.request(world.clients, step.what), step.draws, step.clock)
             case "restart" | "start":
-                return Event("start", None, step.draws)
-        return Event(step.kind, step.what, step.draws)
+                return Event("start", None, step.draws, step.clock)
+        return Event(step.kind, step.what, step.draws, step.clock)
 
     def after(self, world: GlobalState, step: Step) -> GlobalState:
         """Return the global state that follows ``step``. Raises :class:`ViolationFound` if the step causes a
         violation.
         """
         if step.kind == "start":
-            return self._started([*step.what, _start_entry(step)])
+            return self._with_time(*self._started([*step.what, _start_entry(step)]))
         outcome = self.outcome(world, step)
         nodes, clients, under_way, left, node_timers, _ = world
         state = self.nodes.states[nodes[step.node]]
@@ -547,13 +571,15 @@ class Rules:
 
         A partition loses messages, so no request need be answered under it. A pruned state is no deadlock either.
         """
-        if self.steering.groups is not None or self.is_pruned(world.nodes):
+        if self.steering.groups is not None or self.prunes(world):
             return False
         if not self.is_at_rest(world) or not self.clients.at_end(world.clients):
             return False
         if self.rounds is not None and self.rounds.steps(world.nodes, self.in_flight(world)):
             return False
         in_flight = set(self.in_flight(world))
+        if self.timing is not None and self.timing.follows_messages:
+            return not in_flight and self.timing.is_hopeless(self, world)
         return (
             self._have_no_effect(in_flight, world.nodes)
             and self.rescue.is_hopeless(world.nodes, world.clients, ())
@@ -606,7 +632,8 @@ class Rules:
 
         The option ``peek`` names that request. The result is None unless the node replies immediately and successfully.
         """
-        outcome, observed = self.nodes.after(state, Event("request", PEEK)), self.clients.judge.observed
+        event, observed = Event("request", PEEK), self.clients.judge.observed
+        outcome = self.nodes.after(state, event) if self.timing is None else self.timing.peek(self, state, event)
         if any(other.told != outcome.told for other in outcome.others):
             observed.approximations.add(Cause.RANDOMNESS, f"the reply to peek={self._peek!r} depends on a random draw")
         if outcome.failed is not None and not observed.peek_error:

@@ -4,6 +4,7 @@ The search gives each such draw one value, which stands for all as long as the p
 equal. An ID may be stored or sent long before it is ordered, computed with or compared with a constant, so it is
 recognized by its value: as the number that was drawn or one close to it, as a ``UUID``, or as text that contains its
 first digits. A value that is derived from an ID, such as a digest, a long slice or a sum, becomes an ID too.
+Passing an ID to a library function is a misuse, unless :mod:`gostore.explore.model.id_calls` lists it as harmless.
 """
 
 from __future__ import annotations
@@ -14,10 +15,14 @@ import heapq
 import operator
 import re
 import sys
+import types
 import uuid
-from collections.abc import Callable, Iterable
+from collections import deque
+from collections.abc import Callable, ItemsView, Iterable, KeysView, ValuesView
+from functools import partial
 from typing import Any, Final
 
+from gostore.explore.model.id_calls import CallKind, kind_of_call
 from gostore.usercode.runtime.operand_hooks import CALLED, COMPARED, COMPUTED, DERIVED, LITERAL, SEARCHED
 
 DIGITS: Final = 5
@@ -36,7 +41,7 @@ ZERO_SIZE_MAX: Final = 1 << 32
 """An ID from a range of at least this many values is assumed to differ from 0, as it does from other IDs."""
 
 NOT_AN_ID: Final = (
-    "a large random number is ordered, used in arithmetic or compared with a constant, "
+    "a large random number is ordered, used in arithmetic or by a library, or compared with a constant, "
     "but it was explored with one value, "
     "as a unique ID; draw from a small range, compare it at once, or break ties by node name"
 )
@@ -46,7 +51,6 @@ _CONVERTING_MODULES: Final = frozenset(
     {"_hashlib", "hashlib", "_blake2", "_md5", "_sha1", "_sha2", "_sha256", "_sha3", "_sha512", "hmac", "zlib",
      "base64", "binascii"}
 )  # fmt: skip
-_COMPUTING: Final = (hash, divmod, float, round, pow, sum, bin, oct)
 
 
 class IdUses:
@@ -170,8 +174,14 @@ class IdUses:
             note = lambda part, *_: _Searched(owner, self).note(part)  # noqa: E731 (one branch of several)
         elif function is hash and sys._getframe(1).f_code.co_name == "__hash__":
             return function  # it only places the ID in a set or a dictionary
-        elif function in _COMPUTING or _module_of(function) == "math" or name in ("Random", "seed", "default_rng"):
-            note = self._note_computation
+        elif function is heapq.heappop:
+            return function  # the insertions have compared the items
+        elif name in ("Random", "seed", "default_rng") or (kind := kind_of_call(function)) is CallKind.UNKNOWN:
+            return partial(self._unknown, function)
+        elif kind is CallKind.ITERATING:
+            note = self._note_operands
+        elif kind is CallKind.SPLITTING:
+            note = partial(self._note_separator, owner)
         else:
             return function
 
@@ -185,9 +195,30 @@ class IdUses:
     def _ordering(self, function: Any, /, *args: Any, key: Any = None, **options: Any) -> Any:
         return function(*args, key=lambda item: self._compared(item if key is None else key(item)), **options)
 
-    def _note_computation(self, *args: Any) -> None:
-        if self.is_in(args):
-            self.on_misuse()
+    def _unknown(self, function: Any, /, *args: Any, **options: Any) -> Any:
+        """Call a library function that may do anything with its arguments."""
+        self._note_contents((getattr(function, "__self__", None), *args, *options.values()))
+        if not isinstance(function, type):  # An instance might keep the wrapped generator in the node's state.
+            args = tuple(map(self._note_contents, arg) if type(arg) is types.GeneratorType else arg for arg in args)
+        return function(*args, **options)
+
+    def _note_contents(self, value: Any) -> Any:
+        """Report a misuse if ``value`` is an ID or a container with one, and return it."""
+        waiting, seen = [value], set()
+        for part in waiting:
+            if id(part) not in seen:
+                seen.add(id(part))
+                self._computed(part)
+                is_view = isinstance(part, deque | KeysView | ValuesView | ItemsView)
+                waiting += part if is_view else _parts_of(part) or _members_of(part)
+        return value
+
+    def _note_operands(self, *args: Any) -> None:
+        for arg in args:
+            self._computed(arg)
+
+    def _note_separator(self, text: Any, separator: Any = "", *_: Any) -> None:
+        _Searched(text, self).note(separator)
 
     def _note_insertion(self, items: Any, item: Any, *_: Any) -> None:
         for other in items:

@@ -87,6 +87,8 @@ class CallbackResult(NamedTuple):
     drawn: str = ""
     timer_ranges: tuple[TimerRange, ...] = ()
     others: tuple[CallbackResult, ...] = ()
+    clock: Any = None
+    """What the callback has done with symbolic clock readings, if anything."""
 
 
 class Callbacks(Protocol):
@@ -185,7 +187,8 @@ class LocalCallbacks:
             core = load(draws, printed.append)
             NEW_SETS.was_received |= has_set(core.parameters)
             notes, loading = [*map(Note, printed)], len(self._answers.draws)
-            batches = self._batches(core, [*notes, *core.start()])
+            batches = self._batches(core, "start")
+            batches[0] = [*notes, *batches[0]]
             drawn = tuple(self._answers.draws)
             step = NodeInput("start", (), saved, life, clock_s, drawn[loading:])
             return batches, lambda: self._started(node, core, functools.partial(load, drawn), step, batches)
@@ -195,7 +198,7 @@ class LocalCallbacks:
             core = instance.core
             with instance.watched_by(probe):
                 core.parameters = probe.watch(core.parameters, "among its parameters")
-                return instance, self._batches(core, core.start())
+                return instance, self._batches(core, "start")
 
         NEW_SETS.was_created = NEW_SETS.was_received = False
         result = self._branches(node, draws, execute)
@@ -240,7 +243,7 @@ class LocalCallbacks:
                 return result
             gaps = [Approximation(Cause.RANDOMNESS, gap)] if gap else []
             approximations |= dict.fromkeys([*result.approximations, *gaps])
-            key = result.app, timer_ranges, *map(tuple, result.batches)
+            key: Any = result.app, result.clock, timer_ranges, *map(tuple, result.batches)
             results.setdefault(key, result._replace(timer_ranges=timer_ranges))
         first, *others = results.values()
         return first._replace(others=tuple(others), approximations=tuple(approximations))
@@ -368,7 +371,7 @@ class LocalCallbacks:
         core.saved, core.life, core.failed = step.saved, step.life, False
         self._answers.names = instance.names
         self._begin(instance.node, step.clock_s, draws)
-        return self._batches(core, getattr(core, step.callback)(*step.args))
+        return self._batches(core, step.callback, *step.args)
 
     def _apply_watched(self, instance: NodeInstance, step: NodeInput, draws: Probe | Draws) -> Batches:
         if self.watcher is None:
@@ -376,8 +379,8 @@ class LocalCallbacks:
         source = self._programs[instance.node].source.source
         return self.watcher.callback(instance.core.app, source, self._apply, instance, step, draws)
 
-    def _batches(self, core: Core, actions: list[Action]) -> list[list[Action]]:
-        batches = [_checked(actions)]
+    def _batches(self, core: Core, callback: str, *args: Any) -> Batches:
+        batches = [_checked(getattr(core, callback)(*args))]
         while any(isinstance(action, Write) for action in batches[-1]):
             batches.append(core.written())
         self._answers.chooser = None  # an invariant or a finalizer may draw too

@@ -19,6 +19,28 @@ class AssumptionRevised(HiddenStateFound):
 
 
 @dataclass(slots=True)
+class TimeScales:
+    """What zones must remember for a protocol that reads its clock, as far as a search has seen.
+
+    These are upper bounds on the constants with which it compares a reading (``absolute_s``) or the difference of two
+    (``relative_s``), and on the durations of its timers. ``mixes_clocks`` says that it compares two nodes' readings.
+    """
+
+    absolute_s: float = 0.0
+    relative_s: float = 0.0
+    timer_s: float = 0.0
+    mixes_clocks: bool = False
+
+    def require(self, **least: float) -> None:
+        """Raise the named fields to these values, and restart the search if that changes one."""
+        exceeded = {name: value for name, value in least.items() if value > getattr(self, name)}
+        for name, value in exceeded.items():
+            setattr(self, name, max(value, 2 * getattr(self, name)))  # Doubling keeps the restarts few.
+        if exceeded:
+            raise AssumptionRevised
+
+
+@dataclass(slots=True)
 class Observations:
     """The facts that the property monitors of one search have seen in at least one execution.
 
@@ -27,6 +49,7 @@ class Observations:
 
     approximations: Approximations = field(default_factory=Approximations)
     """What the search has left out. The monitors and the nodes' transitions add to it."""
+    time_scales: TimeScales = field(default_factory=TimeScales)
     answered: set[int] = field(default_factory=set)
     """The requests that got any reply."""
     completed: set[int] = field(default_factory=set)

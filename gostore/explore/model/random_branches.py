@@ -105,6 +105,9 @@ class Probe:
     def has_symbols(self) -> bool:
         return bool(self._draws)
 
+    def symbolic_draws(self) -> list[Draw]:
+        return list(self._draws.values())
+
     def choose(self, size: int, ids: Container[object], *, can_be_id: bool, is_seed: bool) -> tuple[int, Symbol | None]:
         index = len(self._cells)
         cell = Cell(size, 0, size, is_plain=size <= FEW_VALUES)
@@ -125,7 +128,9 @@ class Probe:
                     self._split(index, other, other + 1)
             self._cells[index] = cell._replace(low=value, high=value + 1)
         else:
-            draw = self._draws[index] = Draw(value, cell.low, cell.high, can_be_id, partial(self._split, index), ids)
+            draw = self._draws[index] = Draw(
+                value, cell.low, cell.high, can_be_id, partial(self._split, index), ids, index
+            )
             return value, Symbol(draw, int)
         return value, None
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Self
 
-from gostore.check.predicates import satisfies
+from gostore.check.predicates import reads_messages, satisfies
 from gostore.check.specification import Specification
 from gostore.protocol.topology import topology_in
 
@@ -26,19 +26,31 @@ class Steering:
     prune: Callable[[Mapping[str, Any]], bool] | None = None
     failed_links: frozenset[tuple[int, int]] = frozenset()
     """The (sender, receiver) of each link that had failed in the simulation from which the search starts."""
+    prune_with_messages: Callable[..., bool] | None = None
+    """Replaces ``prune`` if that also reads the ``messages`` in flight."""
+    reductions: bool = True
+    """Whether a search may skip the states and steps that others cover."""
 
     @classmethod
-    def of(cls, spec: Specification) -> Self:
+    def of(cls, spec: Specification, *, reductions: bool = True) -> Self:
         """Return the restrictions of a specification. Raises :class:`ConfigError` if they name an unknown node."""
         budgets, sides = spec.timers_by_node, spec.sides
         side_of = {name: number for number, side in enumerate(sides) for name in side}
         failed = topology.failed if (topology := topology_in(spec.names)) else {}
+        prune = None if spec.prune is None else partial(satisfies, "prune", spec.prune, names=spec.names)
+        with_messages = spec.prune is not None and reads_messages(spec.prune)
         return cls(
             None if budgets is None else tuple(budgets.values()),
             tuple(side_of.get(name, -1) for name in spec.names) if sides else None,
-            None if spec.prune is None else partial(satisfies, "prune", spec.prune, names=spec.names),
+            None if with_messages else prune,
             frozenset((spec.names.index(sender), spec.names.index(to)) for sender, to in failed),
+            prune if with_messages else None,
+            reductions,
         )
+
+    def without_bounds(self) -> Self:
+        """Return the restrictions that remain once faults stop."""
+        return replace(self, timers=None, prune=None, prune_with_messages=None)
 
     def connects(self, sender: int, to: int) -> bool:
         """Return whether a message from the node ``sender`` can reach the node ``to``."""

@@ -27,6 +27,8 @@ class Step(NamedTuple):
     what: Any = None
     cut: int = 0
     draws: Draws = ()
+    clock: Any = None
+    """Selects a branch of a callback that compares symbolic clock readings. No token stores such a step."""
 
 
 class ViolationFound(Exception):

@@ -21,6 +21,7 @@ from enum import Enum, auto
 from typing import Any, Final, cast
 
 from gostore.explore.model.id_uses import ZERO_SIZE_MAX
+from gostore.usercode.runtime.virtual_time import SymbolicTime
 
 NAMES_MIN: Final = 1 << 16
 """An integer from a range of at least this many values may serve as a unique ID."""
@@ -28,7 +29,7 @@ NAMES_MIN: Final = 1 << 16
 VALUES_MAX: Final = 256
 """The number of values up to which a draw is enumerated if the callback needs its exact value."""
 
-_TIMER_MODULES: Final = ("gostore.protocol.node", "gostore.protocol.tasks")
+TIMER_MODULES: Final = ("gostore.protocol.node", "gostore.protocol.tasks")
 """The modules that convert a number to ``float`` only to set a timer."""
 
 Number = int | float
@@ -59,6 +60,8 @@ class Draw:
     can_be_id: bool
     on_split: Callable[[int, int], None]
     ids: Container[object] = ()
+    position: int = 0
+    """The index of this draw among those of its callback."""
     uses: set[Use] = field(default_factory=set)
     timers: set[Callable[[int], Number]] = field(default_factory=set)
     """The duration of each timer that depends on this draw, as a function of it."""
@@ -110,13 +113,17 @@ def _arithmetic(operation: Callable[[Any, Any], Any], *, is_monotone: bool, is_r
     def method(self: Symbol, other: Any) -> Any:
         if is_monotone and _is_number(other) and math.isfinite(other):
             return self.mapped(lambda own: apply(own, other))
+        if isinstance(other, SymbolicTime):
+            return NotImplemented
         return apply(self.plain(Use.COMPUTED), other)
 
     return method
 
 
 def _comparison(operation: Callable[[Any, Any], bool]) -> Any:
-    def method(self: Symbol, other: Any) -> bool:
+    def method(self: Symbol, other: Any) -> Any:
+        if isinstance(other, SymbolicTime):
+            return NotImplemented
         if _is_number(other):
             return self._draw.decide(lambda value: operation(self._function(value), other))
         return operation(self.plain(Use.COMPUTED), other)
@@ -150,6 +157,10 @@ class Symbol:
         inner = self._function
         return Symbol(self._draw, lambda value: function(inner(value)))
 
+    def as_function(self) -> tuple[Draw, Callable[[int], Number]]:
+        """Return the draw and the function, for a caller that covers all of their values itself."""
+        return self._draw, self._function
+
     def plain(self, use: Use) -> Number:
         """Return the plain number. If it has few possible values, the others are split off; else ``use`` is noted."""
         draw, function = self._draw, self._function
@@ -164,7 +175,7 @@ class Symbol:
         return number
 
     def __float__(self) -> float:
-        if sys._getframe(1).f_globals.get("__name__") not in _TIMER_MODULES:
+        if sys._getframe(1).f_globals.get("__name__") not in TIMER_MODULES:
             return float(self.plain(Use.COMPUTED))
         if self >= 0:  # This splits off the negative durations, for which setting the timer raises an exception.
             self._draw.timers.add(self._function)

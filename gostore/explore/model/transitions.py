@@ -17,7 +17,7 @@ event without ``draws`` stands for the first branch.
 from __future__ import annotations
 
 import random
-from collections.abc import Hashable, Iterator, Mapping
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, fields
 from operator import attrgetter
@@ -64,12 +64,14 @@ class CallbackLimitReached(Exception):
 class Event(NamedTuple):
     """An input to one node. ``kind`` is ``message``, ``timer``, ``round``, ``request``, ``crash`` or ``start``.
 
-    ``what`` is the number of the message or request, or the name of the timer. ``draws`` selects a branch.
+    ``what`` is the number of the message or request, or the name of the timer. ``draws`` and ``clock`` select a
+    branch, as in a step.
     """
 
     kind: str
     what: Any = None
     draws: Draws = ()
+    clock: Any = None
 
 
 _START: Final = Event("start")
@@ -123,6 +125,8 @@ class Outcome:
     """In the first branch of an event, the other branches."""
     is_sampled: bool = False
     """In the first branch of an event, whether there are further branches than ``others``."""
+    clock: Any = None
+    """What the callback has done with symbolic clock readings, if anything."""
 
     def branches(self) -> Iterator[tuple[Draws, Outcome]]:
         """Yield this first branch and all others, each with the value of :attr:`Event.draws` that selects it."""
@@ -210,6 +214,8 @@ class NodeTransitions:
     arguments.
     """
 
+    callbacks_type: type[LocalCallbacks] = LocalCallbacks
+
     def __init__(
         self,
         programs: list[Runnable],
@@ -242,6 +248,7 @@ class NodeTransitions:
         self._programs = programs
         self._requests = requests
         self._parts = parts
+        self._stores_clock = parts.clock
         self._numbers: dict[Any, int] = {}
         self._message_numbers: dict[Message, int] = {}
         self._next_copies: dict[int, int] = {}
@@ -249,7 +256,7 @@ class NodeTransitions:
         self._known: dict[tuple[int, Event], Outcome] = {}
         self._restarts: dict[tuple[Draws, int, bytes | None, int, float], Outcome] = {}
         self._indexes = {name: index for index, name in enumerate(names)}
-        local_apps = LocalCallbacks(programs, self.answers, parts.shared, parts.clock)
+        local_apps = self.callbacks_type(programs, self.answers, parts.shared, parts.clock)
         remote_apps = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
                      if isinstance(program, RemoteProgramHost)}  # fmt: skip
         self._apps: list[Callbacks] = [remote_apps.get(id(program), local_apps) for program in programs]
@@ -308,6 +315,15 @@ class NodeTransitions:
         """Yield the outcome of ``event`` in ``state`` for each way in which its random draws can turn out."""
         return self.after(state, event).branches()
 
+    def draw(self, state: int, event: Event, source: random.Random) -> Draws:
+        """Return random ``draws`` for ``event`` in ``state``, without enumerating the other branches."""
+        known = self._known.get((state, event))
+        if known is not None and not known.draws:
+            return ()
+        outcome = self.run(state, event._replace(draws=_fresh_draws(source)))
+        self._known.setdefault((state, event._replace(draws=outcome.draws)), outcome)
+        return outcome.draws
+
     @contextmanager
     def drawing_from(self, source: random.Random) -> Iterator[None]:
         """Let callbacks draw from ``source`` as in a simulation, with exact durations and without branches.
@@ -350,6 +366,15 @@ class NodeTransitions:
             self._later[number, seconds, timers] = self._remember(effects, self.states[number].app)
         return self._later[number, seconds, timers]
 
+    def at_clock(self, number: int, clock_s: float, left_s: Sequence[float]) -> int:
+        """Return the node state in which the clock shows ``clock_s``, and the timers have the times ``left_s``."""
+        if not self._stores_clock:
+            return number
+        effects = _EffectCollector.continuing(self.states[number])
+        effects.clock_s = clock_s
+        effects.timers = [(name, seconds) for (name, _), seconds in zip(effects.timers, left_s, strict=True)]
+        return self._remember(effects, self.states[number].app)
+
     def has_passing_save(self, outcome: Outcome) -> bool:
         """Return whether a callback saves one value and then another, so that a crash in between leaves the first."""
         disk = self.states[outcome.state].disk
@@ -368,7 +393,7 @@ class NodeTransitions:
     def run(self, number: int, event: Event) -> Outcome:
         """Run the callback of ``event`` in the node state ``number``, without memoizing its outcome."""
         if number < 0:
-            return self._start(event.draws, -1 - number, None, 1, 0.0)
+            return self._start(event.draws, -1 - number, None, 1, self._clock_argument(0.0))
         before = self.states[number]
         if event.kind == "start":
             return self._restart(before, event.draws)
@@ -376,12 +401,19 @@ class NodeTransitions:
         effects = _EffectCollector.continuing(before)
         args = self._arguments(effects, event)
         self._count()
-        apps, inputs = self._apps[before.node], (before.app, before.disk, before.life, effects.clock_s)
+        apps, inputs = (
+            self._apps[before.node],
+            (before.app, before.disk, before.life, self._clock_argument(effects.clock_s)),
+        )
         result = apps.run(event.draws, *inputs, *args)
         if result.app == before.app and event.kind == "message" and not any(result.batches) and not result.draws:
             self.approximations.extend(result.approximations)
-            return Outcome(number, ())  # the common case: the message is ignored
+            return Outcome(number, (), clock=result.clock)  # the common case: the message is ignored
         return self._perform_all(effects, result, is_chosen=bool(event.draws))
+
+    def _clock_argument(self, clock_s: float) -> float:
+        """Return what the callbacks get as the clock of a node."""
+        return clock_s
 
     def _count(self) -> None:
         if self.callbacks >= self.callbacks_max:
@@ -463,7 +495,10 @@ class NodeTransitions:
                 if writes < CUTS_MAX and effects.failed is None:
                     before_writes.append(self._cut(effects, writes + 1, ()))
                 effects.disk = written
-        return effects.outcome(self._remember(effects, ran.app), (*before_writes, *after_writes))
+        outcome = effects.outcome(self._remember(effects, ran.app), (*before_writes, *after_writes))
+        for one in (outcome, *outcome.cuts):
+            one.clock = ran.clock
+        return outcome
 
     def _cut(self, effects: _EffectCollector, write: int, withheld: tuple[Action, ...]) -> Outcome:
         """Return the outcome of a callback whose node crashes at its disk write number ``write``.
@@ -477,9 +512,9 @@ class NodeTransitions:
 
     def _remember(self, effects: _EffectCollector, app: int) -> int:
         """Return the number of a node state, assigning one if it is new. ``app`` is -1 for a node that is down."""
-        clock_s = effects.clock_s if self._parts.clock else 0.0
+        clock_s = effects.clock_s if self._stores_clock else 0.0
         timers, bounds = (tuple(effects.timers), effects.bounds) if app >= 0 else ((), ())
-        if timers and not self._parts.clock:  # without a clock, only the bounds distinguish states
+        if timers and not self._stores_clock:  # without a clock, only the bounds distinguish states
             timers = tuple((name, row[0]) for (name, _), row in zip(timers, bounds, strict=True))
         round_s = effects.round_timer_s if app >= 0 else None
         key = (
@@ -650,7 +685,8 @@ class _EffectCollector:
         """Remove an expired timer, and advance the clock and the other timers by its remaining time."""
         index = [timer for timer, _ in self.timers].index(name)
         _, passed = self.timers.pop(index)
-        self.advance(passed)
+        if passed:
+            self.advance(passed)
         self.bounds = after_expiry(self.bounds, index)
 
     def advance(self, seconds: float, *, timers: bool = True) -> None:

@@ -17,7 +17,7 @@ from typing import Any, Final, cast
 from gostore.check.deliveries import agreement
 from gostore.check.inconclusive_reasons import correct_nodes
 from gostore.check.messages_in_flight import MessageInFlight
-from gostore.check.predicates import Predicate, functions_in, name_of, satisfies, subject_of
+from gostore.check.predicates import Predicate, functions_in, name_of, subject_of
 from gostore.check.property_names import DEADLOCK_FREEDOM, NO_EXCEPTIONS, describe_property
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, budget_of
@@ -27,9 +27,8 @@ from gostore.explore.model.global_state import Rules, Step, ViolationFound
 from gostore.explore.model.network import Network
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.replay.property_checks import PropertyChecks
-from gostore.explore.search.state_checker import violation_in
+from gostore.explore.search.state_checker import is_reached_in, violation_in
 from gostore.explore.search_config import Setup
-from gostore.explore.timing.ticks import Wait
 from gostore.explore.walk import Walk, draws_by_incarnation
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.node import Action, CancelTimer, Core, SetTimer, Write
@@ -238,8 +237,8 @@ class Director:
         if spec.reads_nodes and hasattr(walk, "world"):
             for _ in chain(walk.along(map(walk.step_of, self.token.steps)), [None]):
                 violation_in(rules, self.found.invariants, walk.world)
-                for predicate in () if rules.is_restarting(walk.world.nodes) else functions_in(spec.sometimes):
-                    satisfies("sometimes", predicate, rules.apps(walk.world.nodes), self.names)
+                for predicate in functions_in(spec.sometimes):
+                    is_reached_in(rules, predicate, walk.world)
 
     def perform(self) -> None:
         """Start the simulated cluster and execute the steps of the counterexample.
@@ -303,7 +302,8 @@ class Director:
         with suppress(ViolationFound):
             nodes = (world if step is None else rules.after(world, step)).nodes
             if not rules.is_restarting(nodes):
-                self.checks.observe(rules.apps(nodes) if rules.peeks else self.cluster.running_instances())
+                messages = self.cluster.messages_in_flight() if self.checks.spec.message_functions else None
+                self.checks.observe(rules.apps(nodes) if rules.peeks else self.cluster.running_instances(), messages)
 
     def _stall_of(self, goal: Predicate) -> Stall | None:
         token = self.token
@@ -348,7 +348,7 @@ class Director:
             case "lose":
                 self._carrier.consumed.add((self.names[sent[0]], sent[1]))
                 # The loss may be the violation or its turning point, which needs an event.
-                if self.found.invariants.reads_messages or self.found.channels == SYNCHRONOUS:
+                if self.found.sees_losses or self.found.channels == SYNCHRONOUS:
                     source, target, data = self._carrier.sent[self.names[sent[0]]][sent[1]]
                     cluster.sim.net.dropped("loss", source.index, target.index, data)
                 else:
@@ -358,8 +358,8 @@ class Director:
                 cluster.fire(name, step.what)
             case "round":
                 cluster.fire(name, ROUND_TIMER)
-            case "wait":
-                await asyncio.sleep(min(Wait(*step.what).seconds, WAIT_S_MAX))
+            case "wait" if timing := self._walk.rules.timing:
+                await asyncio.sleep(min(timing.wait_s(self._walk.world, step), WAIT_S_MAX))
             case "request":
                 client = self.found.asks[step.what]
                 index = sum(task.get_name() == client[0].client for task in self._asked)

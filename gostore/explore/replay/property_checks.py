@@ -83,11 +83,13 @@ class PropertyChecks:
                 self._invariant_states[name] += 1
         return violation
 
-    def observe(self, nodes: Mapping[str, Any]) -> None:
+    def observe(self, nodes: Mapping[str, Any], messages: Sequence[MessageInFlight] | None = None) -> None:
         """Evaluate ``sometimes`` and ``eventually`` on the nodes' objects or probe replies in the next state."""
         for argument, predicate in self.spec.single_predicates:
             if argument == "eventually" or not self.is_satisfied(argument, predicate):
-                self._is_true[argument, name_of(predicate)] = satisfies(argument, predicate, nodes, self.spec.names)
+                self._is_true[argument, name_of(predicate)] = satisfies(
+                    argument, predicate, nodes, self.spec.names, messages
+                )
 
     def is_satisfied(self, argument: str, predicate: Predicate) -> bool:
         """Return whether a predicate of ``sometimes`` was true in any state, or one of ``eventually`` in the latest."""

@@ -86,7 +86,7 @@ class RandomSearch:
 
     def __init__(self, rules: Rules, rng: Random, is_target: Callable[[tuple[int, ...]], bool] | None) -> None:
         self.rules = rules
-        self.worlds = self.executions = 0
+        self.worlds = 0
         self._rng, self._is_target = rng, is_target
         self._first = rules.first()
         self._orderly_worlds = 0
@@ -112,7 +112,6 @@ class RandomSearch:
                     break
                 self._keep_orderly(execution)
         worlds = len(execution.steps) - before + 1
-        self.executions += 1
         self.worlds += worlds
         self._orderly_worlds += worlds * is_orderly
         return execution

@@ -35,7 +35,7 @@ def find_lost_broadcast(
         rescue = RescueSearch(rules.over(rules.nodes, clients), stopped=crashed)
         rescue.end_s = end_s
         for world in search.visited():
-            if not clients.at_end(world.clients) or rules.is_pruned(world.nodes):
+            if not clients.at_end(world.clients) or rules.prunes(world):
                 continue
             surviving = [number for number in rules.in_flight(world) if messages[number].sender not in crashed]
             if rescue.is_hopeless(world.nodes, world.clients, surviving):

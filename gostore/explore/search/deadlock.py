@@ -119,7 +119,7 @@ def waiting_requests(rules: Rules) -> Iterator[str]:
     seen = set(queue)
     for world in queue:
         is_quiet = rules.is_at_rest(world) and (may_circulate or not rules.in_flight(world))
-        waiting = rules.clients.unmet(world.clients) if is_quiet and not rules.is_pruned(world.nodes) else ""
+        waiting = rules.clients.unmet(world.clients) if is_quiet and not rules.prunes(world) else ""
         yield waiting if waiting and not rules.rescue.retries(world.nodes, world.clients) else ""
         for step in rules.steps(world):
             if not loses_message(rules.outcome(world, step)) and (after := rules.after(world, step)) not in seen:

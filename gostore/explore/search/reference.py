@@ -2,6 +2,9 @@
 
 The search for FIFO channels builds on it. Tests compare the optimized searches with it. It also checks invariants that
 read the messages in flight, because the reductions of the other searches add and omit messages.
+
+It is sound because it takes every enabled step of every state that it finds. A lost message is one that never arrives,
+so a loss needs a step only if something can see that the message is gone: a predicate, or a bound on its delay.
 """
 
 from __future__ import annotations
@@ -19,7 +22,8 @@ from gostore.explore.symmetry.swap import renamed_steps
 class ReferenceSearch:
     """An unoptimized search with the same interface as :class:`~gostore.explore.search.subsumption_search.Search`.
 
-    If ``below`` is given, it looks only for counterexamples with fewer steps than that.
+    If ``below`` is given, it looks only for counterexamples with fewer steps than that. With ``has_losses``,
+    each loss on a lossy network is a step. A request may wait for ever after one, so no deadlock is reported then.
     """
 
     def __init__(
@@ -28,11 +32,16 @@ class ReferenceSearch:
         *,
         below: int | None = None,
         checker: StateChecker | None = None,
+        has_losses: bool = False,
     ) -> None:
         self.rules = rules
         self.failure: Failure | None = None
         self.complete = False
         self.checker = checker or StateChecker(rules)
+        is_visible = rules.steering.prune_with_messages or (rules.timing and rules.timing.max_delay_s)
+        # Rules without duplicates are those of the search for deadlocks, which assumes that nothing is lost.
+        needs_losses = has_losses or self.checker.of_messages or (is_visible and rules.budget.doubles)
+        self.has_losses = rules.network.is_lossy and bool(needs_losses)
         symmetry = self.checker.symmetry
         self._representatives = None if symmetry is None else Representatives(symmetry)
         self._below = below
@@ -118,14 +127,14 @@ class ReferenceSearch:
             self._enqueue(self._representatives.of(after)[0] if self._representatives else after, (world, step))
             if self.failure is not None:
                 return
-        if quiet and self.rules.is_stuck(world):
+        if quiet and not self.has_losses and self.rules.is_stuck(world):
             self.failure = Failure(self.rules.clients.at_end(world.clients), "waits", self.path_to(world))
 
     def _steps(self, world: GlobalState) -> Iterator[Step]:
-        """Yield the enabled steps. A lossy network needs steps for its losses only if an invariant can see them."""
+        """Yield the enabled steps."""
         rules = self.rules
         yield from rules.steps(world)
-        if self.checker.of_messages and rules.network.is_lossy and not rules.is_pruned(world.nodes):
+        if self.has_losses and not rules.prunes(world):
             for number in dict.fromkeys(rules.in_flight(world)):
                 yield Step("lose", rules.nodes.messages[number].to, number)
 
@@ -136,7 +145,7 @@ class ReferenceSearch:
         self._found.append(world)
         used = 0 if self._below is not None else sum(self.rules.budget) - sum(world.left)
         self._levels[used].append(world)
-        if self.checker.of_messages and (violation := violation_in(self.rules, self.checker.of_messages, world)):
+        if self.checker.of_states and (violation := violation_in(self.rules, self.checker.of_states, world)):
             self.failure = Failure(violation, "always", self.path_to(world))
         elif self.checker.is_needed:
             key = sum(number << node * NODE_BITS for node, number in enumerate(world.nodes))

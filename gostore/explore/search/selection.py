@@ -17,16 +17,23 @@ AnySearch = Search | ReferenceSearch
 
 def can_pack(rules: Rules) -> bool:
     """Return whether :class:`Search` and its subclasses apply, which know no time, queues or nodes that stay down."""
-    if rules.timing is not None:
+    if rules.timing is not None or _is_plain(rules):
         return False
     return rules.network.is_lossy or (rules.network is Network.RELIABLE and not rules.budget.crashes)
+
+
+def _is_plain(rules: Rules) -> bool:
+    """Return whether no step may be reordered or skipped, since the user says so or prunes by the messages."""
+    return not rules.steering.reductions or rules.steering.prune_with_messages is not None
 
 
 def unpacked_search(rules: Rules, **options: Any) -> ReferenceSearch:
     """Return a search that takes every step of ``rules``, and so knows exactly which messages are in flight."""
     if rules.timing is not None:
         return TimedSearch(rules, **options)
-    return (FifoSearch if rules.network is Network.FIFO and not rules.rounds else ReferenceSearch)(rules, **options)
+    if rules.network is Network.FIFO and not rules.rounds and not _is_plain(rules):
+        return FifoSearch(rules, **options)
+    return ReferenceSearch(rules, **options)
 
 
 def unpacked_searches(rules: Rules, checker: StateChecker) -> list[ReferenceSearch]:
@@ -34,7 +41,7 @@ def unpacked_searches(rules: Rules, checker: StateChecker) -> list[ReferenceSear
     if not rules.network.is_lossy:
         return [unpacked_search(rules, checker=checker)]
     once = unpacked_search(rules.again(Network.ONCE, rules.budget._replace(doubles=DOUBLES)), checker=checker)
-    if checker.of_messages or rules.judges_end:  # these must know which messages have arrived
+    if once.has_losses or rules.judges_end or rules.is_symbolic:  # these must know which messages have arrived
         return [once]
     return [unpacked_search(rules.again(Network.GROWING, rules.budget), checker=checker), once]
 

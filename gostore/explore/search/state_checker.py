@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Hashable, Sequence
 from typing import Any, Final, NamedTuple
 
-from gostore.check.messages_in_flight import MessageInFlight, describe_in_flight
-from gostore.check.predicates import Invariants
+from gostore.check.messages_in_flight import MessageInFlight
+from gostore.check.predicates import Invariants, Predicate, reads_messages, satisfies
 from gostore.explore.model.global_state import GlobalState, Rules
 from gostore.explore.search.packed_transitions import NODE_BITS, nodes_in
 from gostore.explore.symmetry.invariance import InvarianceCheck
@@ -53,7 +53,9 @@ class StateChecker:
         self.passed: set[int] = set()
         self.of_messages = invariants if invariants and invariants.reads_messages else None
         """The invariants if they read the messages in flight. A search must then evaluate them in every state."""
-        invariants = None if self.of_messages else invariants or None
+        self.of_states = self.of_messages or (invariants if rules.is_symbolic else None)
+        """The invariants if they depend on more than the node states: on the messages, or on a zone."""
+        invariants = None if self.of_states else invariants or None
         self._rules, self._invariants = rules, invariants
         functions = (invariants and invariants.violation, rules.steering.prune)
         self._invariances = [InvarianceCheck(symmetry, one) for one in functions if one] if symmetry else []
@@ -113,8 +115,26 @@ class StateChecker:
 
 def violation_in(rules: Rules, invariants: Invariants, world: GlobalState) -> str:
     """Evaluate the ``invariants`` on a global state; return the violation, or ""."""
-    messages = messages_in(rules, world) if invariants.reads_messages else None
-    return violation_of_nodes(rules, invariants, world.nodes, messages)
+    return next(filter(None, rules.results(world, *invariant_test(rules, invariants, world))), "")
+
+
+def invariant_test(rules: Rules, invariants: Invariants, state: GlobalState) -> tuple[Hashable, Callable[[], str]]:
+    """Return a key for all that the ``invariants`` read of ``state`` but its time, and a function that tests them."""
+
+    def test() -> str:
+        messages = rules.messages_in(state) if invariants.reads_messages else None
+        return violation_of_nodes(rules, invariants, state.nodes, messages)
+
+    return (invariants, state.nodes, invariants.reads_messages and state.under_way), test
+
+
+def is_reached_in(rules: Rules, predicate: Predicate, state: GlobalState) -> bool:
+    """Return whether a predicate of ``sometimes`` is true in a global state whose clocks show plain numbers."""
+    if rules.is_restarting(state.nodes):
+        return False
+    messages = rules.messages_in(state) if reads_messages(predicate) else None
+    names = rules.nodes.topology or rules.nodes.names
+    return satisfies("sometimes", predicate, rules.apps(state.nodes), names, messages)
 
 
 def violation_of_nodes(
@@ -126,11 +146,4 @@ def violation_of_nodes(
 
 def guilty_nodes(rules: Rules, invariants: Invariants, world: GlobalState) -> list[str]:
     """Return a minimal list of nodes whose states violate an invariant in a global state."""
-    return invariants.guilty_nodes(rules.apps(world.nodes), messages_in(rules, world))
-
-
-def messages_in(rules: Rules, world: GlobalState) -> list[MessageInFlight]:
-    """Return the messages in flight in a global state, as an invariant receives them."""
-    names, messages = rules.nodes.names, map(rules.nodes.messages.__getitem__, rules.in_flight(world))
-    packed = [(names[message.sender], names[message.to], message.data) for message in messages]
-    return describe_in_flight(packed, rules.clients.judge.classes, is_fifo=rules.network == "fifo")
+    return invariants.guilty_nodes(rules.apps(world.nodes), rules.messages_in(world))

@@ -1,20 +1,25 @@
 """The search for ``clock_drift=``, in which a state also has a time; see :mod:`gostore.explore.timing`.
 
-Time is common to all nodes, so their steps do not commute, and there is no partial-order reduction.
+Time is common to all nodes, so their steps do not commute, and there is no partial-order reduction. Skipping a
+state is sound because the one that subsumes it can take each of its steps, and again subsumes the result.
 """
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterator
 from operator import ge
 from typing import Any
 
+from gostore.check.specification import TIMERS_MAX
 from gostore.core.plural import plural
-from gostore.explore.model.approximations import Cause
+from gostore.explore.model.approximations import Cause, Remedy
 from gostore.explore.model.durations import longest
 from gostore.explore.model.global_state import GlobalState, Step
 from gostore.explore.search.reference import ReferenceSearch
+from gostore.explore.timing.continuous_time import ContinuousTime, deadline_of
+from gostore.explore.timing.ticks import describe_seconds
 
 
 class TimedSearch(ReferenceSearch):
@@ -25,18 +30,17 @@ class TimedSearch(ReferenceSearch):
         """The states that no other one subsumes, by what they must have in common with one that does."""
         self._distinct: set[tuple[tuple[int, ...], int]] = set()
         self._expired: set[tuple[int, Hashable]] = set()
+        self._refused: set[tuple[int, Hashable]] = set()
+        """The timers that were due in a state without a budget for them."""
         self._cut_off: dict[tuple[int, Hashable], None] = {}
         """The timers, as (node, name), that were pending when an execution had used up its expiries."""
+        self.covered_s = math.inf
+        """The earliest time at which a timer is due that the budget does not let expire. Time stops there."""
         super().__init__(*args, **options)
 
     @property
     def states(self) -> int:
         return len(self._distinct)
-
-    def advance(self, worlds: int) -> None:
-        super().advance(worlds)
-        if self.complete and self._below is None:
-            self._record_unexpired_timer()
 
     def _enqueue(self, world: GlobalState, came_from: tuple[GlobalState, Step] | None) -> None:
         if came_from is not None and came_from[1].kind == "timer":
@@ -49,7 +53,7 @@ class TimedSearch(ReferenceSearch):
 
     def _rivals(self, world: GlobalState) -> list[GlobalState]:
         # A further message can only add executions, unless it must arrive or an invariant can see it.
-        may_have_more = self.rules.network.is_lossy and not self.rules.judges_end and not self.checker.of_messages
+        may_have_more = self.rules.network.is_lossy and not self.rules.judges_end and not self.has_losses
         return self._maximal[world.nodes, world.clients, None if may_have_more else world.under_way]
 
     def _subsumes(self, one: GlobalState, other: GlobalState) -> bool:
@@ -63,13 +67,50 @@ class TimedSearch(ReferenceSearch):
     def _search(self, world: GlobalState) -> None:
         if self._below is None and world not in self._rivals(world):
             return  # subsumed by a state that was found later
-        states = [self.rules.nodes.states[number] for number in world.nodes]
-        if any(state.timers and not self.rules.has_timer_budget(world, state.node) for state in states):
-            self._cut_off |= {(state.node, name): None for state in states for name, _ in state.timers}
+        for node, number in enumerate(() if self.rules.prunes(world) else world.nodes):
+            if self.rules.nodes.states[number].timers and not self.rules.has_timer_budget(world, node):
+                self._note_stop(world, node)
         super()._search(world)
 
-    def _record_unexpired_timer(self) -> None:
-        """Record a timer that the budget never lets expire. Time stops at a deadline, so short timers can hide it.
+    def _note_stop(self, state: GlobalState, node: int) -> None:
+        """Note the timers that are pending when ``node`` has used up its budget, and when time stops for that."""
+        states, timing = [self.rules.nodes.states[number] for number in state.nodes], self.rules.timing
+        for index in states[node].due():
+            if states[node].is_instant(states[node].timers[index][0]):
+                continue
+            if not isinstance(timing, ContinuousTime):
+                self.covered_s = 0.0
+            elif timing.is_due(self.rules, state, node, index):
+                self.covered_s = min(self.covered_s, state.time.earliest_s(deadline_of(node, index)))
+                self._refused.add((node, states[node].timers[index][0]))
+        self._cut_off |= {(one.node, name): None for one in states for name, _ in one.timers}
+
+    def record_stopped_time(self, *, has_default_budget: bool) -> None:
+        """Record a duration of the protocol that the budget of a complete search has kept from passing."""
+        timing, budget = self.rules.timing, self.rules.budget.timers
+        seconds, subject = next(self._unexpired_timers(), (0.0, ""))
+        if has_default_budget and isinstance(timing, ContinuousTime):
+            compared_s, place = timing.longest_comparison
+            if compared_s > seconds and self._outlasts_budget(compared_s):
+                seconds, subject = compared_s, f"the {describe_seconds(compared_s)}{place} may never pass"
+        if subject:
+            record = self.rules.nodes.approximations
+            cause = f"time stops when the budget of {plural(budget, 'timeout')} is used up"
+            record.add(Cause.CLOCK, f"{subject}, because {cause}")
+            record.suggest(Remedy({"timers": self._budget_for(seconds)}, "to let more time pass"))
+
+    def _outlasts_budget(self, seconds: float) -> bool:
+        timing = self.rules.timing
+        drift = timing.zones.drift if isinstance(timing, ContinuousTime) else 0
+        return seconds >= self.covered_s * (1 - drift)
+
+    def _budget_for(self, seconds: float) -> int:
+        """Estimate the expiries within ``seconds`` and half as much again, from their rate so far."""
+        factor = 1.5 * seconds / self.covered_s if self.covered_s and seconds < math.inf else 2
+        return min(math.ceil((self.rules.budget.timers + 1) * max(factor, 1)), TIMERS_MAX)
+
+    def _unexpired_timers(self) -> Iterator[tuple[float, str]]:
+        """Yield the duration and a description of each timer that the budget, not the protocol, keeps from expiring.
 
         The timers of calls have a new name each time, so one of the same node and duration stands for the others.
         """
@@ -79,11 +120,9 @@ class TimedSearch(ReferenceSearch):
             for name, seconds in outcome.timers_set:
                 durations[nodes.states[outcome.state].node, name].add(longest(seconds))
         elapsed = {(timer[0], seconds) for timer in self._expired for seconds in durations[timer]}
-        for node, name in self._cut_off:
-            if (node, name) not in self._expired and not any((node, one) in elapsed for one in durations[node, name]):
-                nodes.approximations.add(
-                    Cause.CLOCK,
-                    f"the timer {name!r} of {nodes.names[node]} never expires, because time stops when the budget of "
-                    f"{plural(self.rules.budget.timers, 'timeout')} is used up; raise timers=",
-                )
-                return
+        for node, name in self._cut_off if self.covered_s < math.inf else ():
+            if (node, name) in self._expired or any((node, one) in elapsed for one in durations[node, name]):
+                continue
+            seconds = max(durations[node, name], default=math.inf)
+            if (node, name) in self._refused or self._outlasts_budget(seconds):
+                yield seconds, f"the timer {name!r} of {nodes.names[node]} never expires"

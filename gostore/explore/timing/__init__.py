@@ -1,9 +1,12 @@
-"""Real time in the model checker, for ``clock_drift=``: timers expire on time, and clocks drift within a bound.
+"""Real time in the model checker: timers expire on time, clocks drift within a bound, and delays may have a maximum.
 
-Messages, requests and restarts still take any amount of time, including none; callbacks and saves take none. A class
-that uses only timers is checked in continuous time (:mod:`~gostore.explore.timing.zones`). A clock reading is a plain
-number, so for a class that reads its clock, time advances in steps (:mod:`~gostore.explore.timing.ticks`).
+Requests and restarts take any amount of time; callbacks and saves take none. There are three models:
 
-Without ``clock_drift=``, time is not measured. :mod:`~gostore.explore.timing.running_clocks` then confirms the
-counterexamples of a class that reads its clock.
+* :mod:`~gostore.explore.timing.continuous_time` covers all times at once, with zones and symbolic clock readings.
+  Exhaustive searches use it.
+* :mod:`~gostore.explore.timing.exact_time` gives each step one time. Counterexamples and simulations use it.
+* :mod:`~gostore.explore.timing.ticks` samples time, for users who ask for that and for the interactive game.
+
+By default, time is not measured. :mod:`~gostore.explore.timing.running_clocks` then confirms the counterexamples of a
+class that reads its clock.
 """

@@ -10,19 +10,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from gostore.check.predicates import functions_in, satisfies
+from gostore.check.predicates import functions_in
 from gostore.core.errors import BadRequest
 from gostore.explore.diagnosis.shortening import is_enabled
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
-from gostore.explore.search.state_checker import violation_in
+from gostore.explore.search.state_checker import is_reached_in, violation_in
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search_config import Setup
 from gostore.explore.timing.ticks import MOMENT_S
 from gostore.explore.walk import TokenStep, Walk, encode_steps
-
-WAITS_S: Final = (0.0, *(10.0**power for power in range(-3, 11)))
-"""The times after a stuck state at which its predicate is evaluated again: the clocks go on without any step."""
 
 NEEDS_STOPPED_CLOCKS: Final = (
     "the search stopped at a counterexample that is possible only if the clocks do not advance"
@@ -31,7 +28,7 @@ NEEDS_STOPPED_CLOCKS: Final = (
 
 def needs_stopped_clocks(config: Setup, rules: Rules, failure: Failure) -> bool:
     """Return whether the steps of a counterexample or witness have another result if the clocks run."""
-    if rules.timing is not None or not rules.nodes.reads_clock or not failure.steps:
+    if rules.timing is not None or not rules.nodes.reads_clock or not (failure.steps or failure.kind == "eventually"):
         return False
     steps = encode_steps(rules, failure.steps)
     return not config.settled(lambda: _recurs(config, config.rules(rules.network, rules.budget), steps, failure.kind))
@@ -65,16 +62,10 @@ def _is_reached(config: Setup, rules: Rules, world: GlobalState, kind: str) -> b
         case "always":
             return bool(violation_in(rules, config.invariants, world))
         case "sometimes":
-            nodes = rules.apps(world.nodes)
-            return any(satisfies(kind, one, nodes, config.names) for one in functions_in(spec.sometimes))
+            return any(is_reached_in(rules, one, world) for one in functions_in(spec.sometimes))
         case "eventually":
             models = [FairModel(rules, one) for one in functions_in(spec.eventually)]
-            return any(not model.pending(model.state_of(world)) and _stays_false(model, world) for model in models)
+            return any(not model.pending(model.state_of(world)) and model.stays_false(world.nodes) for model in models)
         case "waits":  # a missing delivery after a crash is no deadlock
             return rules.is_stuck(world) or not rules.is_at_rest(world)
     return False
-
-
-def _stays_false(model: FairModel, state: GlobalState) -> bool:
-    later = model.rules.nodes.later
-    return not any(model.is_goal(tuple(later(one, seconds) for one in state.nodes)) for seconds in WAITS_S)

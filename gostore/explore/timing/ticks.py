@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 from gostore.core.plural import plural
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.durations import longest, shortest
-from gostore.explore.model.global_state import GlobalState, Rules, Step
+from gostore.explore.model.global_state import GlobalState, Rules, Step, Timing
 from gostore.explore.model.transitions import Outcome
 
 MOMENT_S: Final = 1e-6
@@ -48,7 +48,7 @@ class Time(NamedTuple):
     moments: int = 0
 
 
-class Ticks:
+class Ticks(Timing):
     """The timing of a class that reads its clock: up to ``count`` ticks of one of ``resolutions_s`` per execution.
 
     With ``long_s``, further executions have two ticks of that length, on perfect clocks.
@@ -61,8 +61,8 @@ class Ticks:
 
     def __str__(self) -> str:
         rates = "Clocks agree at the start, and each runs at its slowest or its fastest rate. " if self._drift else ""
-        scales = [f"{plural(self._count, 'tick')} of {' or '.join(map(_text_of, self._resolutions_s))}"]
-        scales += [f"{LONG_TICKS} ticks of {_text_of(self._long_s)}"] if self._long_s else []
+        scales = [f"{plural(self._count, 'tick')} of {' or '.join(map(describe_seconds, self._resolutions_s))}"]
+        scales += [f"{LONG_TICKS} ticks of {describe_seconds(self._long_s)}"] if self._long_s else []
         return f"{rates}The resolution of time is {', or '.join(scales)}."
 
     def begin(self, rules: Rules, world: GlobalState, starts: Sequence[Outcome]) -> GlobalState:
@@ -97,17 +97,16 @@ class Ticks:
             if (seconds := min(stops_s, default=0.0)) > 0:
                 yield Step("wait", 0, (resolution_s, seconds, slow))
 
-    def includes(self, time: Time, other: Time) -> bool:
-        return time == other
+    def wait_s(self, state: GlobalState, step: Step) -> float:
+        return Wait(*step.what).seconds
 
-    def describe_wait(self, rules: Rules, step: Step) -> str:
+    def describe_wait(self, rules: Rules, state: GlobalState, step: Step) -> str:
         """Return a text such as ``time advances by 5 s (2.692 s on the clock of n2)``."""
         wait = Wait(*step.what)
         slow = [name for node, name in enumerate(rules.nodes.names) if self._rate(wait.slow, node) < 1]
-        remark = (
-            f" ({_text_of(wait.seconds * self._slow_rate)} on the clock{'s' * (len(slow) > 1)} of {', '.join(slow)})"
-        )
-        return f"time advances by {_text_of(wait.seconds)}{remark if slow else ''}"
+        shown = describe_seconds(wait.seconds * self._slow_rate)
+        remark = f" ({shown} on the clock{'s' * (len(slow) > 1)} of {', '.join(slow)})"
+        return f"time advances by {describe_seconds(wait.seconds)}{remark if slow else ''}"
 
     def _waited(self, rules: Rules, world: GlobalState, wait: Wait) -> GlobalState:
         (waited, moments), later = world.time, rules.nodes.later
@@ -143,7 +142,7 @@ def _traces(rules: Rules, outcome: Outcome) -> tuple[object, ...]:
     return state.app, state.disk, outcome.sent, outcome.told
 
 
-def _text_of(seconds: float) -> str:
+def describe_seconds(seconds: float) -> str:
     return f"{seconds / 86_400:.4g} days" if seconds >= 2 * 86_400 else f"{float(f'{seconds:.4g}'):,g} s"
 
 

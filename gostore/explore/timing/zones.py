@@ -1,132 +1,249 @@
-"""Timers in continuous time, as state classes (Berthomieu and Menasche: "An enumerative approach for analyzing time
-Petri nets", 1983).
+"""Sets of points in continuous time, as difference bound matrices (Bengtsson and Yi: "Timed automata: semantics,
+algorithms and tools", 2004).
 
-A *zone* is the set of the times that the pending timers may have left, stored as a difference bound matrix. Variable 0
-is the present, and variable ``i`` the deadline of the ``i``-th timer. The entry in row ``i`` and column ``j`` is the
-most nanoseconds by which ``i`` may be later than ``j``. Every bound is tight, so zones are compared entry by entry. A
-zone includes all that the passing of time makes of it, so time needs no step of its own.
+Theory of operation
+-------------------
+A *zone* bounds the difference of each pair of :class:`TimeVariable`. The entry in row ``i`` and column ``j`` is the
+most by which ``i`` may be later than ``j``. The bounds are tight, so zones are compared entry by entry.
 
-One zone holds the timers of all nodes in real time, where each may run fast or slow. The timers of one node share a
-clock, so each node has a further zone in its own time.
+Drifting clocks need two matrices: one in real time, and one in the values that the clocks show. A bound between two
+variables of the same clock carries over from either to the other, widened by the drift.
+
+Every operation returns at least the times that are possible. It may return more: it ignores a constraint that is no
+difference, and it forgets bounds that are longer than any duration of the protocol. A proof over zones is therefore
+sound, and :mod:`~gostore.explore.timing.concrete_trace` solves the exact constraints of a counterexample.
 """
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
-from math import isqrt
+import functools
+import math
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import chain, permutations
 from operator import le
 from typing import Final, NamedTuple
 
-from gostore.explore.model.durations import longest, shortest
-from gostore.explore.model.global_state import GlobalState, Rules, Step
-from gostore.explore.model.object_states import CLOCK, HiddenStateFound
-from gostore.explore.model.transitions import Outcome
+from gostore.explore.model.observations import TimeScales
+from gostore.explore.timing.constraints import (
+    NANOSECONDS,
+    ORIGIN,
+    Constraint,
+    TimeVariable,
+    VariableKind,
+    at_most,
+    present_of,
+)
 
-NANOSECONDS: Final = 1_000_000_000
+UNIT: Final = 1 << 16
+"""The entry for one nanosecond. A strict bound is 1 less, so that the sum of a few bounds is strict if any is."""
 
-Zone = tuple[int, ...]
-"""The rows of a difference bound matrix, one after the other."""
+CACHED_MAX: Final = 100_000
 
-NO_TIMERS: Final[Zone] = (0,)
+_PAST_KINDS: Final = (VariableKind.ORIGIN, VariableKind.READING, VariableKind.JITTERED)
+"""The kinds of variable that can fall behind the present without limit."""
 
-Timer = tuple[int, Hashable]
-"""The index of a node and the name of one of its timers."""
-
-
-class Deadline(NamedTuple):
-    """A variable of a new zone, which is ``least`` to ``most`` nanoseconds after the variable ``source`` of the old."""
-
-    source: int
-    least: int = 0
-    most: int = 0
+Matrix = list[list[float]]
 
 
-def can_expire(zone: Zone, timer: int) -> bool:
-    """Return whether the deadline in the variable ``timer`` may be the present, and so the earliest."""
-    return zone[timer] == 0
+@dataclass(frozen=True, slots=True, eq=False)
+class Zone:
+    """The rows of the matrix in real time, followed by those on the clocks if they drift. Equal zones are identical."""
+
+    variables: tuple[TimeVariable, ...]
+    bounds: tuple[float, ...]
+
+    def includes(self, other: Zone) -> bool:
+        return self is other or (self.variables == other.variables and all(map(le, other.bounds, self.bounds)))
+
+    def earliest_s(self, variable: TimeVariable) -> float:
+        """Return the least real time of ``variable`` since the origin."""
+        return round(-self.bounds[self.variables.index(variable)] / UNIT / NANOSECONDS, 9)
 
 
-def next_zone(zone: Zone, expired: int, deadlines: Iterable[Deadline]) -> Zone:
-    """Return the zone of ``deadlines`` after a step in which the variable ``expired`` was the present."""
-    size = isqrt(len(zone))
-    rows: Sequence[Sequence[int]] = [zone[start : start + size] for start in range(0, len(zone), size)]
-    if expired and can_expire(zone, expired):
-        rows = [[min(bound, row[expired] + rest) for bound, rest in zip(row, rows[0], strict=True)] for row in rows]
-    variables = [Deadline(0), *deadlines]
-    timers = [
-        [0 if one is other else rows[one.source][other.source] + one.most - other.least for other in variables]
-        for one in variables[1:]
-    ]
-    present = [min(column) for column in zip([0] * len(variables), *timers, strict=True)]  # time passes
-    return tuple(bound for row in (present, *timers) for bound in row)
+class ZoneUpdate(NamedTuple):
+    """What one step means for time. ``sources`` pairs each variable after it with the one whose value it takes."""
+
+    constraints: tuple[Constraint, ...]
+    sources: tuple[tuple[TimeVariable, TimeVariable], ...]
 
 
 class Zones:
-    """The timing of a class that does not read its clock. A ``time`` is each node's zone, then the common one."""
+    """The memoized operations on the zones of ``nodes`` nodes. ``scales`` is None if no clock is read."""
 
-    def __init__(self, drift: float) -> None:
-        self._drift = drift
+    def __init__(self, nodes: int, drift: float, max_delay_s: float | None, scales: TimeScales | None) -> None:
+        self.drift = drift
+        self.max_delay_s = max_delay_s
+        self.scales = scales
+        self.presents = tuple(map(present_of, range(nodes if drift else 1)))
+        self.zone = functools.cache(Zone)
+        variables = ORIGIN, *self.presents
+        self.first = self.zone(variables, (0,) * len(variables) ** 2 * (2 if drift else 1))
+        self.allows = functools.lru_cache(CACHED_MAX)(self._allows)
+        self.updated = functools.lru_cache(CACHED_MAX)(self._updated)
+        self.elapsed = functools.lru_cache(CACHED_MAX)(self._elapsed)
+        self.same_clock = functools.lru_cache(CACHED_MAX)(self._same_clock)
 
-    def __str__(self) -> str:
-        return "Time is continuous."
+    def _allows(self, zone: Zone, constraints: tuple[Constraint, ...]) -> bool:
+        """Return whether some times in ``zone`` may satisfy all ``constraints``."""
+        return _Matrices(self, zone).constrain(constraints)
 
-    def begin(self, rules: Rules, world: GlobalState, starts: Sequence[Outcome]) -> GlobalState:
-        zones = (NO_TIMERS,) * (rules.count + 1)
-        return world._replace(time=self._next(zones, [], None, _started(rules, starts), _pending(rules, world)))
+    def _updated(self, zone: Zone, update: ZoneUpdate) -> Zone:
+        """Return the zone at the instant after a step. A constraint that cannot hold is skipped, for a replay."""
+        matrices = _Matrices(self, zone)
+        matrices.constrain(update.constraints)
+        matrices.assign(update.sources)
+        return matrices.frozen()
 
-    def after(self, rules: Rules, before: GlobalState, step: Step, after: GlobalState) -> GlobalState:
-        if step.kind == "wait":  # it comes from the token of a search in which the clock was read
-            raise HiddenStateFound(CLOCK)
-        expired = (step.node, step.what) if step.kind == "timer" else None
-        started = _started(rules, rules.effects(before, step))
-        old, new = _pending(rules, before), _pending(rules, after)
-        if old == new and not started:
-            return after._replace(time=before.time)
-        return after._replace(time=self._next(before.time, old, expired, started, new))
+    def _elapsed(self, zone: Zone, forgets_past: bool) -> Zone:
+        """Return all that the passing of time makes of ``zone``. With ``forgets_past``, there are finitely many."""
+        matrices = _Matrices(self, zone)
+        matrices.release_present()
+        matrices.constrain(self.time_limits(zone.variables))
+        matrices.widen(forgets_past)
+        return matrices.frozen()
 
-    def is_due(self, rules: Rules, world: GlobalState, node: int, index: int) -> bool:
-        earlier = sum(len(rules.nodes.states[number].timers) for number in world.nodes[:node])
-        return can_expire(world.time[node], index + 1) and can_expire(world.time[-1], earlier + index + 1)
+    def time_limits(self, variables: Iterable[TimeVariable]) -> Iterator[Constraint]:
+        """Yield the constraints that no timer and no message among ``variables`` is overdue."""
+        for variable in variables:
+            if variable.kind is VariableKind.DEADLINE:
+                yield at_most(present_of(variable.node), variable, 0)
+            elif variable.kind is VariableKind.SENT and self.max_delay_s is not None:
+                yield at_most(present_of(0), variable, self.max_delay_s, is_real=True)
 
-    def waits(self, rules: Rules, world: GlobalState) -> Iterator[Step]:
-        return iter(())
+    def memory_s(self, variable: TimeVariable) -> float:
+        """Return the age of a past ``variable`` beyond which the protocol cannot tell one age from another."""
+        if self.scales is None:
+            return 0.0
+        compared_s = self.scales.absolute_s if variable == ORIGIN else self.scales.relative_s
+        if not compared_s:
+            return 0.0
+        return (compared_s + max(self.scales.timer_s, self.max_delay_s or 0)) / (1 - self.drift)
 
-    def includes(self, time: tuple[Zone, ...], other: tuple[Zone, ...]) -> bool:
-        return all(all(map(le, inner, outer)) for inner, outer in zip(other, time, strict=True))
-
-    def _next(
-        self, zones: Sequence[Zone], old: list[Timer], expired: Timer | None, started: Mapping[Timer, float],
-        new: list[Timer],
-    ) -> tuple[Zone, ...]:  # fmt: skip
-        """Return the zones of the timers ``new``, given those of the timers ``old``."""
-
-        def follow(zone: Zone, old: list[Timer], new: list[Timer], drift: float) -> Zone:
-            if old == new and started.keys().isdisjoint(new):
-                return zone
-            deadlines = [
-                _deadline(started[timer], drift) if timer in started else Deadline(old.index(timer) + 1)
-                for timer in new
-            ]
-            return next_zone(zone, old.index(expired) + 1 if expired in old else 0, deadlines)
-
-        own = [
-            follow(zone, [one for one in old if one[0] == node], [one for one in new if one[0] == node], 0.0)
-            for node, zone in enumerate(zones[:-1])
-        ]
-        return *own, follow(zones[-1], old, new, self._drift)
-
-
-def _deadline(seconds: float, drift: float) -> Deadline:
-    """Return the deadline of a timer that is set now, on a clock whose rate is off by up to ``drift``."""
-    least, most = shortest(seconds) / (1 + drift), longest(seconds) / (1 - drift)
-    return Deadline(0, round(least * NANOSECONDS), round(most * NANOSECONDS))
-
-
-def _pending(rules: Rules, world: GlobalState) -> list[Timer]:
-    states = rules.nodes.states
-    return [(node, name) for node, number in enumerate(world.nodes) for name, _ in states[number].timers]
+    def _same_clock(self, variables: tuple[TimeVariable, ...]) -> tuple[tuple[int, int], ...]:
+        """Return the pairs of indexes of the variables that are on one clock. The origin is on all that are read."""
+        on_clocks = [index for index, variable in enumerate(variables) if variable.node >= 0]
+        pairs = [(i, j) for i, j in permutations(on_clocks, 2) if variables[i].node == variables[j].node]
+        if self.scales is not None:
+            pairs += [pair for index in on_clocks for pair in ((0, index), (index, 0))]
+        return tuple(pairs)
 
 
-def _started(rules: Rules, outcomes: Iterable[Outcome]) -> dict[Timer, float]:
-    states = rules.nodes.states
-    return {(states[one.state].node, name): seconds for one in outcomes for name, seconds in one.timers_set}
+class _Matrices:
+    """A zone while it is changed. The first matrix is in real time, and the last on the clocks."""
+
+    def __init__(self, zones: Zones, zone: Zone) -> None:
+        self._zones = zones
+        self._variables = list(zone.variables)
+        size = len(zone.variables)
+        rows = [list(zone.bounds[start : start + size]) for start in range(0, len(zone.bounds), size)]
+        self._matrices = [rows[start : start + size] for start in range(0, len(rows), size)]
+
+    def frozen(self) -> Zone:
+        bounds = chain.from_iterable(chain.from_iterable(self._matrices))
+        # A sum of strict bounds is more than 1 below its nanosecond.
+        normal = [bound | UNIT - 1 if type(bound) is int and bound % UNIT else bound for bound in bounds]
+        return self._zones.zone(tuple(self._variables), tuple(normal))
+
+    def _index(self, variable: TimeVariable) -> int:
+        """Return the row of ``variable``, which is added without any bounds if it is new."""
+        if variable.kind is VariableKind.PRESENT and not self._zones.drift:
+            return 1
+        if variable not in self._variables:
+            self._variables.append(variable)
+            for matrix in self._matrices:
+                for row in matrix:
+                    row.append(math.inf)
+                matrix.append([math.inf] * len(matrix) + [0])
+        return self._variables.index(variable)
+
+    def constrain(self, constraints: Iterable[Constraint]) -> bool:
+        """Apply the ``constraints``, and return whether all of them can hold."""
+        is_possible = True
+        for constraint in constraints:
+            if (pair := constraint.difference()) is not None:
+                later, earlier = map(self._index, pair)
+                matrix = self._matrices[0 if constraint.is_real else -1]
+                is_possible &= _tighten(matrix, later, earlier, constraint.bound_ns * UNIT - constraint.is_strict)
+        if drift := self._zones.drift:
+            real, clocks = self._matrices
+            is_possible &= self._carry(clocks, real, 1 / (1 + drift), 1 / (1 - drift))
+            is_possible &= self._carry(real, clocks, 1 - drift, 1 + drift)
+            is_possible &= self._carry(clocks, real, 1 / (1 + drift), 1 / (1 - drift))
+        return is_possible
+
+    def _carry(self, source: Matrix, target: Matrix, least: float, most: float) -> bool:
+        """Apply the bounds of ``source`` to ``target``, where a duration is ``least`` to ``most`` times as long."""
+        is_possible = True
+        for later, earlier in self._zones.same_clock(tuple(self._variables)):
+            if (bound := source[later][earlier]) != math.inf:
+                nanoseconds = -(-bound // UNIT)
+                scaled = round(nanoseconds * (most if nanoseconds > 0 else least)) * UNIT - bool(bound % UNIT)
+                if scaled < target[later][earlier]:
+                    is_possible &= _tighten(target, later, earlier, scaled)
+        return is_possible
+
+    def assign(self, sources: Sequence[tuple[TimeVariable, TimeVariable]]) -> None:
+        kept = 1 + len(self._zones.presents)
+        indexes = [*range(kept), *(self._index(source) for _, source in sources)]
+        self._variables[kept:] = [variable for variable, _ in sources]
+        self._matrices = [[[matrix[i][j] for j in indexes] for i in indexes] for matrix in self._matrices]
+
+    def release_present(self) -> None:
+        """Remove the upper bounds of the present. In real time, all nodes still have the same present."""
+        presents = range(1, 1 + len(self._zones.presents))
+        for matrix in self._matrices:
+            for index in presents:
+                matrix[index] = [math.inf] * len(matrix)
+                for equal in presents if matrix is self._matrices[0] else (index,):
+                    matrix[index][equal] = 0
+
+    def widen(self, forgets_past: bool) -> None:
+        """Forget the bounds that no comparison can depend on, so that states repeat (extrapolation)."""
+        zones = self._zones
+        memories = {
+            index: round(zones.memory_s(variable) * NANOSECONDS) * UNIT
+            for index, variable in enumerate(self._variables)
+            if variable.kind in _PAST_KINDS
+        }
+        if zones.drift:
+            self._separate_clocks()
+        for matrix in self._matrices:
+            has_changed = False
+            for past, memory in memories.items():
+                for index, row in enumerate(matrix):
+                    if memory < row[past] < math.inf:
+                        row[past], has_changed = math.inf, True
+                    if forgets_past and matrix[past][index] < -memory - 1:
+                        matrix[past][index], has_changed = -memory - 1, True
+            if has_changed:
+                _close(matrix)
+
+    def _separate_clocks(self) -> None:
+        """Forget how the values of different clocks relate, unless the protocol compares them."""
+        scales, clocks = self._zones.scales, self._matrices[-1]
+        related = set(self._zones.same_clock(tuple(self._variables)))
+        if scales is None or not scales.mixes_clocks:
+            for later, earlier in permutations(range(len(clocks)), 2):
+                if (later, earlier) not in related:
+                    clocks[later][earlier] = math.inf
+
+
+def _tighten(matrix: Matrix, later: int, earlier: int, bound: float) -> bool:
+    """Lower one bound and all that follow from it. If that would leave no time, change nothing and return False."""
+    if bound + matrix[earlier][later] < 0:
+        return False
+    onward = matrix[earlier]
+    for row in matrix:
+        if (detour := row[later] + bound) < row[earlier]:
+            for column, rest in enumerate(onward):
+                row[column] = min(row[column], detour + rest)
+    return True
+
+
+def _close(matrix: Matrix) -> None:
+    """Make every bound tight (Floyd-Warshall)."""
+    for middle, onward in enumerate(matrix):
+        for row in matrix:
+            if (detour := row[middle]) != math.inf:
+                row[:] = map(min, row, [detour + rest for rest in onward])

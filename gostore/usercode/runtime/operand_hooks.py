@@ -22,25 +22,22 @@ COMPUTED: Final = "__computed__"
 DERIVED: Final = "__derived__"
 """The hook for each operand of an operation that can keep different values apart, such as a sum or a slice."""
 CALLED: Final = "__called__"
-"""The hook for a function that may order, hash or convert its arguments. It gets the function, before the call."""
+"""The hook for each function that is called. It gets the function, before the call."""
 
 _COMPARISONS: Final = (ast.Eq, ast.NotEq, ast.Lt, ast.LtE, ast.Gt, ast.GtE)
 _ARITHMETIC: Final = (ast.Mod, ast.FloorDiv, ast.Div, ast.BitAnd, ast.BitXor, ast.RShift, ast.Sub, ast.Pow)
 _DERIVING: Final = (ast.Add, ast.Mult, ast.BitOr, ast.LShift)
-_METHODS: Final = (
-    "sort",
-    "heappush",
-    "insort",
-    "get",
-    "startswith",
-    "endswith",
-    "from_bytes",
-    "update",
-    "Random",
-    "seed",
-    "default_rng",
+_COMPUTING: Final = ("min", "max", "hash", "abs", "float", "round", "divmod", "pow", "sum", "sorted")
+_UUID_FIELDS: Final = (
+    "fields",
+    "node",
+    "time",
+    "time_low",
+    "time_mid",
+    "time_hi_version",
+    "clock_seq",
+    "clock_seq_low",
 )
-_MODULES: Final = ("hashlib", "hmac", "zlib", "base64", "binascii", "math")
 _REWRITTEN: Final = ("range", "set", "frozenset", "isinstance", "super")
 """The functions that other rewrites or the compiler recognize by name."""
 
@@ -68,7 +65,7 @@ def _around_suspensions(node: ast.AST, hooks: dict[ast.AST, str]) -> dict[ast.AS
     """Return the hooks whose results no suspended frame holds, because the search could not identify such a frame."""
     match node:
         case ast.Call(ast.Name(name), args):
-            return {arg: COMPUTED for arg in args if name in ("min", "max", "hash") and isinstance(arg, ast.Await)}
+            return {arg: COMPUTED for arg in args if name in _COMPUTING and isinstance(arg, ast.Await)}
         case ast.Call() | ast.Subscript(slice=ast.Slice(lower=ast.Await()) | ast.Slice(upper=ast.Await())):
             return {}
     operands = list(hooks)
@@ -82,14 +79,19 @@ def _around_suspensions(node: ast.AST, hooks: dict[ast.AST, str]) -> dict[ast.AS
 def _target_of(statement: ast.AugAssign) -> dict[ast.AST, str]:
     """Let a statement such as ``self.number %= 2`` read its target once more, and return the hook for that operand."""
     match statement.target:
-        case ast.Name() | ast.Attribute(ast.Name()) if isinstance(statement.op, _ARITHMETIC):
-            operand = copy.copy(statement.target)
+        case target if isinstance(statement.op, (*_ARITHMETIC, ast.Mult, ast.LShift)) and _is_plain_lookup(target):
+            operand = copy.deepcopy(target)
             operand.ctx = ast.Load()
             pair = ast.Tuple([statement.value, operand], ast.Load())
             statement.value = ast.copy_location(ast.Subscript(pair, ast.Constant(0), ast.Load()), statement.value)
             fill_locations(statement.value)
             return {operand: COMPUTED}
     return {}
+
+
+def _is_plain_lookup(target: ast.expr) -> bool:
+    parts = (ast.Name, ast.Attribute, ast.Subscript, ast.Constant, ast.expr_context)
+    return all(isinstance(part, parts) for part in ast.walk(target))
 
 
 def _operands_of(node: ast.AST) -> dict[ast.AST, str]:
@@ -102,21 +104,32 @@ def _operands_of(node: ast.AST) -> dict[ast.AST, str]:
             return {container: SEARCHED}
         case ast.Match(subject, cases) if any(_is_number(case.pattern) for case in cases):
             return {subject: COMPUTED}
-        case ast.For(iter=ast.Name() | ast.Attribute()) | ast.comprehension(iter=ast.Name() | ast.Attribute()):
-            return {node.iter: COMPUTED}  # the characters of an ID
+        case ast.For(iter=items) | ast.comprehension(iter=items) if _may_be_text(items):
+            return {items: COMPUTED}  # the characters of an ID
         case ast.BinOp(ast.Constant(str())):  # formatting
             return {}
         case ast.BinOp(left, sign, right) if isinstance(sign, (*_ARITHMETIC, *_DERIVING)):
             return dict.fromkeys((left, right), COMPUTED if isinstance(sign, _ARITHMETIC) else DERIVED)
-        case ast.Subscript(value, ast.Constant(int()) | ast.UnaryOp()):
-            return {value: COMPUTED}
         case ast.Subscript(value, ast.Slice(), ast.Load()):
             return {value: DERIVED}
-        case ast.Call(ast.Name(name)) if name not in _REWRITTEN:
-            return {node.func: CALLED}
-        case ast.Call(ast.Attribute(owner, name)) if name in _METHODS or getattr(owner, "id", "") in _MODULES:
-            return {node.func: CALLED}
+        case (
+            ast.Subscript(value, _, ast.Load())
+            | ast.Starred(value, ast.Load())
+            | ast.UnaryOp(ast.USub() | ast.Invert(), value)
+        ):
+            return {} if isinstance(value, ast.Constant) else {value: COMPUTED}
+        case ast.Attribute(value, name, ast.Load()) if name in _UUID_FIELDS:
+            return {value: COMPUTED}
+        case ast.Call(ast.Name("range" | "set" | "frozenset"), args):
+            return {arg: COMPUTED for arg in args if not isinstance(arg, ast.Starred | ast.Constant)}
+        case ast.Call(function) if getattr(function, "id", "") not in _REWRITTEN:
+            return {function: CALLED}
     return {}
+
+
+def _may_be_text(node: ast.expr) -> bool:
+    """Return false for the calls that other rewrites recognize, which return no text."""
+    return not (isinstance(node, ast.Call) and getattr(node.func, "id", "") in _REWRITTEN)
 
 
 def _has_lambda(node: ast.AST) -> bool:

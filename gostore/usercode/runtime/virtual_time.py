@@ -25,6 +25,16 @@ _PYTHONS: Final = {name: vars(_time)[name] for name in ("asctime", "ctime", "gmt
 """The original functions of ``time``, saved at import because the functions below may be patched in over them."""
 
 
+class SymbolicTime:
+    """The base class of the model checker's clock readings, which stand for many numbers at once."""
+
+    __slots__ = ()
+
+    def as_datetime(self, zone: _datetime.tzinfo | None) -> Any:
+        """Return what stands for the ``datetime`` of this Unix time."""
+        raise NotImplementedError
+
+
 @dataclass(frozen=True, slots=True)
 class Clock:
     """The wall clock and monotonic clock of a node, in seconds since its cluster started."""
@@ -151,7 +161,8 @@ def datetime_module(clock: Clock) -> ModuleType:
 
         @classmethod
         def now(cls, tz: _datetime.tzinfo | None = None) -> Any:
-            return cls.fromtimestamp(now_s(), tz)
+            seconds: Any = now_s()
+            return seconds.as_datetime(tz) if isinstance(seconds, SymbolicTime) else cls.fromtimestamp(seconds, tz)
 
         @classmethod
         def today(cls) -> Any:

@@ -213,6 +213,8 @@ def results_by_search(source: PolicySource) -> set[str]:
     from gostore.explore import explore
 
     results: set[str] = set()
-    found = explore(source, len(NAMES), always=lambda nodes: results.add(repr(nodes["n1"].result)), timers=1)
+    found = explore(
+        source, len(NAMES), simulations=0, always=lambda nodes: results.add(repr(nodes["n1"].result)), timers=1
+    )
     assert found, found
     return results

@@ -39,7 +39,9 @@ class Comparison(NamedTuple):
 
 def compare_with_simulations(program: GeneratedProgram, seed: int) -> Comparison:
     spec, searched = program.specification(), set()
-    result = gs.explore(spec, always=lambda nodes: searched.add(view_of(nodes)), max_states=MAX_STATES, limit_s=600)
+    result = gs.explore(
+        spec, simulations=0, always=lambda nodes: searched.add(view_of(nodes)), max_states=MAX_STATES, limit_s=600
+    )
     causes = tuple(dict.fromkeys(str(cause) for cause, _ in result.checked.approximations))
     if result.outcome != "holds":
         return Comparison(result.outcome, causes, result.violation)
@@ -49,7 +51,9 @@ def compare_with_simulations(program: GeneratedProgram, seed: int) -> Comparison
         if missed := simulated_views(program, protocol, seed * SIMULATIONS + run, duplicates=duplicates) - searched:
             return Comparison("holds", (), f"simulation {run} reaches {missed.pop()}, but: {result.summary}")
     target = random.Random(seed).choice(sorted(searched, key=repr))
-    refuted = gs.explore(spec, always=lambda nodes: view_of(nodes) != target, max_states=MAX_STATES, limit_s=600)
+    refuted = gs.explore(
+        spec, simulations=0, always=lambda nodes: view_of(nodes) != target, max_states=MAX_STATES, limit_s=600
+    )
     return Comparison("holds", (), "" if refuted.violation else f"no counterexample leads to {target}: {refuted}")
 
 

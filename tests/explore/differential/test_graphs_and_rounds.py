@@ -38,10 +38,10 @@ def compare(reference, expected, programs, rng):
         timers=len(graph),
         ask={name: ["go"] for name in reference.asked},
     )
-    assert gs.explore(spec, always=lambda nodes: seen.add(states(nodes))).complete
+    assert gs.explore(spec, simulations=0, always=lambda nodes: seen.add(states(nodes))).complete
     assert seen == expected
     target = rng.choice(sorted(expected, key=repr))
-    assert gs.explore(spec, always=lambda nodes: states(nodes) != target).replay().reproduced
+    assert gs.explore(spec, simulations=0, always=lambda nodes: states(nodes) != target).replay().reproduced
     with gs.simulate(spec, seed=rng.randrange(1_000)) as cluster:
         cluster.always(lambda nodes: states(nodes) in expected)
         for name in reference.asked:

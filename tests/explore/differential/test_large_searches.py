@@ -66,7 +66,7 @@ def compare_with_unreduced(monkeypatch, seed, *, merges) -> str:
         def is_allowed(nodes):
             return tuple((name, node.epoch, node.result) for name, node in nodes.items()) != forbidden
 
-        found = gs.explore(spec, always=is_allowed, limit_s=600)
+        found = gs.explore(spec, simulations=0, always=is_allowed, limit_s=600)
     assert found.outcome == "violated", f"seed {seed}: {found}"
     assert gs.replay(found.token, spec.protocol, always=is_allowed).violation == found.violation
     return "merged" if "count as one" in reduced.summary else "compared"

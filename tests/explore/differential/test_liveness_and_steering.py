@@ -58,7 +58,7 @@ class Case:
         return {view for view in views if self.table.channels != "lossy" or len(view) == self.table.nodes}
 
     def explore(self, **fields):
-        return gs.explore(self.spec, **{"max_states": 20 * STATES_MAX, "limit_s": 600} | fields)
+        return gs.explore(self.spec, simulations=0, **{"max_states": 20 * STATES_MAX, "limit_s": 600} | fields)
 
     def distance(self, view: tuple, duplicates: int, timers: int) -> float:
         """Return the fewest steps to ``view`` with so many timer expiries and without a crash."""

@@ -83,7 +83,9 @@ def is_invented(log):
 
 def search(table, **options):
     protocol = protocol_class(table)
-    result = gs.explore(protocol, table.nodes, ask=table.routed_ask, channels=table.channels, timers=0, **options)
+    result = gs.explore(
+        protocol, table.nodes, simulations=0, ask=table.routed_ask, channels=table.channels, timers=0, **options
+    )
     if result.found:
         assert gs.replay(result.token, protocol).violation == result.found
     return result.outcome

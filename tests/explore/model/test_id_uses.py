@@ -8,7 +8,7 @@ import pytest
 import gostore as gs
 
 SOURCE = """
-import dataclasses, hashlib, heapq, math, random, secrets, uuid, zlib
+import dataclasses, hashlib, functools, heapq, json, math, operator, random, secrets, statistics, uuid, zlib
 from hashlib import md5 as digest_of
 
 import {name}_rules as rules
@@ -96,6 +96,21 @@ def search(protocol, **options):
             "(state := hashlib.sha1(), state.update(other.encode()), state.update(b'!'), state.hexdigest() < '8')[3]",
         ),
         (BITS, "zlib.crc32(str(other).encode()) & 1"),
+        (BITS, "operator.lt(own, other)"),
+        (BITS, "own.__lt__(other)"),
+        (BITS, "functools.reduce(max, {own, other})"),
+        (BITS, "statistics.median(one for one in (own, other))"),
+        (BITS, "heapq.nlargest(1, {'a': own, 'b': other}.values())"),
+        (BITS, "other.bit_count()"),
+        (BITS, "-own < -other"),
+        (BITS, "[own]; self.result[0] %= 2"),
+        (TICKET, "len(str(other))"),
+        (TICKET, "len(range(other))"),
+        (UUID, "other.count('a')"),
+        (UUID, "other.split('a')"),
+        (UUID, "other[len(request.args)]"),
+        (UUID, "[character for character in other.lower()]"),
+        (UUID, "uuid.UUID(other).time_low"),
     ],
 )
 def test_an_id_whose_value_matters_later_is_inconclusive(candidate, draw, use):
@@ -117,6 +132,8 @@ def test_an_id_whose_value_matters_later_is_inconclusive(candidate, draw, use):
             "random.randint(10**6, 10**7)",
             "own == 0, own == 7, own in {1, 2}, {other: 1}.get(own), f'n1:{own}'[:2] < 'n2'",
         ),
+        (UUID, "json.loads(json.dumps([own])), len([own]), list(zip([own], [other])), f'n1:{own}'.split(':')[0]"),
+        (BITS, "[].append(own), {}.setdefault(own, 1), print(own), dataclasses.replace(Ballot(1, 2), owner=own)"),
         (BITS, "own == await self.me.call('n2', 'id?')"),
         (BITS, "own == 0, random.getrandbits(64) == own, random.randrange(10**6) in {own}, (own << 4 | 1) == other"),
         (UUID, "own == 'ping', ':' in own, own.startswith('n1'), own[-8:] == other[-8:], own + '/1' == other"),

@@ -51,7 +51,7 @@ def test_a_bug_that_only_needs_time_to_pass(protocol):
     assert untimed.outcome == "inconclusive"
     assert "clock_drift=" in untimed.reason
     assert gs.replay(gs.explore(spec, clock_drift=0).token, spec).outcome == "violated"
-    assert gs.explore(spec, clock_drift=0, channels="reliable", clock_resolution_s=5, clock_ticks=3).outcome == "holds"
+    assert gs.explore(spec, clock_drift=0, channels="reliable").outcome == "holds"
 
 
 class LastWriterWins:
@@ -84,7 +84,7 @@ def test_a_counterexample_that_needs_a_stopped_clock_is_not_reported(options):
 
 
 def test_successive_readings_increase_in_the_timed_model():
-    assert gs.explore(LastWriterWins, **WRITES, clock_drift=0.3, clock_resolution_s=5, clock_ticks=3).outcome == "holds"
+    assert gs.explore(LastWriterWins, **WRITES, clock_drift=0.3).outcome == "holds"
 
 
 @pytest.mark.parametrize("drift", [None, 0])
@@ -101,7 +101,7 @@ def test_a_witness_that_needs_a_stopped_clock_is_not_reported():
             return True
 
     spec = gs.Specification(Twice, 1, ask={"n1": ["a", "b"]}, sometimes=lambda nodes: bool(nodes["n1"].is_equal))
-    assert [gs.explore(spec, clock_drift=drift).outcome for drift in (None, 0)] == ["inconclusive"] * 2
+    assert [gs.explore(spec, clock_drift=drift).outcome for drift in (None, 0)] == ["inconclusive", "violated"]
 
 
 class Beat:
@@ -131,7 +131,8 @@ def test_an_invariant_sees_the_clock_of_the_state_that_it_examines(read, drift):
     def note(nodes):
         seen.add((nodes["n1"].beats, round(read(nodes["n1"]), 3), round(read(nodes["n2"]), 3)))
 
-    result = gs.explore(Beat, 2, always=note, clock_drift=drift, timers=1)
+    ticks = {} if drift is None else {"clock_resolution_s": 0.5, "clock_ticks": 5}
+    result = gs.explore(Beat, 2, always=note, clock_drift=drift, timers=1, simulations=0, **ticks)
     if drift is None:
         assert (result.outcome, seen) == ("inconclusive", {(0, 0, 0), (1, 1, 0)})
     else:

@@ -44,10 +44,12 @@ def test_a_lease_by_clock_readings_has_the_same_limit(classes):
     assert "The resolution of time is 3 ticks of 5 s." in below.summary
 
 
-def test_the_default_resolutions_come_from_the_numbers_in_the_classes():
-    result = gs.explore(lease(ClockServer, ClockHolder, channels="fifo"), clock_drift=0)
+def test_ticks_that_the_search_has_chosen_prove_nothing():
+    spec = lease(ClockServer, ClockHolder, channels="fifo", clock_drift=0, clock_ticks=1)
+    result = gs.explore(spec, simulations=0)
     assert result.outcome == "inconclusive"
-    assert "5 ticks of 4 s or 5 s, or 2 ticks of 30 days" in result.summary
+    assert gs.explore(spec, **result.remedies[0].changes).outcome == "holds"
+    assert gs.explore(spec, always=None, sometimes=lambda nodes: False, simulations=0).outcome == "inconclusive"
 
 
 def has_two_holders(seed, drift):

@@ -103,7 +103,7 @@ def searched(script, **options):
         logs.add(tuple(node.log for node in nodes.values()))
 
     roles = {"n": gs.role(Scripted, len(NAMES), script=script)}
-    result = gs.explore(roles, always=note, channels="reliable", timers=EXPIRIES, limit_s=600, **options)
+    result = gs.explore(roles, simulations=0, always=note, channels="reliable", timers=EXPIRIES, limit_s=600, **options)
     return logs if result.complete else None
 
 

@@ -18,6 +18,7 @@ from typing import Any, Final, NamedTuple
 from gostore.usercode.free_names import names_in
 from gostore.usercode.module_origin import is_own
 from gostore.usercode.runtime.original_classes import sentinel_name
+from gostore.usercode.runtime.virtual_time import SymbolicTime
 from gostore.usercode.shared_classes import is_constant_table
 
 DEFINITIONS: Final = (type, types.FunctionType, types.ModuleType, property, classmethod, staticmethod,
@@ -90,7 +91,7 @@ def is_immutable(value: Any) -> bool:
         return is_immutable(value.__self__)
     if isinstance(value, functools.partial):
         return is_immutable((value.func, *value.args, *value.keywords.values()))
-    if isinstance(value, Iterator | types.SimpleNamespace):
+    if isinstance(value, Iterator | types.SimpleNamespace | SymbolicTime):
         return False
     if sentinel_name(value):
         return True

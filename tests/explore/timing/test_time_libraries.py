@@ -1,4 +1,4 @@
-"""The default ticks fit the durations of a protocol, wherever it keeps them and whatever their unit is."""
+"""Readings of ``time`` and ``datetime`` are symbolic, wherever durations are kept and whatever their unit is."""
 
 import importlib
 import time
@@ -47,13 +47,13 @@ class Cache:
 )
 def test_a_window_after_the_expiry_is_reached(tmp_path, monkeypatch, now, ttl):
     name = f"cache_{tmp_path.name}"
-    (tmp_path / f"{name}_settings.py").write_text("TTL_S = 7\nUNUSED = 1234\ndef ttl_s():\n    return TTL_S\n")
+    (tmp_path / f"{name}_settings.py").write_text("TTL_S = 7\ndef ttl_s():\n    return TTL_S\n")
     (tmp_path / f"{name}.py").write_text(SOURCE.format(name=name, now=now, ttl=ttl))
     monkeypatch.syspath_prepend(tmp_path)
     cache, ask = importlib.import_module(name).Cache, {"n1": ["put", "get"]}
     result = gs.explore(cache, 1, ask=ask, sometimes=lambda nodes: nodes["n1"].is_in_window, clock_drift=0)
     assert result.outcome == "holds"
-    assert "617 s" not in result.summary
+    assert "simulations" not in result.checked.seen
 
 
 CALENDAR = """
@@ -82,7 +82,7 @@ class Limiter:
         ("datetime.datetime.now().hour == 3", "violated"),
         ("datetime.date.today().year", "violated"),
         ("time.strftime('%H:%M') == '03:17'", "inconclusive"),
-        ("time.time() < 0", "inconclusive"),
+        ("time.time() < 0", "holds"),
     ],
 )
 def test_a_class_that_reads_the_calendar_never_holds(tmp_path, monkeypatch, reading, outcome):
@@ -109,15 +109,4 @@ def test_clocks_drift_apart_in_a_class_without_numbers(drift, outcome):
     def is_causal(nodes):
         return not nodes["n2"].is_from_the_future
 
-    assert (
-        gs.explore(
-            Timestamps,
-            2,
-            ask={"n1": ["send"]},
-            always=is_causal,
-            clock_drift=drift,
-            clock_resolution_s=5,
-            clock_ticks=3,
-        ).outcome
-        == outcome
-    )
+    assert gs.explore(Timestamps, 2, ask={"n1": ["send"]}, always=is_causal, clock_drift=drift).outcome == outcome

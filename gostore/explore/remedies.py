@@ -1,0 +1,77 @@
+"""Validates the options of a search, and with the same rules the remedies that an inconclusive verdict names."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, fields, replace
+from typing import Any, Final
+
+from gostore.check.deliveries import RELIABLE_BROADCAST
+from gostore.check.specification import Specification
+from gostore.core.errors import ConfigError
+from gostore.explore.model.approximations import Remedy
+from gostore.explore.search_config import validate_combination
+
+MODES: Final = ("exhaustive", "random")
+
+SIMULATIONS_MAX: Final = 10_000
+
+RANDOM_MODE: Final = Remedy({"mode": "random"}, "to look for deeper bugs")
+
+_DISPENSABLE: Final = ("symmetric", "clock_resolution_s", "clock_ticks")
+"""The fields that only save states, so that a remedy may remove them if they are in its way."""
+
+
+@dataclass(frozen=True, slots=True)
+class SearchOptions:
+    """The arguments of a search that are neither limits nor fields of its specification."""
+
+    start: Any
+    mode: str
+    seed: int | str | None
+    restarts: bool
+    reductions: bool
+    simulations: int
+
+    def validate(self, spec: Specification) -> None:
+        """Raise :class:`ConfigError` unless these options are valid, and can be combined with ``spec``."""
+        mode, seed = self.mode, self.seed
+        if mode not in MODES:
+            raise ConfigError(f"mode = {mode!r}: expected {' or '.join(map(repr, MODES))}")
+        if seed is not None and type(seed) not in (int, str):
+            raise ConfigError(f"seed = {seed!r}: expected an integer or a string")
+        if seed is not None and mode != "random":
+            raise ConfigError(f"seed = {seed!r}: an exhaustive search has no seed; add mode='random', or leave it out")
+        if type(self.reductions) is not bool:
+            raise ConfigError(f"reductions must be True or False, got {self.reductions!r:.100}")
+        if type(self.simulations) is not int or not 0 <= self.simulations <= SIMULATIONS_MAX:
+            raise ConfigError(f"simulations must be between 0 and {SIMULATIONS_MAX:,}, got {self.simulations!r:.100}")
+        if spec.has_ticks and mode == "random":
+            raise ConfigError("mode='random' draws exact times; leave out clock_resolution_s= and clock_ticks=")
+        if not self.restarts and (spec.check != RELIABLE_BROADCAST or mode == "random" or spec.predicates):
+            raise ConfigError(
+                f"restarts = False: only an exhaustive search with check={RELIABLE_BROADCAST!r} and without sometimes= "
+                "or eventually= can model nodes that stay down; otherwise use crashes=0 for safety, or partition= for "
+                "liveness"
+            )
+        validate_combination(spec, self.start)
+
+
+def valid_remedies(spec: Specification, options: SearchOptions, candidates: Iterable[Remedy]) -> Iterator[Remedy]:
+    """Yield those of the ``candidates`` that a search would accept together. The first to change an argument wins."""
+    changes: dict[str, Any] = {}
+    removals = {name: None for name in _DISPENSABLE if getattr(spec, name) is not None}
+    for remedy in candidates:
+        attempts = (remedy.changes, {**remedy.changes, **removals}) if changes.keys().isdisjoint(remedy.changes) else ()
+        if accepted := next((one for one in attempts if _is_accepted(spec, options, {**changes, **one})), None):
+            changes |= accepted
+            yield remedy._replace(changes=accepted)
+
+
+def _is_accepted(spec: Specification, options: SearchOptions, changes: dict[str, Any]) -> bool:
+    own = {one.name: changes.pop(one.name) for one in fields(options) if one.name in changes}
+    try:
+        replace(options, **own).validate(spec.replace(**changes))
+    except ConfigError:
+        return False
+    return True
