@@ -51,7 +51,7 @@ def confirm(config: Setup, findings: Findings) -> Findings:
         return findings.with_approximation(Cause.CLOCK, NEEDS_STOPPED_CLOCKS)
     trace = _trace_of(config, rules, failure)
     kind = _KINDS.get(failure.kind) or (
-        FailureKind.DEADLOCK if rules.clients.judge.judges_requests else FailureKind.MISSING_DELIVERY
+        FailureKind.DEADLOCK if rules.clients.monitor.judges_requests else FailureKind.MISSING_DELIVERY
     )
     text = _replayed_violation(trace) if config.start is None else _repeated_violation(trace, rules, failure)
     if not text:
@@ -114,12 +114,12 @@ def _repeated_violation(trace: Trace, rules: Rules, failure: Failure) -> str:
         except BadRequest:
             return False
         if failure.kind == "always":
-            return bool(violation_in(walk.rules, config.invariants, walk.world))
+            return bool(violation_in(walk.rules, config.invariants, walk.state))
         return failure.kind in ("waits", "eventually")
 
     if failure.steps and not config.settled(is_repeated):
         return ""
-    if failure.kind == "check" and rules.clients.judge.judges_requests and config.start is not None:
+    if failure.kind == "check" and rules.clients.monitor.judges_requests and config.start is not None:
         history = history_after(config.start, rules, failure.steps)
         return check_history(history, config.spec.check, **config.spec.check_options).violation or failure.what
     return failure.what

@@ -49,7 +49,7 @@ _ARGUMENT_OF: Final = {
 class Token:
     """The contents of a replay token: a counterexample and the configuration needed to reproduce it.
 
-    ``steps`` holds one tuple per step, as :meth:`Walk.told` returns it. The field ``what`` describes the violation.
+    ``steps`` holds one tuple per step, as :meth:`Walk.token_step` returns it. ``what`` describes the violation.
     """
 
     nodes: int

@@ -15,6 +15,7 @@ from gostore.core.errors import ConfigError
 from gostore.explore.model.clients import InitialHistory
 from gostore.explore.model.global_state import Rules, Step
 from gostore.explore.model.monitors import PlannedRequest, PropertyMonitor, Rejection
+from gostore.explore.model.step import StepKind
 from gostore.explore.walk import Walk
 from gostore.protocol.node import Deliver, Reply
 from gostore.protocol.values import pack, unpack
@@ -67,41 +68,41 @@ def held_back_effects(cluster: SimProtocolCluster) -> list[tuple[str, Reply | De
 
 
 def summarize_initial_history(
-    judge: PropertyMonitor, cluster: SimProtocolCluster, names: Sequence[str], first: int
+    monitor: PropertyMonitor, cluster: SimProtocolCluster, names: Sequence[str], first: int
 ) -> InitialHistory:
-    """Feed a simulation's client history to the property monitor ``judge``; return its state and the pending requests.
+    """Feed a simulation's client history to the property ``monitor``; return its state and the pending requests.
 
     The history includes :func:`held_back_effects`. Raises :class:`ConfigError` if it already violates the property.
     """
-    known, waiting = judge.first, []
+    known, waiting = monitor.first, []
     for operation, begins in cluster.history.moments():
         number = first + operation.id
         if begins:
             waiting.append(number)
         if begins or operation.outcome is Outcome.INFO:
             continue
-        known = judge.replied(known, number, operation.outcome is Outcome.OK, pack(operation.result), tuple(waiting))
+        known = monitor.replied(known, number, operation.outcome is Outcome.OK, pack(operation.result), tuple(waiting))
         waiting.remove(number)
         if isinstance(known, Rejection):
             raise ConfigError("start: the history of this run already violates the property; examine it with gs.check")
     # Whether a conflict of deliveries is a violation depends on what follows; the rules judge it in the first state.
-    earlier = judge.tolerant()
-    between = _requests_and_restarts(cluster, judge, first)
+    earlier = monitor.tolerant()
+    between = _requests_and_restarts(cluster, monitor, first)
     for position, delivery in enumerate(cluster.deliveries):
-        known = _noted(judge, known, between.pop(position, ()), names)
-        judge.observed.delivered = True
+        known = _noted(monitor, known, between.pop(position, ()), names)
+        monitor.observed.delivered = True
         known = earlier.delivered(known, _index_of(delivery.node, names), pack(delivery.value))
         if isinstance(known, Rejection):
             raise ConfigError(f"start: the deliveries of this run already violate the property: {known}")
-    known = _noted(judge, known, chain.from_iterable(between.values()), names)
+    known = _noted(monitor, known, chain.from_iterable(between.values()), names)
     still_open = {number: first + operation for number, operation in cluster.open_requests().items()}
     for node, action in held_back_effects(cluster):
         if isinstance(action, Deliver):
-            judge.observed.delivered = True
+            monitor.observed.delivered = True
             known = earlier.delivered(known, _index_of(node, names), action.data)
         elif action.request in still_open:  # otherwise, the client has given up
             number = still_open.pop(action.request)
-            known = judge.replied(known, number, action.ok, action.data, tuple(waiting))
+            known = monitor.replied(known, number, action.ok, action.data, tuple(waiting))
             waiting.remove(number)
         if isinstance(known, Rejection):
             kind = "delivery" if isinstance(action, Deliver) else "reply"
@@ -109,21 +110,21 @@ def summarize_initial_history(
                 f"start: a {kind} of {node} that is in flight or waits for a save already violates the property: "
                 f"{known}; let the simulation run until it has taken effect, and examine it with gs.check"
             )
-    judge.inherit(known, cluster.late_nodes)
+    monitor.inherit(known, cluster.late_nodes)
     calm = not cluster.sim.net.drops and all(driver.life == 1 for driver in cluster.drivers().values())
     waits = {str(cluster.history.operations[number - first].process): number for number in still_open.values()}
     return InitialHistory(known, tuple(waiting), still_open, calm and len(cluster.drivers()) == len(names), waits)
 
 
 def _requests_and_restarts(
-    cluster: SimProtocolCluster, judge: PropertyMonitor, first: int
+    cluster: SimProtocolCluster, monitor: PropertyMonitor, first: int
 ) -> dict[int, list[tuple[int, bool] | str]]:
     """Return what a monitor of broadcasts must learn before each delivery, by the position of that delivery.
 
     An entry is (number of a request, whether it was answered), or the name of a node that has restarted.
     """
     between: dict[int, list[tuple[int, bool] | str]] = defaultdict(list)
-    submissions, restarts = cluster.submissions() if judge.reads_submissions else ((), ())
+    submissions, restarts = cluster.submissions() if monitor.reads_submissions else ((), ())
     for sent in submissions:
         between[sent.position].append((first + sent.operation.id, sent.acknowledged))
     for restart in restarts:
@@ -131,14 +132,16 @@ def _requests_and_restarts(
     return between
 
 
-def _noted(judge: PropertyMonitor, known: Any, entries: Iterable[tuple[int, bool] | str], names: Sequence[str]) -> Any:
+def _noted(
+    monitor: PropertyMonitor, known: Any, entries: Iterable[tuple[int, bool] | str], names: Sequence[str]
+) -> Any:
     """Return the monitor's state after entries of :func:`_requests_and_restarts`."""
     for entry in entries:
         if isinstance(entry, str):
-            known = judge.crashed(known, _index_of(entry, names))
+            known = monitor.crashed(known, _index_of(entry, names))
             continue
-        known = judge.asked(known, entry[0])
-        if entry[1] and isinstance(known := judge.replied(known, entry[0], True, pack(None), ()), Rejection):
+        known = monitor.asked(known, entry[0])
+        if entry[1] and isinstance(known := monitor.replied(known, entry[0], True, pack(None), ()), Rejection):
             raise ConfigError(f"start: the deliveries of this run already violate the property: {known}")
     return known
 
@@ -172,13 +175,13 @@ def history_after(cluster: SimProtocolCluster, rules: Rules, steps: Iterable[Ste
     history, pending = history_before(cluster)
     walk, clients = Walk(rules), rules.clients
     for step in walk.along(steps):
-        front = walk.world.clients
-        if step.kind == "request":
+        front = walk.state.clients
+        if step.kind == StepKind.REQUEST:
             number = clients.request(front, step.what)
             client, node, kind, args = clients.next_request(front, step.what)
             argument = {"node": rules.nodes.names[node], "args": list(args), "named": True}
             pending[number] = history.invoke(client, kind, None, argument)
-        for number, ok, data in rules.effects(walk.world, step)[0].told.replies:
+        for number, ok, data in rules.effects(walk.state, step)[0].visible.replies:
             if number in pending:
-                (history.ok if ok else history.fail)(pending.pop(number), result=unpack(data, clients.judge.classes))
+                (history.ok if ok else history.fail)(pending.pop(number), result=unpack(data, clients.monitor.classes))
     return history

@@ -44,12 +44,13 @@ def build_result(
     config: Setup | None,
     budget: Budget,
     parts: Sequence[Findings],
-    options: SearchOptions,
     wall_s: float = 0.0,
+    options: SearchOptions | None = None,
 ) -> Exploration:
     """Return the result for the searches ``parts`` of ``spec``. Only the last of them can have a violation.
 
-    ``config`` is the compiled specification, or None if an interrupt came before it was ready.
+    ``config`` is the compiled specification, or None if an interrupt came before it was ready. Without the ``options``
+    of the call, no remedy can be validated, and none is named.
     """
     violation = parts[-1].violation
     record = Approximations(() if violation else (entry for part in parts for entry in part.approximations))
@@ -58,7 +59,7 @@ def build_result(
     candidates = [remedy for part in parts if part.approximations for remedy in part.remedies]
     if _is_too_large(parts):
         candidates.append(RANDOM_MODE)
-    remedies = tuple(valid_remedies(spec, options, candidates if record.text() else ()))
+    remedies = tuple(valid_remedies(spec, options, candidates)) if options and record.text() else ()
     reason = "; ".join([record.text(), *(str(remedy) for remedy in remedies if "mode" not in remedy.changes)])
     report = _Report(spec, budget, parts, record)
     return Exploration(

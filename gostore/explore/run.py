@@ -128,7 +128,7 @@ def search(
     stopped = INTERRUPTED if interrupts.has_occurred else stopped
     if stopped and not (parts and (parts[-1].violation or parts[-1].stopped == stopped)):
         parts.append(Findings(states=latest.states if latest else 0).cut_off(stopped))
-    result = build_result(spec, config, budget, parts, options, time.monotonic() - started_s)
+    result = build_result(spec, config, budget, parts, time.monotonic() - started_s, options)
     return replace(result, stopped=INTERRUPTED) if stopped == INTERRUPTED else result
 
 
@@ -216,7 +216,7 @@ class _SearchSession:
         rules = ended.rules
         if isinstance(ended, TimedSearch):
             ended.record_stopped_time(has_default_budget=self.config.spec.has_default_timers)
-        if not rules.clients.judge.judges_end:
+        if not rules.clients.monitor.judges_end:
             return None
         if rules.skipped_ending:
             self._record_skipped_ending(ended)
@@ -378,7 +378,7 @@ class _SearchSession:
     def _lost_broadcast(self, rules: Rules) -> Counterexample | None:
         """With crashes, look for a value that a node lacks because others have stopped."""
         # With rounds, the search itself has left the crashed nodes down.
-        if rules.rounds or not (self.budget.crashes and rules.clients.judge.judges_crash_stop):
+        if rules.rounds or not (self.budget.crashes and rules.clients.monitor.judges_crash_stop):
             return None
         calm = self._without_faults(rules)
         search = ExactlyOnceSearch(calm) if can_pack(calm) else unpacked_search(calm)
@@ -396,7 +396,7 @@ class _SearchSession:
         """Record that the ends of executions are not judged, unless no request can be waiting in one."""
         rules = ended.rules
         record, cause = self.config.observed.approximations, rules.skipped_ending
-        if not rules.clients.judge.judges_requests:
+        if not rules.clients.monitor.judges_requests:
             record.add(Cause.ENDING, f"it was not checked whether every node delivers every value, because {cause}")
             return
         if isinstance(ended, Search) and always_retries(ended):
@@ -456,7 +456,7 @@ class _SearchSession:
         else:
             findings = findings.with_approximation(Cause.UNEVALUATED, coverage.unused_operation())
             if not rules.skipped_ending:
-                gap = rules.clients.judge.gap(crashes=self.budget.crashes > 0)
+                gap = rules.clients.monitor.gap(crashes=self.budget.crashes > 0)
                 findings = findings.with_approximation(Cause.ENDING, gap)
         warning = coverage.unanswered() if findings.approximations else coverage.warning()
         if not any(warning in text for _, text in findings.approximations) and warning:

@@ -123,20 +123,20 @@ class Setup:
         names = list(self.names)
         requests = {number: (ask.kind, ask.args) for number, ask in numbered.items()}
         if self.start is None:
-            judge = self._monitor(numbered)
-            before = InitialHistory(judge.first)
+            monitor = self._monitor(numbered)
+            before = InitialHistory(monitor.first)
         else:
             others = len(self.asks) * REQUESTS_MAX
-            judge = self._monitor(numbered | earlier_requests(self.start, names, others, self.spec))
-            before = summarize_initial_history(judge, self.start, names, others)
+            monitor = self._monitor(numbered | earlier_requests(self.start, names, others, self.spec))
+            before = summarize_initial_history(monitor, self.start, names, others)
         if self.peek is not None:
             requests[PEEK] = self.peek, ()
         transitions = SymbolicTransitions if all_times and self._can_be_symbolic else NodeTransitions
         nodes = transitions(list(self.programs), names, requests, self.parts, answers, self.observed.approximations)
         nodes.is_fifo = network == Network.FIFO
         nodes.connect(topology_in(self.names), self.channels)
-        clients = Clients([list(asks) for asks in self.asks], judge, before)
-        kind = AgreementRules if judge.rejects_conflicts else Rules
+        clients = Clients([list(asks) for asks in self.asks], monitor, before)
+        kind = AgreementRules if monitor.rejects_conflicts else Rules
         timing = timing_for(self.spec, nodes, self.observed.time_scales)
         return kind(
             nodes,

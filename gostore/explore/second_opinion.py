@@ -26,6 +26,7 @@ from gostore.explore.model.fixed_random import EXACT
 from gostore.explore.model.global_state import Budget, Rules, Step, ViolationFound
 from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.model.observations import Observations
+from gostore.explore.model.step import StepKind
 from gostore.explore.sampling.simulation import SeededRuns, SimulatedRun
 from gostore.explore.search.state_checker import violation_in
 from gostore.explore.search.subsumption_search import Failure
@@ -154,6 +155,6 @@ def _timeouts_in(rules: Rules, steps: Sequence[Step]) -> Counter[str]:
     """Count the expiries that use the budget, by node. The last step is not taken, since it may raise an error."""
     walk, timeouts = Walk(rules), Counter[str]()
     for step in islice(walk.along(steps), len(steps)):
-        if step.kind == "timer" and not rules.nodes.states[walk.world.nodes[step.node]].is_instant(step.what):
+        if step.kind == StepKind.TIMER and not rules.nodes.states[walk.state.nodes[step.node]].is_instant(step.what):
             timeouts[rules.nodes.names[step.node]] += 1
     return timeouts

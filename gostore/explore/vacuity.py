@@ -36,7 +36,7 @@ class SearchCoverage:
 
     def __init__(self, config: Setup, rules: Rules) -> None:
         self._config, self._rules = config, rules
-        self._observed, self._monitor = config.observed, rules.clients.judge
+        self._observed, self._monitor = config.observed, rules.clients.monitor
 
     def properties(self) -> tuple[str, ...]:
         """Return the names of the properties that were evaluated."""

@@ -10,6 +10,7 @@ from typing import Any
 
 from gostore.core.errors import BadRequest
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.step import StepKind
 
 TokenStep = tuple[str, int, Any, int, *tuple[int, ...]]
 """A step in the search-independent form that a replay token stores: (kind, node, what, cut, *draws)."""
@@ -23,10 +24,10 @@ class Walk:
 
     def __init__(self, rules: Rules) -> None:
         self.rules = rules
-        self.world: GlobalState
+        self.state: GlobalState
         with contextlib.suppress(ViolationFound):  # the initial state already fails, so there is no state and no step
-            self.world = rules.first()
-        self.sent: list[list[int]] = rules.sent_before(getattr(self, "world", None))
+            self.state = rules.first()
+        self.sent: list[list[int]] = rules.sent_before(getattr(self, "state", None))
         """The numbers of the messages that each node has sent so far, in order."""
         self._arrived: set[tuple[int, int]] = set()
 
@@ -37,35 +38,35 @@ class Walk:
         clone._arrived = set(self._arrived)
         return clone
 
-    def told(self, step: Step) -> TokenStep:
+    def token_step(self, step: Step) -> TokenStep:
         """Convert an enabled step to the tuple (kind, node, what, cut, *draws) that a replay token stores.
 
         The fields are those of :class:`Step`, except that a message becomes [sender, index among the sender's
         messages], and a timer becomes its index among the node's pending timers.
         """
         what = step.what
-        if step.kind in ("message", "double", "lose"):
+        if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE, StepKind.LOSE):
             sender = self.rules.nodes.messages[what].sender
             indexes = [index for index, number in enumerate(self.sent[sender]) if number == what]
             undelivered = [index for index in indexes if (sender, index) not in self._arrived]
-            what = [sender, (undelivered or indexes)[-1 if self.rules.loses_last(self.world, step) else 0]]
-        elif step.kind == "timer":
-            timers = self.rules.nodes.states[self.world.nodes[step.node]].timers
+            what = [sender, (undelivered or indexes)[-1 if self.rules.loses_last(self.state, step) else 0]]
+        elif step.kind == StepKind.TIMER:
+            timers = self.rules.nodes.states[self.state.nodes[step.node]].timers
             what = next(index for index, (name, _) in enumerate(timers) if name == what)
-        return step.kind, step.node, what, step.cut, *step.draws
+        return str(step.kind), step.node, what, step.cut, *step.draws
 
     def encode(self, step: Step) -> TokenStep:
-        """Return :meth:`told` for a step that is taken next, and mark its message as delivered."""
-        told = self.told(step)
-        self.step_of(told)
-        return told
+        """Return :meth:`token_step` for a step that is taken next, and mark its message as delivered."""
+        encoded = self.token_step(step)
+        self.step_of(encoded)
+        return encoded
 
-    def step_of(self, told: TokenStep) -> Step:
+    def step_of(self, encoded: TokenStep) -> Step:
         """Convert a replay token's step to a :class:`Step` in the current state, and mark its message as delivered.
 
         Raises :class:`BadRequest` if the message or timer does not exist.
         """
-        kind, node, what, cut, *draws = told
+        kind, node, what, cut, *draws = encoded
         try:
             if kind in ("message", "double", "lose"):
                 sender, index = what
@@ -73,7 +74,7 @@ class Walk:
                     self._arrived.add((sender, index))
                 what = self.sent[sender][index]
             elif kind == "timer":
-                what = self.rules.nodes.states[self.world.nodes[node]].timers[what][0]
+                what = self.rules.nodes.states[self.state.nodes[node]].timers[what][0]
             elif kind == "start":
                 what = tuple(map(tuple, what))
             elif kind == "wait" and all(type(number) is float for number in what):  # exact times
@@ -81,7 +82,7 @@ class Walk:
             elif kind == "wait":
                 resolution_s, seconds, slow = what
                 what = float(resolution_s), float(seconds), int(slow)
-            return Step(kind, node, what, cut, tuple(draws))
+            return Step(StepKind(kind), node, what, cut, tuple(draws))
         except (IndexError, TypeError, ValueError):
             raise BadRequest(
                 "the token's steps cannot be replayed, because it was made for a different class"
@@ -91,11 +92,11 @@ class Walk:
         """Execute ``step``. Raises :class:`~gostore.explore.model.global_state.ViolationFound` if it causes a
         violation.
         """
-        if step.kind == "start":  # the step replaces the start that the initial state assumes
+        if step.kind == StepKind.START:  # the step replaces the start that the initial state assumes
             self.sent[step.node] = []
-        for outcome in self.rules.effects(self.world, step):
+        for outcome in self.rules.effects(self.state, step):
             self.sent[step.node] += outcome.sent
-        self.world = self.rules.after(self.world, step)
+        self.state = self.rules.after(self.state, step)
 
     def along(self, steps: Iterable[Step]) -> Iterator[Step]:
         """Yield each of ``steps`` and then execute it, stopping after a step that causes a violation."""
@@ -119,10 +120,10 @@ def draws_by_incarnation(rules: Rules, steps: Iterable[TokenStep]) -> dict[tuple
     draws = {(node, 1): list(outcome.draws) for node, outcome in enumerate(rules.first_starts())}
     walk = Walk(rules)
     for step in walk.along(map(walk.step_of, steps)):
-        node, own = step.node, rules.outcome(walk.world, step).draws
-        lives[node] += step.kind == "restart"
-        draws[node, lives[node]] = [*(() if step.kind == "start" else draws.get((node, lives[node]), ())), *own]
-        for restart in rules.effects(walk.world, step)[1:]:
+        node, own = step.node, rules.outcome(walk.state, step).draws
+        lives[node] += step.kind == StepKind.RESTART
+        draws[node, lives[node]] = [*(() if step.kind == StepKind.START else draws.get((node, lives[node]), ())), *own]
+        for restart in rules.effects(walk.state, step)[1:]:
             lives[node] += 1
             draws[node, lives[node]] = list(restart.draws)
     return draws

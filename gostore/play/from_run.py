@@ -98,7 +98,7 @@ def take_recorded(
                     arrived.add((sender, index))
                 game.take(("double" if left[key] else "message", node, [sender, index], 0))
             case recorder.TIMER:
-                timers = game.now.walk.rules.nodes.states[game.now.walk.world.nodes[node]].timers
+                timers = game.now.walk.rules.nodes.states[game.now.walk.state.nodes[node]].timers
                 indexes = [index for index, (name, _) in enumerate(timers) if step.what[0] in keys_of_timer(name)]
                 if not indexes:
                     raise BadRequest(f"{step.node} has no such timer in the game")
@@ -118,7 +118,7 @@ def _round_input(step: RecordedStep) -> tuple[Any, ...]:
 
 def _take_round_step(game: Game, recorded: Counter[tuple[Any, ...]]) -> None:
     """Take the next step of a round, which must be among the ``recorded`` ones; the nodes' turns may have any order."""
-    while steps := [step for step in game.possible() if game.now.walk.rules.is_round_step(game.now.walk.world, step)]:
+    while steps := [step for step in game.possible() if game.now.walk.rules.is_round_step(game.now.walk.state, step)]:
         step = steps[0]
         key: tuple[Any, ...] = (game.names[step.node],)
         if step.kind == "message":

@@ -22,6 +22,7 @@ from gostore.explore.model.fixed_random import BRANCHING
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.network import Network
 from gostore.explore.model.object_states import HiddenStateFound
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.search.state_checker import guilty_nodes, is_reached_in, violation_in
 from gostore.explore.search.subsumption_search import Failure
@@ -138,7 +139,7 @@ class Game:
 
         If the step was already tried here, the game moves to the existing position.
         """
-        return self.take(self.now.walk.told(step))
+        return self.take(self.now.walk.token_step(step))
 
     def take(self, told: GameTokenStep) -> Position:
         """Take a step that is encoded as in a replay token, and return the new position in the game tree.
@@ -188,13 +189,13 @@ class Game:
         parent, number = positions[after], len(positions)
         walk = parent.walk.copy()
         step = walk.step_of(told)
-        rules, before = walk.rules, walk.world
-        if step.kind == "request" and step.what not in rules.clients.can_ask(before.clients):
+        rules, before = walk.rules, walk.state
+        if step.kind == StepKind.REQUEST and step.what not in rules.clients.can_ask(before.clients):
             raise BadRequest(f"a client of {self.names[step.node]} sends a request before it has its previous reply")
         position = Position(
             number, parent.number, told, text_of(rules, before, step, shows_copy=True), before, step,
             rules.effects(before, step), walk, self._words(rules, before, step),
-            after_loss=parent.after_loss or step.kind == "lose",
+            after_loss=parent.after_loss or step.kind == StepKind.LOSE,
         )  # fmt: skip
         try:
             walk.take(step)
@@ -207,7 +208,7 @@ class Game:
 
     def _judge(self, position: Position) -> None:
         """Record in the game-tree node ``position`` whether its state violates the invariant or is a deadlock."""
-        rules, world = position.walk.rules, position.walk.world
+        rules, world = position.walk.rules, position.walk.state
         self._skipped.clear()
         wrong = violation_in(rules, self._invariants, world)
         position.skipped = tuple(skipped.invariant for skipped in self._skipped)
@@ -218,17 +219,17 @@ class Game:
 
     def _judge_predicates(self, position: Position, positions: list[Position]) -> None:
         """Evaluate ``sometimes`` and ``eventually`` for the execution through ``positions`` to the new ``position``."""
-        spec, rules, nodes = self.found.spec, position.walk.rules, position.walk.world.nodes
+        spec, rules, nodes = self.found.spec, position.walk.rules, position.walk.state.nodes
         position.reached = () if position.parent is None else positions[position.parent].reached
         for predicate in functions_in(spec.sometimes):
             name = name_of(predicate)
-            if name not in position.reached and is_reached_in(rules, predicate, position.walk.world):
+            if name not in position.reached and is_reached_in(rules, predicate, position.walk.state):
                 position.reached += (name,)
         if not self._goals or position.wrong:
             return
         position.settled = tuple(name_of(goal) for goal, model in self._goals if model.is_goal(nodes))
         path = _path_to(position, positions)
-        worlds, steps = [one.walk.world for one in path], [one.step for one in path if one.step]
+        worlds, steps = [one.walk.state for one in path], [one.step for one in path if one.step]
         for goal, model in self._goals:
             if (stall := stall_at_end(model, worlds, steps)) is not None:
                 position.wrong, position.kind = stall.describe(subject_of("eventually", goal)), "eventually"
@@ -261,7 +262,7 @@ class Game:
         words = (
             "All nodes have started." if self.found.start is None else "The steps up to here come from the recording."
         )
-        first = Position(0, None, None, words, walk.world, None, (), walk)
+        first = Position(0, None, None, words, walk.state, None, (), walk)
         self._goals = [(goal, FairModel(rules, goal)) for goal in functions_in(self.found.spec.eventually)]
         self._judge(first)
         self._judge_predicates(first, [])
@@ -279,13 +280,13 @@ class Game:
     @property
     def is_pruned(self) -> bool:
         """Whether the specification's ``prune`` is true in the current position, so that no step follows."""
-        return self._safely(lambda: self.now.walk.rules.prunes(self.now.walk.world))
+        return self._safely(lambda: self.now.walk.rules.prunes(self.now.walk.state))
 
     def possible(self) -> list[Step]:
         """Return the enabled steps, without the drops of a lossy network. There are none after a violation."""
         if self.now.wrong:
             return []
-        return self._safely(lambda: list(self.now.walk.rules.steps(self.now.walk.world)))
+        return self._safely(lambda: list(self.now.walk.rules.steps(self.now.walk.state)))
 
     def options(self) -> list[Option]:
         """Return the steps to offer the user next, sorted by kind, including disabled ones with the reason."""
@@ -296,7 +297,7 @@ class Game:
 
     def _options(self) -> Iterator[Option]:
         walk = self.now.walk
-        rules, world = walk.rules, walk.world
+        rules, world = walk.rules, walk.state
         steps = list(rules.steps(world))
         for step in () if self.now.after_loss else rules.start_cuts(self.steps()):
             words = ("crash during the first start" if step.cut else "first start") + draws_text(
@@ -306,17 +307,17 @@ class Game:
         for step in steps:
             words = self._words(rules, world, step) + draws_text(rules.outcome(world, step))
             if step.cut:
-                kind = "cut_copy" if step.kind == "double" else "cut"
+                kind = "cut_copy" if step.kind == StepKind.DOUBLE else "cut"
                 yield Option(step.node, kind, words, step, hint=text_of(rules, world, step, shows_copy=True))
-            elif step.kind == "lose":
-                if (delivery := step._replace(kind="message")) not in steps:
+            elif step.kind == StepKind.LOSE:
+                if (delivery := step._replace(kind=StepKind.MESSAGE)) not in steps:
                     is_up = rules.nodes.states[world.nodes[step.node]].is_up
                     off = "an earlier message arrives first" if is_up else "this node is down"
                     yield Option(step.node, "message", words, delivery, off)
                 yield Option(step.node, "lose", words, step)
-            elif step.kind == "message":
+            elif step.kind == StepKind.MESSAGE:
                 yield Option(step.node, "message", words, step)
-                double = step._replace(kind="double")
+                double = step._replace(kind=StepKind.DOUBLE)
                 off = (
                     ""
                     if double in steps
@@ -326,9 +327,11 @@ class Game:
                 )
                 yield Option(step.node, "double", words, double, off)
                 if rules.network.is_lossy and not step.draws:
-                    yield Option(step.node, "lose", words, step._replace(kind="lose"))
-            elif step.kind != "double":
-                yield Option(step.node, "timer" if step.kind in ("wait", "round") else step.kind, words, step)
+                    yield Option(step.node, "lose", words, step._replace(kind=StepKind.LOSE))
+            elif step.kind != StepKind.DOUBLE:
+                yield Option(
+                    step.node, "timer" if step.kind in (StepKind.WAIT, StepKind.ROUND) else step.kind, words, step
+                )
         yield from self._spent_options(rules, world, steps)
 
     def _spent_options(self, rules: Rules, world: GlobalState, steps: list[Step]) -> Iterator[Option]:
@@ -340,13 +343,13 @@ class Game:
             )
             if rules.rounds is not None and rules.rounds.is_within(world.nodes):
                 off = "the round ends first"
-            expiring = [step.what for step in steps if step.kind == "timer" and step.node == node]
+            expiring = [step.what for step in steps if step.kind == StepKind.TIMER and step.node == node]
             for index in state.due() if not rules.prunes(world) else ():
                 if (name := state.timers[index][0]) not in expiring:
-                    yield Option(node, "timer", f"timer {name}", Step("timer", node, name), off)
+                    yield Option(node, "timer", f"timer {name}", Step(StepKind.TIMER, node, name), off)
             if state.is_up and not world.left.crashes and rules.rounds is None:
                 yield Option(
-                    node, "restart", "crash and restart", Step("restart", node), "no more crashes in this game"
+                    node, "restart", "crash and restart", Step(StepKind.RESTART, node), "no more crashes in this game"
                 )
 
     def message_of(self, rules: Rules, step: Step) -> tuple[str, str]:
@@ -356,19 +359,19 @@ class Game:
 
     def _words(self, rules: Rules, world: GlobalState, step: Step) -> str:
         match step.kind:
-            case "message" | "double" | "lose":
+            case StepKind.MESSAGE | StepKind.DOUBLE | StepKind.LOSE:
                 sender, content = self.message_of(rules, step)
                 return f"{content} ← {sender}"
-            case "timer":
+            case StepKind.TIMER:
                 return f"timer {step.what}"
-            case "request":
+            case StepKind.REQUEST:
                 ask = rules.clients.next_request(world.clients, step.what)
                 return " ".join(["request:", ask.kind, *map(str, ask.args)])
-            case "round":
+            case StepKind.ROUND:
                 return "end the round"
-            case "crash":
+            case StepKind.CRASH:
                 return "crash"
-            case "wait":
+            case StepKind.WAIT:
                 return text_of(rules, world, step)
         running = rules.nodes.states[world.nodes[step.node]].is_up
         return "crash and restart" if running else "restart"
@@ -397,7 +400,7 @@ class Game:
         invariant that reads the messages in flight.
         """
         steps = [position.step for position in self.path() if position.step is not None]
-        return steps if self.keeps_drops else [step for step in steps if step.kind != "lose"]
+        return steps if self.keeps_drops else [step for step in steps if step.kind != StepKind.LOSE]
 
     @property
     def keeps_drops(self) -> bool:
@@ -423,18 +426,18 @@ class Game:
 
     def invariant_argument(self) -> dict[str, Any]:
         """Return the current argument for the user's invariant: each running node's object or probe reply, by name."""
-        return self._safely(lambda: self.now.walk.rules.apps(self._world(self.now).nodes))
+        return self._safely(lambda: self.now.walk.rules.objects(self._world(self.now).nodes))
 
     def guilty(self) -> list[str]:
         """Return a minimal list of nodes whose states violate the invariant. Call this only if it is violated."""
-        return self._safely(lambda: guilty_nodes(self.now.walk.rules, self.found.invariants, self.now.walk.world))
+        return self._safely(lambda: guilty_nodes(self.now.walk.rules, self.found.invariants, self.now.walk.state))
 
     def _world(self, position: Position) -> GlobalState:
         """Return the global state at a node of the game tree.
 
         After a violating step, it includes the effect on the protocol node that took it.
         """
-        world = position.walk.world
+        world = position.walk.state
         if position.wrong and position.step is not None:
             node, state = position.step.node, position.outcomes[-1].state
             world = world._replace(nodes=(*world.nodes[:node], state, *world.nodes[node + 1 :]))

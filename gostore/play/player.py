@@ -334,7 +334,7 @@ class Player(DebuggerWidget):
             return option.words
         walk = self.game.now.walk
         sender, content = self.game.message_of(walk.rules, option.step)
-        draws = "" if option.off else draws_text(walk.rules.outcome(walk.world, option.step))
+        draws = "" if option.off else draws_text(walk.rules.outcome(walk.state, option.step))
         return f"from {sender}{draws}: {content}"
 
     # the static image that is saved in the notebook

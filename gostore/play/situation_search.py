@@ -11,6 +11,7 @@ from typing import Final
 
 from gostore.core.errors import BadRequest
 from gostore.explore.model.global_state import Budget, Step
+from gostore.explore.model.step import StepKind
 from gostore.explore.search_config import Setup
 from gostore.play.fault_coverage import UNSAVED, Facts
 from gostore.play.game import Game, GameTokenStep, Position
@@ -47,8 +48,8 @@ def _play_randomly(game: Game, seed: int, length: int) -> list[Position]:
             kinds.setdefault("cut" if step.cut else step.kind, []).append(step)
         # Choose the kind of step first. Otherwise the many messages would crowd out the few crashes.
         step = rng.choice(kinds[rng.choice(sorted(kinds))])
-        if step.kind == "message" and not step.cut and game.found.channels == "lossy" and rng.random() < LOSS:
-            step = step._replace(kind="lose")
+        if step.kind == StepKind.MESSAGE and not step.cut and game.found.channels == "lossy" and rng.random() < LOSS:
+            step = step._replace(kind=StepKind.LOSE)
         game.act(step)
     return game.path()[1:]
 

@@ -67,7 +67,7 @@ class RecordedInvariant:
         # An attempt that discovers untracked state raises, and its copies are then not kept.
         copies, self._copies = self._copies or self._config.rules("growing", Budget()).nodes, None
         state = copies.adopt(self._config.names.index(name), driver)
-        replies = copies.after(state, Event("request", PEEK)).told.replies
+        replies = copies.after(state, Event("request", PEEK)).visible.replies
         self._copies = copies if len(copies.states) < COPIES_MAX else None
         return next(
             (unpack(data, self._config.classes) for request, ok, data in replies if request == PEEK and ok), None

@@ -25,6 +25,7 @@ from gostore.explore.inherited_history import HeldBackViolation
 from gostore.explore.model.clients import request_entry
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step
 from gostore.explore.model.network import Network
+from gostore.explore.model.step import StepKind
 from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search_config import Setup, setup_for
 from gostore.protocol.message_labels import text_of
@@ -98,7 +99,7 @@ class RecordedTurningPointSearch:
                 lost = is_lost(world)
             else:
                 step = _step_of(rules, world, given)
-                is_needed = step is not None and not is_lost(rules.after(world, step._replace(kind="lose")))
+                is_needed = step is not None and not is_lost(rules.after(world, step._replace(kind=StepKind.LOSE)))
                 lost = step is not None and is_needed and futures.is_fatal(world, step)
             self.complete = self.complete and not (lost and futures.is_over())
             return lost
@@ -157,7 +158,7 @@ def _step_of(rules: Rules, world: GlobalState, given: RecordedStep) -> Step | No
     """Return the model checker's step in the global state ``world`` for a recorded message delivery, or None."""
     names, messages = rules.nodes.names, rules.nodes.messages
     for step in rules.steps(world):
-        if step.kind == "message" and names[step.node] == given.node:
+        if step.kind == StepKind.MESSAGE and names[step.node] == given.node:
             message = messages[step.what]
             if (names[message.sender], message.data) == (given.what[0], given.what[2]):
                 return step

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.step import StepKind
 from gostore.explore.walk import TokenStep, Walk
 
 
@@ -18,7 +19,7 @@ class FailureTrace:
     """
 
     rules: Rules
-    told: Sequence[TokenStep]
+    token_steps: Sequence[TokenStep]
     worlds: list[GlobalState] = field(default_factory=list)
     steps: list[Step] = field(default_factory=list)
     pasts: list[frozenset[int]] = field(default_factory=list)
@@ -27,23 +28,23 @@ class FailureTrace:
     """Maps a step that delivers a message to (the step that sent it, its position among that step's messages)."""
 
     @classmethod
-    def of(cls, rules: Rules, told: Sequence[TokenStep]) -> FailureTrace:
-        walk, course = Walk(rules), cls(rules, told)
+    def of(cls, rules: Rules, encoded: Sequence[TokenStep]) -> FailureTrace:
+        walk, course = Walk(rules), cls(rules, encoded)
         senders: list[list[tuple[int, int]]] = [[(-1, 0)] * len(sent) for sent in walk.sent]
         latest: dict[int, int] = {}
-        for index, token_step in enumerate(told):
+        for index, token_step in enumerate(encoded):
             step = resolve_token_step(walk, token_step)
             causes = [latest[step.node]] if step.node in latest else []
-            if step.kind == "start":  # the step replaces the start that the initial state assumes
+            if step.kind == StepKind.START:  # the step replaces the start that the initial state assumes
                 senders[step.node] = []
-            if step.kind in ("message", "double", "lose"):
+            if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE, StepKind.LOSE):
                 sender, number = token_step[2]
                 course.sources[index] = source = senders[sender][number]
                 causes += source[:1] if source[0] >= 0 else ()
-            if step.kind == "wait":  # time passes on all nodes
+            if step.kind == StepKind.WAIT:  # time passes on all nodes
                 causes, latest = list(latest.values()), dict.fromkeys(range(rules.count), index)
             latest[step.node] = index
-            course.worlds.append(walk.world)
+            course.worlds.append(walk.state)
             course.steps.append(step)
             course.pasts.append(frozenset({index}).union(*(course.pasts[cause] for cause in causes)))
             try:
@@ -52,7 +53,7 @@ class FailureTrace:
                 return course
             for known, sent in zip(senders, walk.sent, strict=True):
                 known += [(index, number) for number in range(len(sent) - len(known))]
-        course.worlds.append(walk.world)
+        course.worlds.append(walk.state)
         return course
 
     def only(self, places: frozenset[int]) -> Walk | None:
@@ -63,18 +64,18 @@ class FailureTrace:
         walk = Walk(self.rules)
         for index in sorted(places):
             try:
-                walk.take(resolve_token_step(walk, self.told[index]))
+                walk.take(resolve_token_step(walk, self.token_steps[index]))
             except ViolationFound:
                 return None
         return walk
 
 
-def resolve_token_step(walk: Walk, told: TokenStep) -> Step:
+def resolve_token_step(walk: Walk, encoded: TokenStep) -> Step:
     """Convert a step of a replay token to a :class:`Step` in the global state that ``walk`` has reached.
 
     On lossy channels, a message that is no longer in flight is delivered as a duplicate, which consumes nothing.
     """
-    step = walk.step_of(told)
-    if step.kind not in ("message", "double") or not walk.rules.network.is_lossy:
+    step = walk.step_of(encoded)
+    if step.kind not in (StepKind.MESSAGE, StepKind.DOUBLE) or not walk.rules.network.is_lossy:
         return step
-    return step._replace(kind="message" if walk.world.under_way >> step.what & 1 else "double")
+    return step._replace(kind=StepKind.MESSAGE if walk.state.messages >> step.what & 1 else StepKind.DOUBLE)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step
+from gostore.explore.model.step import StepKind
 from gostore.protocol.state_observer import Observation, StateTracker
 from gostore.testbed.state_history import StateHistory
 
@@ -18,21 +19,21 @@ class ModelStates:
         self._trackers: dict[int, StateTracker] = {}
         self._observed: list[tuple[str, float, Observation, bool]] = []
 
-    def begin(self, world: GlobalState, time_s: float) -> None:
+    def begin(self, current: GlobalState, time_s: float) -> None:
         """Observe all nodes in the first global state."""
-        for node, state in enumerate(world.nodes):
+        for node, state in enumerate(current.nodes):
             self._observe(node, state, time_s, [])
 
-    def take(self, world: GlobalState, step: Step, time_s: float) -> None:
-        """Observe the node that takes ``step`` in the global state ``world``."""
+    def take(self, state: GlobalState, step: Step, time_s: float) -> None:
+        """Observe the node that takes ``step`` in the global ``state``."""
         rules = self._rules
-        if step.kind in ("lose", "wait"):
+        if step.kind in (StepKind.LOSE, StepKind.WAIT):
             return
         is_callback = step.kind in CALLBACK_STEPS
         if step.cut or not is_callback:
             self._trackers.pop(step.node, None)
-        lines = rules.nodes.lines(world.nodes[step.node], rules.event(world, step)) if is_callback else []
-        self._observe(step.node, rules.effects(world, step)[-1].state, time_s, lines)
+        lines = rules.nodes.lines(state.nodes[step.node], rules.event(state, step)) if is_callback else []
+        self._observe(step.node, rules.effects(state, step)[-1].state, time_s, lines)
 
     def _observe(self, node: int, number: int, time_s: float, lines: list[int]) -> None:
         nodes = self._rules.nodes

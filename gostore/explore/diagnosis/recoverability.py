@@ -22,6 +22,7 @@ from typing import Final
 
 from gostore.check.predicates import Invariants
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.step import StepKind
 from gostore.explore.search.state_checker import violation_in
 
 NO_MORE: Final = Budget()
@@ -63,18 +64,18 @@ class RecoverabilitySearch:
     _judged: dict[object, bool] = field(default_factory=dict)
     _rng: random.Random = field(default_factory=lambda: random.Random(1))
 
-    def is_lost(self, world: GlobalState) -> bool | None:
-        """Return whether a violation is unavoidable from the global state ``world``; None if a limit is reached.
+    def is_lost(self, state: GlobalState) -> bool | None:
+        """Return whether a violation is unavoidable from the global ``state``; None if a limit is reached.
 
         It is unavoidable if every fault-free continuation (no loss, duplicate, crash, timer or new request) violates
         the property.
         """
-        world = world._replace(left=NO_MORE)
-        if world in self._lost or self.is_broken(world):
+        state = state._replace(left=NO_MORE)
+        if state in self._lost or self.is_broken(state):
             return True
-        if any(not self.breaks(world) for _ in range(GLANCES)):
+        if any(not self.breaks(state) for _ in range(GLANCES)):
             return False
-        waiting, seen = [world], {world}
+        waiting, seen = [state], {state}
         while waiting:
             if self.is_over():
                 return None
@@ -91,20 +92,20 @@ class RecoverabilitySearch:
         self._lost |= seen
         return True
 
-    def seems_lost(self, world: GlobalState) -> bool:
-        """Estimate whether a violation is unavoidable from the global state ``world``, by sampling.
+    def seems_lost(self, state: GlobalState) -> bool:
+        """Estimate whether a violation is unavoidable from the global ``state``, by sampling.
 
         Return whether all of :data:`DRAWN` random fault-free continuations violate the property.
         """
-        return all(self.breaks(world) for _ in range(DRAWN))
+        return all(self.breaks(state) for _ in range(DRAWN))
 
-    def is_fatal(self, world: GlobalState, step: Step) -> bool:
+    def is_fatal(self, state: GlobalState, step: Step) -> bool:
         """Return whether ``step`` makes a violation unavoidable, however long it is delayed while other nodes run."""
-        world = world._replace(left=NO_MORE)
-        waiting, seen = [world], {world}
+        state = state._replace(left=NO_MORE)
+        waiting, seen = [state], {state}
         while waiting:
             if self.is_over():
-                return all(self._breaks_late(world, step) for _ in range(DRAWN))
+                return all(self._breaks_late(state, step) for _ in range(DRAWN))
             now = waiting.pop()
             self.worlds += 1
             after = self.after(now, step)
@@ -117,22 +118,22 @@ class RecoverabilitySearch:
                     waiting.append(following)
         return True
 
-    def _breaks_late(self, world: GlobalState, step: Step) -> bool:
+    def _breaks_late(self, state: GlobalState, step: Step) -> bool:
         """Return whether one random execution, in which other nodes run before ``step``, violates the property."""
-        while (other := self._rng.choice([None, *self._others(world, step.node)])) is not None:
-            following = self.after(world, other)
+        while (other := self._rng.choice([None, *self._others(state, step.node)])) is not None:
+            following = self.after(state, other)
             if following is None:
                 return True
-            world = following
-        after = self.after(world, step)
+            state = following
+        after = self.after(state, step)
         return after is None or self.breaks(after)
 
-    def _others(self, world: GlobalState, node: int) -> list[Step]:
+    def _others(self, state: GlobalState, node: int) -> list[Step]:
         """Return the fault-free steps of all nodes except ``node`` or, if there are none, their clients' requests."""
-        others = [step for step in self.steps(world) if step.node != node]
+        others = [step for step in self.steps(state) if step.node != node]
         if others:
             return others
-        return [step for step in self.rules.steps(world) if step.kind == "request" and step.node != node]
+        return [step for step in self.rules.steps(state) if step.kind == StepKind.REQUEST and step.node != node]
 
     def is_over(self) -> bool:
         """Return whether the limit on states or time has been reached."""
@@ -140,45 +141,45 @@ class RecoverabilitySearch:
             self.worlds = self.max_states
         return self.worlds >= self.max_states
 
-    def breaks(self, world: GlobalState) -> bool:
-        """Run one random fault-free execution from the global state ``world``; return whether it has a violation."""
-        world = world._replace(left=NO_MORE)
+    def breaks(self, state: GlobalState) -> bool:
+        """Run one random fault-free execution from the global ``state``; return whether it has a violation."""
+        state = state._replace(left=NO_MORE)
         for _ in range(STEPS_MAX):
-            steps = self.steps(world)
+            steps = self.steps(state)
             if not steps:
-                return self._is_stuck(world)
-            after = self.after(world, self._rng.choice(steps))
+                return self._is_stuck(state)
+            after = self.after(state, self._rng.choice(steps))
             if after is None:
                 return True
-            world = after
+            state = after
         return False
 
-    def steps(self, world: GlobalState) -> list[Step]:
-        """Return the steps that are enabled in the global state ``world``, except new requests, losses and waits."""
+    def steps(self, state: GlobalState) -> list[Step]:
+        """Return the steps that are enabled in the global ``state``, except new requests, losses and waits."""
         rules, optional = self.rules, ("request", "lose", "wait")
-        return [step for step in rules.steps(world) if step.kind not in optional or rules.is_round_step(world, step)]
+        return [step for step in rules.steps(state) if step.kind not in optional or rules.is_round_step(state, step)]
 
-    def after(self, world: GlobalState, step: Step) -> GlobalState | None:
+    def after(self, state: GlobalState, step: Step) -> GlobalState | None:
         """Return the global state that follows ``step``, or None if the step violates the property."""
         try:
-            after = self.rules.after(world, step)
+            after = self.rules.after(state, step)
         except ViolationFound:
             return None
         return None if self.is_broken(after) else after
 
-    def is_broken(self, world: GlobalState) -> bool:
-        """Return whether the global state ``world`` violates an invariant."""
+    def is_broken(self, state: GlobalState) -> bool:
+        """Return whether the global ``state`` violates an invariant."""
         if not self.invariants:
             return False
-        key = (world.nodes, world.under_way) if self.invariants.reads_messages else world.nodes
+        key = (state.nodes, state.messages) if self.invariants.reads_messages else state.nodes
         if key not in self._judged:
-            self._judged[key] = bool(violation_in(self.rules, self.invariants, world))
+            self._judged[key] = bool(violation_in(self.rules, self.invariants, state))
         return self._judged[key]
 
-    def _is_stuck(self, world: GlobalState) -> bool:
+    def _is_stuck(self, state: GlobalState) -> bool:
         """Return whether a final state has a request that should have been answered, and that no timer can answer."""
         return (
             self.answers
-            and bool(self.rules.clients.at_end(world.clients))
-            and self.rules.rescue.is_hopeless(world.nodes, world.clients, ())
+            and bool(self.rules.clients.at_end(state.clients))
+            and self.rules.rescue.is_hopeless(state.nodes, state.clients, ())
         )

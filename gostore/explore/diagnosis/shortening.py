@@ -12,6 +12,7 @@ from typing import Final
 
 from gostore.check.predicates import Invariants
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound, opening_of
+from gostore.explore.model.step import StepKind
 from gostore.explore.search.state_checker import violation_in
 from gostore.explore.search.subsumption_search import Failure
 
@@ -43,12 +44,12 @@ def shrink_counterexample(
         return Failure(failure.what, failure.kind, shorten(rules, failure.steps, failure.kind, steps_max))
     latest = failure.what
 
-    def is_violated(world: GlobalState) -> bool:
+    def is_violated(state: GlobalState) -> bool:
         nonlocal latest
         if failure.kind == "waits":
-            violation = rules.clients.at_end(world.clients) if rules.is_stuck(world) else ""
+            violation = rules.clients.at_end(state.clients) if rules.is_stuck(state) else ""
         else:
-            violation = violation_in(rules, invariants, world)
+            violation = violation_in(rules, invariants, state)
         latest = violation or latest  # every execution that reaches a target replaces the previous one
         return bool(violation)
 
@@ -56,19 +57,19 @@ def shrink_counterexample(
     return Failure(latest, failure.kind, steps)
 
 
-def is_enabled(rules: Rules, world: GlobalState, step: Step, taken: Sequence[Step]) -> bool:
-    """Return whether ``step`` can follow the steps ``taken``, which have led to the global state ``world``."""
-    if step.kind == "start":
+def is_enabled(rules: Rules, state: GlobalState, step: Step, taken: Sequence[Step]) -> bool:
+    """Return whether ``step`` can follow the steps ``taken``, which have led to the global ``state``."""
+    if step.kind == StepKind.START:
         return all(one.kind == "start" for one in taken) and opening_of([*taken, step])[-1] == step
-    if rules.network.is_lossy and step.kind == "lose":  # only a game and an invariant of messages have this step
-        return bool(world.under_way >> step.what & 1)
+    if rules.network.is_lossy and step.kind == StepKind.LOSE:  # only a game and an invariant of messages have this step
+        return bool(state.messages >> step.what & 1)
     if rules.timing is not None:
-        return rules.timing.allows(rules, world, step)
+        return rules.timing.allows(rules, state, step)
     if rules.network.is_lossy and rules.steering.prune_with_messages is None:
         # listing the deliveries of all other messages would take most of the time
-        message = 1 << step.what if step.kind in ("message", "double") else 0
-        world = world._replace(under_way=world.under_way & message)
-    return (step if step.cut else step._replace(draws=())) in rules.steps(world)  # any draws are possible
+        message = 1 << step.what if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE) else 0
+        state = state._replace(messages=state.messages & message)
+    return (step if step.cut else step._replace(draws=())) in rules.steps(state)  # any draws are possible
 
 
 class _Shortener:

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from gostore.explore.diagnosis.failure_trace import FailureTrace
 from gostore.explore.diagnosis.step_text import is_power_cut
+from gostore.explore.model.step import StepKind
 
 
 class StaleOverwrite(NamedTuple):
@@ -28,7 +29,7 @@ def find_stale_overwrite(course: FailureTrace, place: int) -> StaleOverwrite | N
     messages = course.rules.nodes.messages
     for query_index in sorted(course.pasts[place], reverse=True):
         step = course.steps[query_index]
-        if step.kind not in ("message", "double"):
+        if step.kind not in (StepKind.MESSAGE, StepKind.DOUBLE):
             continue
         node_steps = [before for before in range(query_index) if course.steps[before].node == step.node]
         reply = course.rules.outcome(course.worlds[query_index], step).sent

@@ -10,6 +10,7 @@ from gostore.core.events import Event
 from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.global_state import GlobalState, Rules, Step
 from gostore.explore.model.monitors import PlannedRequest
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.walk import TokenStep
 from gostore.protocol.driver import fields_received, fields_sent
@@ -41,18 +42,18 @@ class StepEvents:
         for event in earlier:
             self._count(event)
 
-    def take(self, world: GlobalState, step: Step, told: TokenStep) -> None:
-        """Add the events of ``step``, which is taken in the global state ``world``. ``told`` is its token's form."""
+    def take(self, state: GlobalState, step: Step, encoded: TokenStep) -> None:
+        """Add the events of ``step``, which is taken in the global ``state``. ``encoded`` is its token's form."""
         rules, name = self._rules, self._rules.nodes.names[step.node]
         match step.kind:
-            case "message" | "double" | "lose":
-                self._arrive(step, self._sends[told[2][0]][told[2][1]])
-            case "request":
-                self._request(name, rules.clients.request(world.clients, step.what))
-            case "crash" | "restart" if rules.nodes.states[world.nodes[step.node]].is_up:
+            case StepKind.MESSAGE | StepKind.DOUBLE | StepKind.LOSE:
+                self._arrive(step, self._sends[encoded[2][0]][encoded[2][1]])
+            case StepKind.REQUEST:
+                self._request(name, rules.clients.request(state.clients, step.what))
+            case StepKind.CRASH | StepKind.RESTART if rules.nodes.states[state.nodes[step.node]].is_up:
                 self._crash(name, None)
-        until, *restart = rules.effects(world, step)
-        if step.kind in ("start", "restart"):
+        until, *restart = rules.effects(state, step)
+        if step.kind in (StepKind.START, StepKind.RESTART):
             self._start(name)
         self._outcome(step.node, until)
         if step.cut:
@@ -78,7 +79,7 @@ class StepEvents:
     def _arrive(self, step: Step, sent: Event | None) -> None:
         names, message = self._rules.nodes.names, self._rules.nodes.messages[step.what]
         sender, receiver, size = names[message.sender], names[message.to], len(message.data)
-        if step.kind != "lose":
+        if step.kind != StepKind.LOSE:
             fields = fields_received(sender, sent.data["message"] if sent else 0, message.label, size)
             self._add(receiver, "recv", sent and sent.id, **fields)
         elif sent is not None:
@@ -97,9 +98,9 @@ class StepEvents:
             self._add(name, "note", text=text)
         for message in map(nodes.messages.__getitem__, outcome.sent):
             self._sends[node].append(self._send(name, nodes.names[message.to], message.label, message.data))
-        for reply in outcome.told.replies:
+        for reply in outcome.visible.replies:
             self._reply(name, *reply)
-        for data in outcome.told.delivered:
+        for data in outcome.visible.delivered:
             self._deliver(name, data)
         if (failed := outcome.failed) is not None:
             self._add(name, "node_failed", callback=failed.callback, error=str(failed.error), line=0, text="")
@@ -131,4 +132,4 @@ class StepEvents:
         return self._rules.clients.asks[client][position]
 
     def _value(self, data: bytes) -> Any:
-        return unpack(data, self._rules.clients.judge.classes)
+        return unpack(data, self._rules.clients.monitor.classes)

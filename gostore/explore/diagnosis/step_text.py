@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.walk import Walk
 from gostore.protocol.message_labels import describe_request
@@ -27,47 +28,49 @@ def describe_steps(rules: Rules, steps: Sequence[Step]) -> Iterator[str]:
     """
     walk, rounds = Walk(rules), 0
     for number, step in enumerate(walk.along(steps), 1):
-        arrives_again = any(later.kind in ("message", "double") and later.what == step.what for later in steps[number:])
-        text = text_of(rules, walk.world, step, shows_copy=not arrives_again)
-        if rules.is_round_step(walk.world, step):
-            rounds += not rules.is_restarting(walk.world.nodes)
+        arrives_again = any(
+            later.kind in (StepKind.MESSAGE, StepKind.DOUBLE) and later.what == step.what for later in steps[number:]
+        )
+        text = text_of(rules, walk.state, step, shows_copy=not arrives_again)
+        if rules.is_round_step(walk.state, step):
+            rounds += not rules.is_restarting(walk.state.nodes)
             text = f"round {rounds}: {text}"
         yield text
 
 
-def text_of(rules: Rules, world: GlobalState, step: Step, *, shows_copy: bool = False) -> str:
-    """Return a one-line description of ``step``, which is taken in the global state ``world``.
+def text_of(rules: Rules, state: GlobalState, step: Step, *, shows_copy: bool = False) -> str:
+    """Return a one-line description of ``step``, which is taken in the global ``state``.
 
     With ``shows_copy``, a delivery that duplicates its message says so.
     """
     names = rules.nodes.names
     name = names[step.node]
     match step.kind:
-        case "message" | "double" | "lose":
+        case StepKind.MESSAGE | StepKind.DOUBLE | StepKind.LOSE:
             message = rules.nodes.messages[step.what]
-            verb = "never receives" if step.kind == "lose" else "receives"
+            verb = "never receives" if step.kind == StepKind.LOSE else "receives"
             text = f'{name} {verb} "{content_of(unpack(message.data))}" from {names[message.sender]}'
-        case "timer":
+        case StepKind.TIMER:
             text = f"{name}: the timer {step.what!r} expires"
-        case "request":
-            ask = rules.clients.next_request(world.clients, step.what)
+        case StepKind.REQUEST:
+            ask = rules.clients.next_request(state.clients, step.what)
             text = describe_request(
                 ask.client if ask.client != name else "", ask.kind, unpack(pack(list(ask.args))), name
             )
-        case "round":
+        case StepKind.ROUND:
             text = f"{name} ends the round"
-        case "crash":
+        case StepKind.CRASH:
             text = f"{name} crashes"
-        case "start":
+        case StepKind.START:
             text = f"{name} starts"
-        case "wait":
+        case StepKind.WAIT:
             assert rules.timing is not None, "only a model of time has this step"
-            text = rules.timing.describe_wait(rules, world, step)
+            text = rules.timing.describe_wait(rules, state, step)
         case _:
-            is_up = rules.nodes.states[world.nodes[step.node]].is_up
+            is_up = rules.nodes.states[state.nodes[step.node]].is_up
             text = f"{name} crashes and restarts" if is_up else f"{name} restarts"
-    outcome = rules.outcome(world, step)
-    copy = ", and a copy stays in flight" if step.kind == "double" and shows_copy else ""
+    outcome = rules.outcome(state, step)
+    copy = ", and a copy stays in flight" if step.kind == StepKind.DOUBLE and shows_copy else ""
     crash = f"; {name} {_describe_crash_point(outcome, step.cut)}" if step.cut else ""
     return text + draws_text(outcome) + copy + crash
 
@@ -79,7 +82,7 @@ def draws_text(outcome: Outcome) -> str:
 
 def describe_first_draws(rules: Rules, steps: Iterable[Step]) -> str:
     """Return a sentence with the draws of those first starts that are not among ``steps``, or ""."""
-    shown = {step.node for step in steps if step.kind == "start"}
+    shown = {step.node for step in steps if step.kind == StepKind.START}
     starts = enumerate(rules.first_starts())
     parts = [f"{rules.nodes.names[node]} draws {one.drawn}" for node, one in starts if one.drawn and node not in shown]
     return f"At the start, {'; '.join(parts)}." if parts else ""
@@ -97,41 +100,41 @@ def _describe_crash_point(outcome: Outcome, cut: int) -> str:
 
 def is_power_cut(step: Step) -> bool:
     """Return whether ``step`` involves a crash: it is a crash, a restart, or a crash during a save."""
-    return step.kind in ("crash", "restart") or bool(step.cut)
+    return step.kind in (StepKind.CRASH, StepKind.RESTART) or bool(step.cut)
 
 
-def cuts_power(rules: Rules, world: GlobalState, step: Step) -> bool:
+def cuts_power(rules: Rules, state: GlobalState, step: Step) -> bool:
     """Return whether a node crashes in ``step``. One that only restarts after an earlier crash does not."""
-    return bool(step.cut) or (is_power_cut(step) and rules.nodes.states[world.nodes[step.node]].is_up)
+    return bool(step.cut) or (is_power_cut(step) and rules.nodes.states[state.nodes[step.node]].is_up)
 
 
-def describe_step(rules: Rules, world: GlobalState, step: Step) -> str:
+def describe_step(rules: Rules, state: GlobalState, step: Step) -> str:
     """Describe a step together with the node's reaction.
 
     Examples: ``n1 receives "ask" from n2, and answers "yes"``; ``n3 crashes, and forgets voted = n1``.
     """
     name = rules.nodes.names[step.node]
-    if cuts_power(rules, world, step):
-        forgotten = _forgotten(rules, world, step)
+    if cuts_power(rules, state, step):
+        forgotten = _forgotten(rules, state, step)
         moment = ""
         if step.cut:
-            is_saved = rules.effects(world, step)[0].withheld
+            is_saved = rules.effects(state, step)[0].withheld
             moment = " just after its state is saved" if is_saved else " before its state is saved"
         return f"{name} crashes{moment}{f', and forgets {forgotten}' if forgotten else ''}"
-    done = _reaction(rules, step, rules.outcome(world, step))
-    text = text_of(rules, world, step)
-    if step.kind in ("message", "double"):
+    done = _reaction(rules, step, rules.outcome(state, step))
+    text = text_of(rules, state, step)
+    if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE):
         message = rules.nodes.messages[step.what]
         text = f'{name} receives "{_quoted(message.data)}" from {rules.nodes.names[message.sender]}'
-        text += draws_text(rules.outcome(world, step))
+        text += draws_text(rules.outcome(state, step))
     else:
         done = f"{name} {done}" if done else ""
     return f"{text}, and {done}" if done else text
 
 
-def describe_earlier_crash(rules: Rules, world: GlobalState, step: Step) -> str:
+def describe_earlier_crash(rules: Rules, state: GlobalState, step: Step) -> str:
     """Describe an earlier crash that led to a later step: ``n2 had crashed, and forgotten copies = {...}``."""
-    name, forgotten = rules.nodes.names[step.node], _forgotten(rules, world, step)
+    name, forgotten = rules.nodes.names[step.node], _forgotten(rules, state, step)
     return f"{name} had crashed{f', and forgotten {forgotten}' if forgotten else ''}"
 
 
@@ -155,7 +158,7 @@ def _quoted(data: bytes) -> str:
 
 def _reaction(rules: Rules, step: Step, outcome: Outcome) -> str:
     names, messages = rules.nodes.names, rules.nodes.messages
-    asker = messages[step.what].sender if step.kind in ("message", "double") else None
+    asker = messages[step.what].sender if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE) else None
     sent: dict[str, dict[int, None]] = {}
     for number in outcome.sent:
         sent.setdefault(_quoted(messages[number].data), {})[messages[number].to] = None
@@ -163,21 +166,21 @@ def _reaction(rules: Rules, step: Step, outcome: Outcome) -> str:
         f'answers "{text}"' if list(to) == [asker] else f'sends "{text}" to {", ".join(names[one] for one in to)}'
         for text, to in sent.items()
     ]
-    parts += [f"delivers {short(unpack(data), SAID_CHARACTERS)}" for data in outcome.told.delivered]
-    parts += ["replies to its client" for _ in outcome.told.replies[:1]]
+    parts += [f"delivers {short(unpack(data), SAID_CHARACTERS)}" for data in outcome.visible.delivered]
+    parts += ["replies to its client" for _ in outcome.visible.replies[:1]]
     return " and ".join([", ".join(parts[:-1]), parts[-1]] if len(parts) > 1 else parts)
 
 
-def _forgotten(rules: Rules, world: GlobalState, step: Step) -> str:
+def _forgotten(rules: Rules, state: GlobalState, step: Step) -> str:
     """Return the attributes that a node loses by crashing in ``step``, as text such as ``voted = n1``, or ""."""
     name = rules.nodes.names[step.node]
     if rules.rounds is not None:  # the node stays down
         return ""
-    before = rules.attributes(world).get(name, {})
+    before = rules.attributes(state).get(name, {})
     try:
-        following = rules.after(world, step)
-        if step.cut < 0 or step.kind == "crash":  # the loss shows only when the node is up again
-            following = rules.after(following, Step("restart", step.node))
+        following = rules.after(state, step)
+        if step.cut < 0 or step.kind == StepKind.CRASH:  # the loss shows only when the node is up again
+            following = rules.after(following, Step(StepKind.RESTART, step.node))
         after = rules.attributes(following).get(name, {})
     except ViolationFound:
         return ""
@@ -186,7 +189,7 @@ def _forgotten(rules: Rules, world: GlobalState, step: Step) -> str:
 
 
 def line_of(
-    rules: Rules, world: GlobalState, step: Step, needed: int | None, *, saves: bool = False
+    rules: Rules, state: GlobalState, step: Step, needed: int | None, *, saves: bool = False
 ) -> tuple[int, str]:
     """Return the number (in the user's own file) and text of the source line that is responsible for ``step``.
 
@@ -195,15 +198,15 @@ def line_of(
     line that saves a value is preferred.
     """
     source = rules.nodes.source_of(step.node)
-    outcome = rules.outcome(world, step)
+    outcome = rules.outcome(state, step)
     if outcome.failed is not None:
         facts = outcome.failed.facts or failure_facts(source, outcome.failed.callback, outcome.failed.error)
         return facts["line"], facts["text"]
-    if step.kind in ("crash", "restart", "start", "lose", "wait"):
+    if step.kind in (StepKind.CRASH, StepKind.RESTART, StepKind.START, StepKind.LOSE, StepKind.WAIT):
         return 0, ""
-    acts = rules.nodes.acts(world.nodes[step.node], rules.event(world, step))
+    acts = rules.nodes.acts(state.nodes[step.node], rules.event(state, step))
     if step.cut:
-        write = rules.effects(world, step)[0].write
+        write = rules.effects(state, step)[0].write
         acts = [act for act in acts if act.kind == "save"][write - 1 : write]
     elif saves and (saved := [act for act in acts if act.kind == "save"]):
         acts = saved

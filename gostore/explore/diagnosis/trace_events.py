@@ -14,6 +14,7 @@ from gostore.explore.diagnosis.model_states import ModelStates
 from gostore.explore.diagnosis.step_events import StepEvents
 from gostore.explore.inherited_history import inherited_requests
 from gostore.explore.model.global_state import GlobalState, Rules
+from gostore.explore.model.step import StepKind
 from gostore.explore.search.state_checker import guilty_nodes
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.walk import Walk
@@ -57,14 +58,14 @@ class JournalContinuation(StepEvents):
         for step in walk.along(failure.steps):
             self.now_s += STEP_S
             self._step_starts.append(self.now_s)
-            self._states.take(walk.world, step, self.now_s)
-            if step.kind in ("timer", "round"):
+            self._states.take(walk.state, step, self.now_s)
+            if step.kind in (StepKind.TIMER, StepKind.ROUND):
                 name = rules.nodes.names[step.node]
-                key = key_of_timer(step.what) if step.kind == "timer" else ROUND_TIMER
+                key = key_of_timer(step.what) if step.kind == StepKind.TIMER else ROUND_TIMER
                 self._timers.append(RecordedStep(self.now_s, name, TIMER, (key,), (0, [])))
-            self.take(walk.world, step, walk.encode(step))
+            self.take(walk.state, step, walk.encode(step))
         if failure.kind == "always":
-            self._judge(walk.world, invariants, peek)
+            self._judge(walk.state, invariants, peek)
         if not self.about and failure.kind in ("always", "check", "failed"):
             self.about = self.events[-1:]
 
@@ -115,14 +116,14 @@ class JournalContinuation(StepEvents):
     def _operation_of(self, request: int) -> tuple[int, str]:
         return self._before.get(request) or (-1, self._planned(request).kind)
 
-    def _judge(self, world: GlobalState, invariants: Invariants, peek: str | None) -> None:
+    def _judge(self, state: GlobalState, invariants: Invariants, peek: str | None) -> None:
         """Record the events that show an invariant violation in ``about``, one for each node that the violation needs.
 
         That is the node's last event or, with ``peek``, a new event for its reply to the request of that name, which is
         what the invariant inspects.
         """
-        nodes = self._rules.apps(world.nodes)
-        for name in guilty_nodes(self._rules, invariants, world):
+        nodes = self._rules.objects(state.nodes)
+        for name in guilty_nodes(self._rules, invariants, state):
             if peek is None:
                 self.about += [event for event in self.events if event.node == name][-1:]
                 continue

@@ -44,6 +44,7 @@ from gostore.explore.diagnosis.step_text import (
 )
 from gostore.explore.model.global_state import Budget, GlobalState
 from gostore.explore.model.network import Network
+from gostore.explore.model.step import StepKind
 from gostore.explore.search_config import Setup
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack
@@ -180,17 +181,17 @@ class _TurningPointSearch:
         fallback = first if self.lost_after and first in blamed and steps[first].kind != "request" else last
         return next((index for index in blamed if self._is_fatal(index)), fallback)
 
-    def _is_lost(self, world: GlobalState) -> bool:
-        lost = self._futures.is_lost(world)
+    def _is_lost(self, state: GlobalState) -> bool:
+        lost = self._futures.is_lost(state)
         if lost is None:
-            lost = self._futures.seems_lost(world)
+            lost = self._futures.seems_lost(state)
             self.complete = self.complete and not lost
         return lost
 
     def _is_fatal(self, index: int) -> bool:
         course = self._course
         walk = course.only(course.pasts[index] - {index})
-        if walk is None or not self._futures.is_fatal(walk.world, resolve_token_step(walk, course.told[index])):
+        if walk is None or not self._futures.is_fatal(walk.state, resolve_token_step(walk, course.token_steps[index])):
             return False
         self.complete = self.complete and not self._futures.is_over()
         return True
@@ -199,7 +200,7 @@ class _TurningPointSearch:
 def _only_repeats(course: FailureTrace, index: int) -> bool:
     """Return whether a step is a timer expiry that only resends messages, which the network could duplicate anyway."""
     step = course.steps[index]
-    if step.kind != "timer":
+    if step.kind != StepKind.TIMER:
         return False
     sent = [set(course.rules.outcome(course.worlds[one], course.steps[one]).sent) for one in range(index + 1)]
     return bool(sent[index]) and sent[index] <= set().union(*sent[:index])
@@ -211,7 +212,7 @@ def _is_asked_in_vain(course: FailureTrace, index: int) -> bool:
     Such a step is not blamed for the missing reply.
     """
     clients, step = course.rules.clients, course.steps[index]
-    if step.kind != "request":
+    if step.kind != StepKind.REQUEST:
         return False
     asked = clients.request(course.worlds[index].clients, step.what)
     return asked in clients.waiting(course.worlds[-1].clients)
@@ -252,16 +253,16 @@ def turning_point(
             index = len(course.steps) - 1
         if index < 0:
             return TurningPoint(0, "", "", "", 0, "", 0, what, True, picture=picture)
-        world, step = course.worlds[index], course.steps[index]
+        state, step = course.worlds[index], course.steps[index]
         # State lost in a crash becomes visible only later, in the node's subsequent messages.
         past = course.pasts[index] - {index}
         cuts = (before for before in past if cuts_power(rules, course.worlds[before], course.steps[before]))
         cut = max(cuts, default=-1)
-        text = describe_step(rules, world, step)
+        text = describe_step(rules, state, step)
         if cut >= 0:
             text += f" ({describe_earlier_crash(rules, course.worlds[cut], course.steps[cut])} in step {cut + 1})"
         needed = next((number for sender, number in course.sources.values() if sender == index), None)
-        line, source = line_of(rules, world, step, needed)
+        line, source = line_of(rules, state, step, needed)
         undone = None if rules.rounds else find_stale_overwrite(course, index)
         if undone is not None:
             old_world, old = course.worlds[undone.place], course.steps[undone.place]
@@ -269,13 +270,14 @@ def turning_point(
             line, source = line_of(rules, old_world, old, None, saves=True)
         low = 1.0 if search.complete else proportion_interval([1.0], DRAWN)[1]
         message = ""
-        if step.kind in ("message", "double"):
+        if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE):
             message = text_of(unpack(rules.nodes.messages[step.what].data))
         return TurningPoint(
             index + 1, found.names[step.node], text, message, line, source,
             len(course.steps) - 1 - index, what, search.complete, low, picture, cut + 1,
             0 if undone is None else undone.place + 1,
-            search.lost_after if search.lost_after <= index == len(course.steps) - 1 else None, step.kind == "request",
+            search.lost_after if search.lost_after <= index == len(course.steps) - 1 else None,
+            step.kind == StepKind.REQUEST,
         )  # fmt: skip
 
     return found.settled(look)

@@ -20,6 +20,7 @@ from gostore.explore.liveness.fair_model import FairModel, Timer
 from gostore.explore.liveness.timed_model import TimedFairModel
 from gostore.explore.model.continuation import REDRAWING_STEPS, FairState
 from gostore.explore.model.global_state import Step, ViolationFound
+from gostore.explore.model.step import StepKind
 
 URGENT_STEPS_MAX: Final = 100
 """The number of successive urgent steps after which a run lets a timer expire: messages may be circulating."""
@@ -68,14 +69,14 @@ def _fits_durations(model: FairModel, states: Sequence[FairState], cycle: Sequen
     The unknowns are the times of the expiries. The constraints bound their differences, so they have a solution unless
     their graph has a negative cycle (Bellman-Ford).
     """
-    if sum(step.kind == "timer" for step in cycle) > EXPIRIES_MAX:
+    if sum(step.kind == StepKind.TIMER for step in cycle) > EXPIRIES_MAX:
         return False
     bounds: list[tuple[int, int, float]] = []
     """Each (a, b, seconds) requires that expiry ``b`` is at most so much later than expiry ``a``."""
     started: dict[Timer, tuple[int, float]] = {}
     now = 0
     for state, step in [*zip(states, cycle, strict=False)] * ROUNDS:
-        if step.kind == "timer":
+        if step.kind == StepKind.TIMER:
             now += 1
             bounds.append((now, now - 1, 0.0))
             started = {timer: started[timer] for timer in model.time_left(state) if timer in started}
@@ -109,7 +110,7 @@ def _escapes(model: FairModel, state: FairState, rng: Random) -> bool:
             if model.is_goal(after.nodes):
                 return True
             urgent_in_a_row += 1
-            if step.kind == "timer":
+            if step.kind == StepKind.TIMER:
                 now_s, urgent_in_a_row = max(now_s, deadlines_s[step.node, step.what]), 0
             deadlines_s |= {(step.node, name): now_s + seconds for name, seconds in outcome.timers_set}
     return False

@@ -13,6 +13,7 @@ from gostore.explore.liveness.trace_verdict import stall_at_end
 from gostore.explore.model.continuation import FairState
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.network import Network
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Event
 from gostore.explore.search.subsumption_search import Failure
 
@@ -30,14 +31,14 @@ def build_counterexample(
         return _timed_counterexample(model.rules, [*stem, *(cycles.counterexample(root) or ())], name)
     is_reliable = not model.rules.network.is_lossy
     rules = model.rules if is_reliable else model.rules.again(Network.GROWING, model.rules.budget)
-    stem = [step._replace(kind="message") if step.kind == "double" else step for step in stem]
+    stem = [step._replace(kind=StepKind.MESSAGE) if step.kind == StepKind.DOUBLE else step for step in stem]
     if is_reliable or not root.in_flight:
 
-        def root_in(world: GlobalState) -> FairState:
-            return model.state_of(world) if is_reliable else model.state(world.nodes, world.clients, ())
+        def root_in(state: GlobalState) -> FairState:
+            return model.state_of(state) if is_reliable else model.state(state.nodes, state.clients, ())
 
         cycles.shallow, cycles.visit = True, lambda: None
-        stem = shorten(rules, stem, lambda world: cycles.counterexample(root_in(world)) is not None)
+        stem = shorten(rules, stem, lambda state: cycles.counterexample(root_in(state)) is not None)
         root = root_in(_worlds(rules, stem)[-1])
     if not is_reliable:
         rules = rules.again(Network.ONCE, rules.budget._replace(doubles=len(stem)))
@@ -75,22 +76,22 @@ def _with_duplicates(rules: Rules, stem: Sequence[Step], root: FairState) -> lis
             index = max(
                 place for place in range(index) if steps[place].kind == "message" and steps[place].what in missing
             )
-            steps[index] = steps[index]._replace(kind="double")
+            steps[index] = steps[index]._replace(kind=StepKind.DOUBLE)
             del worlds[index + 1 :]
         elif index == len(steps):
             return steps
         worlds.append(rules.after(worlds[-1], steps[index]))
 
 
-def _losses(rules: Rules, world: GlobalState, root: FairState) -> list[Step]:
+def _losses(rules: Rules, current: GlobalState, root: FairState) -> list[Step]:
     """Return the steps that remove the messages which ``root`` lacks. Those without an effect arrive instead."""
     steps = []
-    for number in (Counter(rules.in_flight(world)) - Counter(root.in_flight)).elements():
+    for number in (Counter(rules.in_flight(current)) - Counter(root.in_flight)).elements():
         to = rules.nodes.messages[number].to
-        state = world.nodes[to]
+        state = current.nodes[to]
         is_up = rules.nodes.states[state].is_up
         is_idle = is_up and rules.nodes.after(state, Event("message", number)).is_idle_in(state)
-        steps.append(Step("message" if is_idle else "lose", to, number))
+        steps.append(Step(StepKind.MESSAGE if is_idle else StepKind.LOSE, to, number))
     return steps
 
 

@@ -21,6 +21,7 @@ from typing import Final
 from gostore.check.predicates import Predicate, satisfies
 from gostore.explore.model.continuation import Continuations, FairState, reachable
 from gostore.explore.model.global_state import Rules, Step, ViolationFound
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.timer_order import TimerBounds, after_expiry, may_expire, with_timer, without_timer
 from gostore.explore.model.transitions import Outcome
 
@@ -75,7 +76,7 @@ class FairModel(Continuations):
 
     def _satisfies_goal(self, nodes: tuple[int, ...]) -> bool:
         names = self._transitions.topology or self._transitions.names
-        return self.are_up(nodes) and satisfies("eventually", self._goal, self.rules.apps(nodes), names)
+        return self.are_up(nodes) and satisfies("eventually", self._goal, self.rules.objects(nodes), names)
 
     def has_goal(self, state: FairState) -> bool:
         """Return whether every execution through ``state`` has reached the goal."""
@@ -98,7 +99,9 @@ class FairModel(Continuations):
     def expiries(self, state: FairState) -> list[Step]:
         """Return the expiry of each timer whose deadline may be the earliest."""
         timers, bounds = self._orders[state.timers]
-        return [Step("timer", *timers[index]) for index in may_expire(bounds) if not self._is_within_round(state)]
+        return [
+            Step(StepKind.TIMER, *timers[index]) for index in may_expire(bounds) if not self._is_within_round(state)
+        ]
 
     def _is_circulating(self, first: FairState) -> bool:
         """Return whether deliveries lead back to the nodes and messages of ``first`` while the goal is false."""
@@ -125,11 +128,11 @@ class FairModel(Continuations):
 
     def pending(self, state: FairState) -> set[Step]:
         """Return the steps that a fair execution cannot put off for ever: the urgent ones, and all timers."""
-        return {*self.urgent_steps(state), *(Step("timer", *timer) for timer in self._orders[state.timers][0])}
+        return {*self.urgent_steps(state), *(Step(StepKind.TIMER, *timer) for timer in self._orders[state.timers][0])}
 
     def served(self, state: FairState, step: Step) -> set[Step]:
         """Return the pending steps whose wait ``step`` ends: itself, and the timers that it restarts."""
-        restarted = (Step("timer", step.node, name) for name, _ in self.outcome(state, step).timers_set)
+        restarted = (Step(StepKind.TIMER, step.node, name) for name, _ in self.outcome(state, step).timers_set)
         return {Step(*step[:3]), *restarted}
 
     def choice(self, state: FairState, step: Step) -> Hashable:
@@ -149,7 +152,7 @@ class FairModel(Continuations):
         if number is not None:
             return number
         node, timers, bounds = step.node, list(self._orders[order][0]), self._orders[order][1]
-        if step.kind == "timer":
+        if step.kind == StepKind.TIMER:
             bounds = after_expiry(bounds, timers.index((node, step.what)))
             timers.remove((node, step.what))
         remaining = [name for name, _ in self._transitions.states[outcome.state].timers]

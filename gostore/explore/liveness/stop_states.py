@@ -143,21 +143,21 @@ class LivenessSearch:
             self._circulates, self._checked = True, {self.searches[0]: 0}
             self._seen.clear()
 
-    def _roots(self, world: GlobalState, rules: Rules) -> Iterator[FairState]:
-        """Yield the states in which faults may stop, given the reachable state ``world``, that need a search."""
-        model, nodes, clients = self._model, world.nodes, world.clients
+    def _roots(self, state: GlobalState, rules: Rules) -> Iterator[FairState]:
+        """Yield the states in which faults may stop, given the reachable state ``state``, that need a search."""
+        model, nodes, clients = self._model, state.nodes, state.clients
         is_reliable = not rules.network.is_lossy
         if rules.timing is not None:
-            yield model.state_of(world)
+            yield model.state_of(state)
             return
-        if self._circulates or rules.prunes(world):
+        if self._circulates or rules.prunes(state):
             if not model.is_goal(nodes) and not (rules.rounds and rules.rounds.is_within(nodes)):
-                root = model.state(nodes, clients, rules.in_flight(world))
+                root = model.state(nodes, clients, rules.in_flight(state))
                 yield from (root,) if is_reliable else self._with_losses(root)
             return
         if not model.has_seen_false:
             model.is_goal(nodes)
-        if (is_reliable and rules.in_flight(world)) or (nodes, clients) in self._seen:
+        if (is_reliable and rules.in_flight(state)) or (nodes, clients) in self._seen:
             return
         self._seen.add((nodes, clients))
         if not rules.clients.can_ask(clients) and model.are_up(nodes) and not model.is_goal(nodes):

@@ -17,6 +17,7 @@ from gostore.check.predicates import Predicate
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.model.continuation import FairState
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.sampling.simulation import Conditions, SimulatedRun
 from gostore.explore.timing.constraints import VariableKind, at_most, present_of
@@ -83,7 +84,10 @@ class TimedFairModel(FairModel):
 
     def pending(self, state: FairState) -> set[Step]:
         states = [self._transitions.states[number] for number in state.nodes]
-        return {*self.urgent_steps(state), *(Step("timer", one.node, name) for one in states for name, _ in one.timers)}
+        return {
+            *self.urgent_steps(state),
+            *(Step(StepKind.TIMER, one.node, name) for one in states for name, _ in one.timers),
+        }
 
     def choice(self, state: FairState, step: Step) -> Hashable:
         use = self.outcome(state, step).clock
@@ -93,7 +97,7 @@ class TimedFairModel(FairModel):
         """Return the abstraction of time on which a cycle through ``states`` may rely, or ""."""
         if self.timing.inexact:
             return f"the use of clock readings{self.timing.inexact} had the same result each time"
-        if self.timing.is_symbolic and all(step.kind != "timer" for step in cycle):
+        if self.timing.is_symbolic and all(step.kind != StepKind.TIMER for step in cycle):
             return "no time passed while messages were in flight"
         zones = ((state.nodes, self._states[state.timers].time) for state in states)
         if any(is_true for nodes, zone in zones for _, is_true in self._cases(nodes, zone)):

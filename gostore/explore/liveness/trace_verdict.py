@@ -16,6 +16,7 @@ from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.liveness.timed_model import stalls_in_simulation
 from gostore.explore.model.continuation import FairState
 from gostore.explore.model.global_state import GlobalState, Rules, Step
+from gostore.explore.model.step import StepKind
 from gostore.explore.timing.exact_time import ExactTime
 
 REPEATS_MAX: Final = 1_000
@@ -81,11 +82,11 @@ def stall_at_end(model: FairModel, worlds: Sequence[GlobalState], steps: Sequenc
     if not model.pending(end):
         return Stall(len(steps), 0)
     for index in reversed(range(len(steps))):
-        world, step = worlds[index], steps[index]
-        is_fair = step.kind in ("message", "timer") or model.rules.is_round_step(world, step)
-        if not is_fair or step.cut or model.is_goal(world.nodes):
+        state, step = worlds[index], steps[index]
+        is_fair = step.kind in (StepKind.MESSAGE, StepKind.TIMER) or model.rules.is_round_step(state, step)
+        if not is_fair or step.cut or model.is_goal(state.nodes):
             break
-        if world[:3] == last[:3] and _is_fair_cycle(model, end, steps[index:]):
+        if state[:3] == last[:3] and _is_fair_cycle(model, end, steps[index:]):
             return Stall(len(steps), len(steps) - index)
     return None
 
@@ -97,7 +98,7 @@ def _is_fair_cycle(model: FairModel, state: FairState, cycle: Sequence[Step]) ->
         beginnings.add(state)
         waiting = model.pending(state)
         for step in cycle:
-            if step not in model.steps(state, circulating=step.kind == "timer"):
+            if step not in model.steps(state, circulating=step.kind == StepKind.TIMER):
                 return False
             waiting -= model.served(state, step)
             state = model.after(state, step)

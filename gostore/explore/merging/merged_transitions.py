@@ -100,7 +100,7 @@ class StateMerger:
     def _valuation(self, number: int) -> Valuation:
         if number not in self._valuations:
             state = self.exact.states[number]
-            held = getattr(self._apps.live(state.app).core.app, "__dict__", {})
+            held = getattr(self._apps.live(state.object_id).core.app, "__dict__", {})
             uses = unordered_dicts(self.exact.source_of(state.node).source)
             valuation = {name: _value_key(value, uses.get(name)) for name, value in held.items()}
             self._valuations[number] = {**valuation, SURROUNDINGS: self.exact.surroundings(number)}
@@ -119,18 +119,18 @@ class StateMerger:
 
     def _identity(self, number: int, unknown: Unknown) -> tuple[Unknown, Hashable]:
         state = self.exact.states[number]
-        instance, source = self._apps.live(state.app), self.exact.source_of(state.node).source
+        instance, source = self._apps.live(state.object_id), self.exact.source_of(state.node).source
         if instance.must_reload or not self.watcher.watch(type(instance.core.app), source):
             return unknown, number
         # A deleted attribute is known again, since deleting it once more would fail.
         unknown = (unknown | self._dead_in(instance, unordered_dicts(source))).intersection(vars(instance.core.app))
-        if (state.app, unknown) not in self._projections:
+        if (state.object_id, unknown) not in self._projections:
             key = self._projection(instance, unknown, source)
-            key = state.app if key is None else (instance.constant_values, instance.calls, key)
+            key = state.object_id if key is None else (instance.constant_values, instance.calls, key)
             numbers = self._projection_numbers
-            self._projections[state.app, unknown] = numbers.setdefault(key, len(numbers))
+            self._projections[state.object_id, unknown] = numbers.setdefault(key, len(numbers))
         self.disregarded |= unknown
-        return unknown, (self._projections[state.app, unknown], *self.exact.surroundings(number))
+        return unknown, (self._projections[state.object_id, unknown], *self.exact.surroundings(number))
 
     def _dead_in(self, instance: NodeInstance, uses: Mapping[str, DictUse]) -> set[str]:
         held = vars(instance.core.app)

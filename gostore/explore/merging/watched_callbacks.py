@@ -73,7 +73,7 @@ class WatchedCallbacks:
 
     def _values_of(self, state: int, read: frozenset[str]) -> Hashable | None:
         """Return a key for the values of the names ``read``, or None if they do not determine a callback."""
-        app = self._exact.states[state].app
+        app = self._exact.states[state].object_id
         if (app, read) not in self._values:
             key, numbers = self._watcher.record(self._key_of, app, read)[0], self._value_numbers
             self._values[app, read] = None if key is None else numbers.setdefault(key, len(numbers))

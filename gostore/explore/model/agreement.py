@@ -42,18 +42,18 @@ class AgreementRules(Rules):
         Raises :class:`ConfigError` if the search starts from a simulation whose nodes have already delivered
         permanently conflicting values.
         """
-        world = self._confirmed(Rules.first)
-        if self._start is not None and (conflict := self._lasting_conflict(world)):
+        state = self._confirmed(Rules.first)
+        if self._start is not None and (conflict := self._lasting_conflict(state)):
             raise ConfigError(f"start: the deliveries of this simulation already violate agreement: {conflict}")
-        return world
+        return state
 
-    def after(self, world: GlobalState, step: Step) -> GlobalState:
-        return self._confirmed(lambda rules: Rules.after(rules, world, step))
+    def after(self, state: GlobalState, step: Step) -> GlobalState:
+        return self._confirmed(lambda rules: Rules.after(rules, state, step))
 
     @property
     def _monitor(self) -> AgreementMonitor:
-        assert isinstance(self.clients.judge, AgreementMonitor)
-        return self.clients.judge
+        assert isinstance(self.clients.monitor, AgreementMonitor)
+        return self.clients.monitor
 
     def _confirmed(self, reach: Callable[[Rules], GlobalState]) -> GlobalState:
         """Return the global state that ``reach`` computes, or re-raise its violation.
@@ -72,27 +72,27 @@ class AgreementRules(Rules):
         clients = self.clients.with_monitor(self._monitor.tolerant())
         return Rules(self.nodes, clients, self.network, self.budget, self._peek, self._start, self.steering)
 
-    def _lasting_conflict(self, world: GlobalState) -> str:
+    def _lasting_conflict(self, state: GlobalState) -> str:
         """Describe two nodes that each delivered a value the other lacks in this global state, or return "".
 
         Raises :class:`AssumptionRevised`, which restarts the search, if such a conflict turns out to be temporary.
         """
         observed = self._monitor.observed
-        conflict = self._monitor.conflict(self.clients.fronts[world.clients].known)
+        conflict = self._monitor.conflict(self.clients.states[state.clients].known)
         if conflict and observed.conflicts_last is None:
             with self.nodes.drawing_from(random.Random(0)):
-                observed.conflicts_last = all(self._lasts(world, seed) for seed in range(CONTINUATIONS))
+                observed.conflicts_last = all(self._lasts(state, seed) for seed in range(CONTINUATIONS))
         if conflict and not observed.conflicts_last:
             raise AssumptionRevised
         return conflict
 
-    def _lasts(self, world: GlobalState, seed: int) -> bool:
+    def _lasts(self, current: GlobalState, seed: int) -> bool:
         """Return whether the nodes' delivered values still differ after one random continuation without faults.
 
-        The continuation starts in the global state ``world``, and has no loss, duplicates or crashes.
+        The continuation starts in the global state ``current``, and has no loss, duplicates or crashes.
         """
         model, choices, numbers = Continuations(self._tolerant()), random.Random(seed), count(1)
-        fronts = self.clients.fronts
+        fronts = self.clients.states
 
         def choose(state: FairState) -> Step | None:
             steps = model.urgent_steps(state)
@@ -100,7 +100,7 @@ class AgreementRules(Rules):
                 steps += model.expiries(state)
             return choices.choice(steps) if steps else None
 
-        run, before = model.random_run(model.state_of(world), choose, CONFLICT_STEPS), fronts[world.clients].known
+        run, before = model.random_run(model.state_of(current), choose, CONFLICT_STEPS), fronts[current.clients].known
         try:
             return not any(self._monitor.has_caught_up(before, fronts[state.clients].known) for _, _, state in run)
         except ViolationFound:  # a node has failed, so this continuation proves nothing about the conflict

@@ -74,35 +74,35 @@ class Clients:
     ``asks`` lists the requests of each client, in order.
     """
 
-    def __init__(self, asks: list[list[PlannedRequest]], judge: PropertyMonitor, before: InitialHistory) -> None:
+    def __init__(self, asks: list[list[PlannedRequest]], monitor: PropertyMonitor, before: InitialHistory) -> None:
         self.asks = asks
-        self.judge = judge
+        self.monitor = monitor
         self._before = before
-        self.fronts: list[ClientState] = []
+        self.states: list[ClientState] = []
         self._numbers: dict[ClientState, int] = {}
         self._can_ask: dict[int, tuple[int, ...]] = {}
-        self._told: dict[tuple[int, int, VisibleEffects], int | Rejection] = {}
+        self._after_effects: dict[tuple[int, int, VisibleEffects], int | Rejection] = {}
         self._at_end: dict[int, str] = {}
         self.first = self._number(ClientState((0,) * len(asks), before.lost, before.known))
 
-    def with_monitor(self, judge: PropertyMonitor) -> Clients:
-        """Return a view of these clients, with the same state numbers, whose property monitor is ``judge``."""
-        view = Clients(self.asks, judge, self._before)
-        view.fronts, view._numbers, view.first = self.fronts, self._numbers, self.first
+    def with_monitor(self, monitor: PropertyMonitor) -> Clients:
+        """Return a view of these clients, with the same state numbers, whose property monitor is ``monitor``."""
+        view = Clients(self.asks, monitor, self._before)
+        view.states, view._numbers, view.first = self.states, self._numbers, self.first
         return view
 
     def _number(self, front: ClientState) -> int:
         number = self._numbers.get(front)
         if number is None:
-            number = self._numbers[front] = len(self.fronts)
-            self.fronts.append(front)
+            number = self._numbers[front] = len(self.states)
+            self.states.append(front)
         return number
 
     def can_ask(self, number: int) -> tuple[int, ...]:
         """Return the clients that have a request left and await no reply, in the client state ``number``."""
         ready = self._can_ask.get(number)
         if ready is None:
-            at, lost, _ = self.fronts[number]
+            at, lost, _ = self.states[number]
             waits = self._before.waits
             ready = self._can_ask[number] = tuple(
                 client
@@ -113,16 +113,16 @@ class Clients:
 
     def request(self, number: int, client: int) -> int:
         """Return the number of the request that ``client`` would send next in the client state ``number``."""
-        return client * REQUESTS_MAX + self.fronts[number].at[client] // 2
+        return client * REQUESTS_MAX + self.states[number].at[client] // 2
 
     def next_request(self, number: int, client: int) -> PlannedRequest:
         """Return the request that ``client`` would send next in the client state ``number``."""
-        return self.asks[client][self.fronts[number].at[client] // 2]
+        return self.asks[client][self.states[number].at[client] // 2]
 
     def asked(self, number: int, client: int) -> int:
         """Return the client state that follows when ``client`` sends its next request."""
-        at, lost, known = self.fronts[number]
-        known = self.judge.asked(known, self.request(number, client))
+        at, lost, known = self.states[number]
+        known = self.monitor.asked(known, self.request(number, client))
         return self._number(ClientState((*at[:client], at[client] + 1, *at[client + 1 :]), lost, known))
 
     def waiting(self, number: int) -> tuple[int, ...]:
@@ -130,20 +130,20 @@ class Clients:
 
         These await a reply, or have ended without a known outcome, for example because their node crashed.
         """
-        at, lost, _ = self.fronts[number]
+        at, lost, _ = self.states[number]
         return (*lost, *(client * REQUESTS_MAX + progress // 2 for client, progress in enumerate(at) if progress & 1))
 
-    def told(self, number: int, node: int, told: VisibleEffects) -> int | Rejection:
+    def after_effects(self, number: int, node: int, visible: VisibleEffects) -> int | Rejection:
         """Return the client state after a node's replies and deliveries, or a :class:`Rejection` for a violation."""
-        key = number, node, told
-        successor = self._told.get(key)
+        key = number, node, visible
+        successor = self._after_effects.get(key)
         if successor is None:
-            successor = self._told[key] = self._after(number, node, told)
+            successor = self._after_effects[key] = self._after(number, node, visible)
         return successor
 
-    def _after(self, number: int, node: int, told: VisibleEffects) -> int | Rejection:
-        for request, ok, data in told.replies:
-            at, lost, known = self.fronts[number]
+    def _after(self, number: int, node: int, visible: VisibleEffects) -> int | Rejection:
+        for request, ok, data in visible.replies:
+            at, lost, known = self.states[number]
             client, position = divmod(request, REQUESTS_MAX)
             if request in self._before.open:
                 request = self._before.open[request]
@@ -152,13 +152,13 @@ class Clients:
                 at = (*at[:client], at[client] + 1, *at[client + 1 :])
             else:
                 continue  # a reply to a request that the client has given up on
-            known = self.judge.replied(known, request, ok, data, self.waiting(number))
+            known = self.monitor.replied(known, request, ok, data, self.waiting(number))
             if isinstance(known, Rejection):
                 return known
             number = self._number(ClientState(at, lost, known))
-        for data in told.delivered:
-            at, lost, known = self.fronts[number]
-            known = self.judge.delivered(known, node, data)
+        for data in visible.delivered:
+            at, lost, known = self.states[number]
+            known = self.monitor.delivered(known, node, data)
             if isinstance(known, Rejection):
                 return known
             number = self._number(ClientState(at, lost, known))
@@ -166,8 +166,8 @@ class Clients:
 
     def ended(self, number: int, node: int) -> int:
         """Return the client state after ``node`` crashes: its clients give up on their pending requests."""
-        at, lost, before = self.fronts[number]
-        known = self.judge.crashed(before, node)
+        at, lost, before = self.states[number]
+        known = self.monitor.crashed(before, node)
         affected = [
             client for client, asks in enumerate(self.asks) if at[client] & 1 and asks[at[client] // 2].node == node
         ]
@@ -184,7 +184,7 @@ class Clients:
         Return a description of the violation, such as a request that waits for ever, or "". The check is skipped if a
         message was lost or a node crashed before the search began.
         """
-        return self.unmet(number) if self._before.calm and self.judge.judges_end else ""
+        return self.unmet(number) if self._before.calm and self.monitor.judges_end else ""
 
     @property
     def is_calm(self) -> bool:
@@ -194,7 +194,7 @@ class Clients:
     def unmet(self, number: int) -> str:
         """Describe the reply or delivery that is missing if an execution ends in the client state ``number``, or ""."""
         if number not in self._at_end:
-            front = self.fronts[number]
+            front = self.states[number]
             waiting = tuple(request for request in self.waiting(number) if request not in front.lost)
-            self._at_end[number] = self.judge.at_end(front.known, waiting)
+            self._at_end[number] = self.monitor.at_end(front.known, waiting)
         return self._at_end[number]

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.network import Network
-from gostore.explore.model.step import Step, ViolationFound
+from gostore.explore.model.step import Step, StepKind, ViolationFound
 from gostore.explore.model.transitions import Event, Outcome
 
 if TYPE_CHECKING:
@@ -61,9 +61,9 @@ class Continuations:
         """Return the state in which faults stop with these nodes, clients and messages."""
         return FairState(tuple(nodes), clients, self._ordered(in_flight))
 
-    def state_of(self, world: GlobalState) -> FairState:
-        """Return the state in which faults stop in the global state ``world``, with all its messages."""
-        return self.state(world.nodes, world.clients, self.rules.in_flight(world))
+    def state_of(self, state: GlobalState) -> FairState:
+        """Return the state in which faults stop in the global ``state``, with all its messages."""
+        return self.state(state.nodes, state.clients, self.rules.in_flight(state))
 
     def deliveries(self, state: FairState) -> list[Step]:
         """Return the delivery of each message that the channels allow next, or the next step of a round."""
@@ -72,17 +72,17 @@ class Continuations:
         messages, heads = self._transitions.messages, dict[object, int]()
         for number in state.in_flight:
             heads.setdefault(messages[number][:2] if self._is_fifo else number, number)
-        return [Step("message", messages[number].to, number) for number in heads.values()]
+        return [Step(StepKind.MESSAGE, messages[number].to, number) for number in heads.values()]
 
     def urgent_steps(self, state: FairState) -> list[Step]:
         """Return the enabled deliveries, requests and restarts."""
         states, clients, steps = self._transitions.states, self.rules.clients, self.deliveries(state)
         for client in () if self._is_within_round(state) else clients.can_ask(state.clients):
-            steps.append(Step("request", clients.next_request(state.clients, client).node, client))
+            steps.append(Step(StepKind.REQUEST, clients.next_request(state.clients, client).node, client))
         if down := [node for node, number in enumerate(state.nodes) if not states[number].is_up]:
             if self.rules.rounds is not None:  # these nodes stay down
-                return [step for step in steps if step.node not in down or step.kind == "lose"]
-            return [step for step in steps if step.node not in down] + [Step("restart", node) for node in down]
+                return [step for step in steps if step.node not in down or step.kind == StepKind.LOSE]
+            return [step for step in steps if step.node not in down] + [Step(StepKind.RESTART, node) for node in down]
         return steps
 
     def _is_within_round(self, state: FairState) -> bool:
@@ -94,7 +94,7 @@ class Continuations:
         for node, number in enumerate(() if self._is_within_round(state) else state.nodes):
             own = self._transitions.states[number]
             due = sorted((own.timers[index] for index in own.due()), key=lambda timer: timer[1])
-            steps += [Step("timer", node, name) for name, _ in due if node not in self._stopped]
+            steps += [Step(StepKind.TIMER, node, name) for name, _ in due if node not in self._stopped]
         return steps
 
     def branches(self, state: FairState, steps: Iterable[Step]) -> list[Step]:
@@ -123,8 +123,8 @@ class Continuations:
             raise ViolationFound(rules.explain(node, outcome.failed), "failed")
         if kind == "request":
             clients = rules.clients.asked(clients, what)
-        if outcome.told.replies or outcome.told.delivered:
-            successor = rules.clients.told(clients, node, outcome.told)
+        if outcome.visible.replies or outcome.visible.delivered:
+            successor = rules.clients.after_effects(clients, node, outcome.visible)
             if isinstance(successor, Rejection):
                 raise ViolationFound(successor, "check")
             clients = successor

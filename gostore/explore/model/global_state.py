@@ -1,4 +1,4 @@
-"""The global state ("world") of a protocol and its transition rules.
+"""The global state of a protocol and its transition rules.
 
 A global state is one immutable value: the node states, the messages in flight, the clients, and the remaining fault
 budget. Each transition is a :class:`Step`. The search and the interactive game use three methods of :class:`Rules`:
@@ -28,7 +28,7 @@ from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.network import Network
 from gostore.explore.model.rescue import RescueSearch
 from gostore.explore.model.steering import Steering
-from gostore.explore.model.step import Step, ViolationFound
+from gostore.explore.model.step import Step, StepKind, ViolationFound
 from gostore.explore.model.timing import Timing
 from gostore.explore.model.transitions import Event, Message, NodeTransitions, Outcome
 from gostore.protocol.node import Deliver, Failed
@@ -59,14 +59,14 @@ class Budget(NamedTuple):
 class GlobalState(NamedTuple):
     """A global state of the model: all nodes, the clients, the messages in flight, and the remaining budget.
 
-    ``nodes`` and ``clients`` are state numbers. ``under_way`` is a bit set of message numbers or, in a ``fifo``
+    ``nodes`` and ``clients`` are state numbers. ``messages`` is a bit set of message numbers or, in a ``fifo``
     network, one queue for each pair of sender and receiver. ``node_timers`` holds the timer expiries that each node has
     left, or is empty if only their total is limited. ``time`` belongs to the :class:`Timing`, if there is one.
     """
 
     nodes: tuple[int, ...]
     clients: int
-    under_way: Any
+    messages: Any
     left: Budget
     node_timers: tuple[int, ...] = ()
     time: Any = None
@@ -123,18 +123,18 @@ class Rules:
 
     @property
     def peeks(self) -> bool:
-        """Whether :meth:`apps` returns the nodes' replies to a request instead of their objects."""
+        """Whether :meth:`objects` returns the nodes' replies to a request instead of their objects."""
         return self._peek is not None
 
     @property
     def judges_end(self) -> bool:
         """Whether the end of an execution can violate the property. Under a partition, every execution has losses."""
-        return self.clients.judge.judges_end and self.steering.groups is None
+        return self.clients.monitor.judges_end and self.steering.groups is None
 
     @property
     def skipped_ending(self) -> str:
         """Why the ends of executions are not judged although the property does that, or ""."""
-        if not self.clients.judge.judges_end:
+        if not self.clients.monitor.judges_end:
             return ""
         if self.steering.groups is not None:
             return "the partition loses messages"
@@ -152,7 +152,7 @@ class Rules:
             return False
         pruned = self._pruned.get(nodes)
         if pruned is None:
-            pruned = self._pruned[nodes] = not self.is_restarting(nodes) and bool(prune(self.apps(nodes)))
+            pruned = self._pruned[nodes] = not self.is_restarting(nodes) and bool(prune(self.objects(nodes)))
         return pruned
 
     def prunes(self, state: GlobalState) -> bool:
@@ -165,10 +165,10 @@ class Rules:
             if self.is_restarting(state.nodes):
                 return False
             if with_messages is not None:
-                return with_messages(self.apps(state.nodes), messages=self.messages_in(state))
-            return prune is not None and prune(self.apps(state.nodes))
+                return with_messages(self.objects(state.nodes), messages=self.messages_in(state))
+            return prune is not None and prune(self.objects(state.nodes))
 
-        key = "prune", state.nodes, with_messages and state.under_way
+        key = "prune", state.nodes, with_messages and state.messages
         if (key, state.time) not in self._pruned:
             self._pruned[key, state.time] = all(self.results(state, key, is_true))
         return self._pruned[key, state.time]
@@ -186,7 +186,7 @@ class Rules:
         """Return the messages in flight, as a user's property receives them."""
         names, messages = self.nodes.names, map(self.nodes.messages.__getitem__, self.in_flight(state))
         packed = [(names[message.sender], names[message.to], message.data) for message in messages]
-        return describe_in_flight(packed, self.clients.judge.classes, is_fifo=self.network is Network.FIFO)
+        return describe_in_flight(packed, self.clients.monitor.classes, is_fifo=self.network is Network.FIFO)
 
     def travelling(self, sent: tuple[int, ...]) -> tuple[int, ...]:
         """Return those of the messages ``sent`` that enter the network, because they cross no partition."""
@@ -220,13 +220,13 @@ class Rules:
 
         ``starts`` holds (node, cut, *draws), as in a :class:`Step`, for each node that crashes or takes another branch.
         """
-        world, chosen = self._empty(), {node: (cut, tuple(draws)) for node, cut, *draws in starts}
+        state, chosen = self._empty(), {node: (cut, tuple(draws)) for node, cut, *draws in starts}
         outcomes: list[Outcome] = []
         for node in range(self.count):
             cut, draws = chosen.get(node, (0, ()))
-            world = self._finish(world, node, self.nodes.start(node, draws), cut)
+            state = self._finish(state, node, self.nodes.start(node, draws), cut)
             outcomes += self._effects(self.nodes.start(node, draws), cut)
-        return world, outcomes
+        return state, outcomes
 
     def start_cuts(self, taken: Sequence[Step]) -> Iterator[Step]:
         """Yield the steps that can follow ``taken``, in which a node's first start crashes or takes another branch.
@@ -234,15 +234,15 @@ class Rules:
         They come before all other steps, in the order of the nodes. This loses no execution, because a node's start
         commutes with the steps of the other nodes.
         """
-        if self._start is not None or any(step.kind != "start" for step in taken):
+        if self._start is not None or any(step.kind != StepKind.START for step in taken):
             return
         earlier = tuple(map(_start_entry, taken))
         for node in range(taken[-1].node + 1 if taken else 0, self.count):
             for draws, outcome in self.nodes.start(node).branches():
                 if draws:
-                    yield Step("start", node, earlier, 0, draws)
+                    yield Step(StepKind.START, node, earlier, 0, draws)
                 for cut in self.cuts(outcome, self.budget.crashes - cuts_in(taken)):
-                    yield Step("start", node, earlier, cut, draws)
+                    yield Step(StepKind.START, node, earlier, cut, draws)
 
     def first_starts(self) -> list[Outcome]:
         """Return the first branch of each node's first start; none if the search starts from a running simulation."""
@@ -260,7 +260,7 @@ class Rules:
                     if cuts_in(opening) == crashes:
                         yield opening
 
-    def _moment(self, world: GlobalState, cluster: SimProtocolCluster) -> tuple[GlobalState, list[Outcome]]:
+    def _moment(self, state: GlobalState, cluster: SimProtocolCluster) -> tuple[GlobalState, list[Outcome]]:
         """Return the global state that corresponds to the current state of a simulated cluster."""
         names, drivers = self.nodes.names, cluster.drivers()
         states = [
@@ -273,9 +273,9 @@ class Rules:
             self.nodes.number(Message(names.index(sender), names.index(to), label, data))
             for sender, to, label, data in cluster.sent_messages()
         ]
-        world = world._replace(nodes=tuple(states), under_way=self._with(world.under_way, tuple(sent)))
+        state = state._replace(nodes=tuple(states), messages=self._with(state.messages, tuple(sent)))
         adopted = [Outcome(number, (), timers_set=self.nodes.states[number].timers) for number in states]
-        return world, adopted
+        return state, adopted
 
     def sent_before(self, first: GlobalState | None) -> list[list[int]]:
         """Return, for each node, the numbers of the messages that it has sent before the first step.
@@ -289,100 +289,104 @@ class Rules:
             sent[self.nodes.messages[number].sender].append(number)
         return sent
 
-    def in_flight(self, world: GlobalState) -> list[int]:
+    def in_flight(self, state: GlobalState) -> list[int]:
         """Return the messages in flight, with one entry for each copy. Each FIFO channel keeps its order."""
-        return [self.nodes.original(number) for number in self._numbers_in(world)]
+        return [self.nodes.original(number) for number in self._numbers_in(state)]
 
-    def _numbers_in(self, world: GlobalState) -> Iterable[int]:
-        return chain(*world.under_way) if self.network is Network.FIFO else bits(world.under_way)
+    def _numbers_in(self, state: GlobalState) -> Iterable[int]:
+        return chain(*state.messages) if self.network is Network.FIFO else bits(state.messages)
 
-    def steps(self, world: GlobalState) -> Iterator[Step]:
-        """Yield every enabled step of the global state ``world``, except crashes during a node's first start."""
-        if self.prunes(world):
+    def steps(self, state: GlobalState) -> Iterator[Step]:
+        """Yield every enabled step of the global ``state``, except crashes during a node's first start."""
+        if self.prunes(state):
             return
         if self.rounds is not None:
-            for step in self.rounds.steps(world.nodes, self.in_flight(world)):
-                yield from self.variants(world, step)
-            if self.rounds.is_within(world.nodes):
+            for step in self.rounds.steps(state.nodes, self.in_flight(state)):
+                yield from self.variants(state, step)
+            if self.rounds.is_within(state.nodes):
                 return
-        yield from self._steps_outside_rounds(world)
+        yield from self._steps_outside_rounds(state)
 
-    def _steps_outside_rounds(self, world: GlobalState) -> Iterator[Step]:
-        left = world.left
-        for node, number in enumerate(world.nodes):
+    def _steps_outside_rounds(self, state: GlobalState) -> Iterator[Step]:
+        left = state.left
+        for node, number in enumerate(state.nodes):
             if not self.nodes.states[number].is_up:
-                yield from self.variants(world, Step("restart", node)) if self.rounds is None else ()
+                yield from self.variants(state, Step(StepKind.RESTART, node)) if self.rounds is None else ()
                 if not self.network.is_lossy:
-                    yield from self._losses(world, node)
+                    yield from self._losses(state, node)
                 continue
-            for message in self._arriving(world, node) if self.rounds is None else ():
-                yield from self.variants(world, Step("message", node, message))
+            for message in self._arriving(state, node) if self.rounds is None else ():
+                yield from self.variants(state, Step(StepKind.MESSAGE, node, message))
                 if left.doubles:
-                    yield from self.variants(world, Step("double", node, message))
-            for step in self.expiries(world, node):
-                yield from self.variants(world, step)
+                    yield from self.variants(state, Step(StepKind.DOUBLE, node, message))
+            for step in self.expiries(state, node):
+                yield from self.variants(state, step)
             if left.crashes and self.network.is_lossy and not self.is_symbolic:
-                yield from (Step("restart", node, draws=draws) for draws, _ in self.nodes.branches(number, _START))
+                yield from (
+                    Step(StepKind.RESTART, node, draws=draws) for draws, _ in self.nodes.branches(number, _START)
+                )
             if left.crashes and self._may_stay_down(number, left.crashes):
-                yield Step("crash", node)
-        for client in self.clients.can_ask(world.clients):
-            node = self.clients.next_request(world.clients, client).node
-            if self.nodes.states[world.nodes[node]].is_up:
-                yield from self.variants(world, Step("request", node, client))
-        yield from self.timing.waits(self, world) if self.timing is not None else ()
+                yield Step(StepKind.CRASH, node)
+        for client in self.clients.can_ask(state.clients):
+            node = self.clients.next_request(state.clients, client).node
+            if self.nodes.states[state.nodes[node]].is_up:
+                yield from self.variants(state, Step(StepKind.REQUEST, node, client))
+        yield from self.timing.waits(self, state) if self.timing is not None else ()
 
-    def is_round_step(self, world: GlobalState, step: Step) -> bool:
+    def is_round_step(self, state: GlobalState, step: Step) -> bool:
         """Return whether ``step`` is a part of a synchronous round, and so neither a fault nor a choice."""
-        return self.rounds is not None and self.rounds.is_round_step(world.nodes, step)
+        return self.rounds is not None and self.rounds.is_round_step(state.nodes, step)
 
-    def has_timer_budget(self, world: GlobalState, node: int) -> bool:
+    def has_timer_budget(self, state: GlobalState, node: int) -> bool:
         """Return whether the budget allows another expiry at ``node``."""
-        return bool(world.left.timers and (not world.node_timers or world.node_timers[node]))
+        return bool(state.left.timers and (not state.node_timers or state.node_timers[node]))
 
-    def expiries(self, world: GlobalState, node: int) -> Iterator[Step]:
+    def expiries(self, current: GlobalState, node: int) -> Iterator[Step]:
         """Yield the expiry of each timer of ``node`` that may be its next, and that the budget allows."""
-        state, has_budget = self.nodes.states[world.nodes[node]], self.has_timer_budget(world, node)
+        state, has_budget = self.nodes.states[current.nodes[node]], self.has_timer_budget(current, node)
         for index in state.due():
             name = state.timers[index][0]
             is_allowed = has_budget or state.is_instant(name)
-            if is_allowed and (self.timing is None or self.timing.is_due(self, world, node, index)):
-                yield Step("timer", node, name)
+            if is_allowed and (self.timing is None or self.timing.is_due(self, current, node, index)):
+                yield Step(StepKind.TIMER, node, name)
 
-    def _losses(self, world: GlobalState, node: int) -> Iterator[Step]:
+    def _losses(self, state: GlobalState, node: int) -> Iterator[Step]:
         """Yield the losses on reliable channels while ``node`` is down: of what reaches it, and of what it sent last.
 
         Its messages may have been in its memory when it crashed. A FIFO channel loses them from the end.
         """
-        yield from (Step("lose", node, message) for message in self._arriving(world, node) if self.rounds is None)
+        yield from (
+            Step(StepKind.LOSE, node, message) for message in self._arriving(state, node) if self.rounds is None
+        )
         messages = self.nodes.messages
-        sent = [number for number in self.in_flight(world) if messages[number].sender == node]
+        sent = [number for number in self.in_flight(state) if messages[number].sender == node]
         if self.network is Network.FIFO:
             sent = list({messages[number].to: number for number in sent}.values())
         for number in dict.fromkeys(sent):
             to = messages[number].to
-            if self.nodes.states[world.nodes[to]].is_up or not (self.rounds or number in self._arriving(world, to)):
-                yield Step("lose", to, number)
+            if self.nodes.states[state.nodes[to]].is_up or not (self.rounds or number in self._arriving(state, to)):
+                yield Step(StepKind.LOSE, to, number)
 
-    def loses_last(self, world: GlobalState, step: Step) -> bool:
+    def loses_last(self, state: GlobalState, step: Step) -> bool:
         """Return whether ``step`` takes its message from the end of a FIFO channel, rather than from the front."""
-        if step.kind != "lose" or self.network is not Network.FIFO:
+        if step.kind != StepKind.LOSE or self.network is not Network.FIFO:
             return False
-        return self.nodes.states[world.nodes[step.node]].is_up or step.what not in self._arriving(world, step.node)
+        return self.nodes.states[state.nodes[step.node]].is_up or step.what not in self._arriving(state, step.node)
 
     def _may_stay_down(self, state: int, crashes: int) -> bool:
         """Return whether a crash in ``state`` can have an effect that it lacks if the node restarts at once."""
         return not self.network.is_lossy or self.timing is not None or (crashes > 1 and self.may_cut_restart(state))
 
-    def variants(self, world: GlobalState, step: Step) -> Iterator[Step]:
+    def variants(self, state: GlobalState, step: Step) -> Iterator[Step]:
         """Yield ``step`` for each branch of its callback, and for each crash that can interrupt that branch."""
         if self.timing is not None:
-            for branch, outcome in self.timing.branches(self, world, step):
+            for branch, outcome in self.timing.branches(self, state, step):
                 yield branch
-                yield from (branch._replace(cut=cut) for cut in self.cuts(outcome, world.left.crashes))
+                yield from (branch._replace(cut=cut) for cut in self.cuts(outcome, state.left.crashes))
             return
-        for draws, outcome in self.outcome(world, step).branches():
+        for draws, outcome in self.outcome(state, step).branches():
             yield step._replace(draws=draws) if draws else step
-            for cut in self.cuts(outcome, world.left.crashes) if world.left.crashes else ():
+            for cut in self.cuts(outcome, state.left.crashes) if state.left.crashes else ():
                 yield step._replace(cut=cut, draws=draws)
 
     def cuts(self, outcome: Outcome, crashes: int) -> Iterator[int]:
@@ -416,33 +420,33 @@ class Rules:
         """Return whether the restart after a crash in ``state`` has branches, so that it needs a step of its own."""
         return bool(self.nodes.after(state, _START).others)
 
-    def _arriving(self, world: GlobalState, node: int) -> Iterator[int]:
+    def _arriving(self, state: GlobalState, node: int) -> Iterator[int]:
         if self.network is Network.FIFO:
-            for queue in world.under_way[node :: self.count]:
+            for queue in state.messages[node :: self.count]:
                 if queue:
                     yield queue[0]
             return
-        for number in bits(world.under_way):
+        for number in bits(state.messages):
             message = self.nodes.messages[number]
             if message.to == node and not message.copy:
                 yield number
 
-    def outcome(self, world: GlobalState, step: Step) -> Outcome:
+    def outcome(self, current: GlobalState, step: Step) -> Outcome:
         """Return the outcome of ``step`` at its node: the next state, messages, replies and printed text."""
-        state = world.nodes[step.node]
-        if step.kind in ("crash", "lose", "wait"):
-            return Outcome(self.nodes.crash(state) if step.kind == "crash" else state, ())
-        if step.kind == "start":
+        state = current.nodes[step.node]
+        if step.kind in (StepKind.CRASH, StepKind.LOSE, StepKind.WAIT):
+            return Outcome(self.nodes.crash(state) if step.kind == StepKind.CRASH else state, ())
+        if step.kind == StepKind.START:
             return self.nodes.start(step.node, step.draws)
-        return self.nodes.after(state, self.event(world, step))
+        return self.nodes.after(state, self.event(current, step))
 
-    def effects(self, world: GlobalState, step: Step) -> tuple[Outcome, ...]:
+    def effects(self, state: GlobalState, step: Step) -> tuple[Outcome, ...]:
         """Return the callback outcomes that take effect in ``step``.
 
         The first is the step's own, up to the crash if one interrupts it. If the node then restarts, the outcome of the
         restart follows.
         """
-        return self._effects(self.outcome(world, step), step.cut)
+        return self._effects(self.outcome(state, step), step.cut)
 
     def _effects(self, outcome: Outcome, cut: int) -> tuple[Outcome, ...]:
         if not cut:
@@ -450,98 +454,98 @@ class Rules:
         until = outcome.cuts[abs(cut) - 1]
         return (until,) if cut < 0 else (until, self.nodes.after(until.state, _START))
 
-    def event(self, world: GlobalState, step: Step) -> Event:
+    def event(self, state: GlobalState, step: Step) -> Event:
         """Return the event that ``step`` passes to its node."""
         match step.kind:
-            case "message" | "double":
+            case StepKind.MESSAGE | StepKind.DOUBLE:
                 return Event("message", self.nodes.original(step.what), step.draws, step.clock)
-            case "request":
-                return Event("request", self.clients.request(world.clients, step.what), step.draws, step.clock)
-            case "restart" | "start":
+            case StepKind.REQUEST:
+                return Event("request", self.clients.request(state.clients, step.what), step.draws, step.clock)
+            case StepKind.RESTART | StepKind.START:
                 return Event("start", None, step.draws, step.clock)
         return Event(step.kind, step.what, step.draws, step.clock)
 
-    def after(self, world: GlobalState, step: Step) -> GlobalState:
+    def after(self, current: GlobalState, step: Step) -> GlobalState:
         """Return the global state that follows ``step``. Raises :class:`ViolationFound` if the step causes a
         violation.
         """
-        if step.kind == "start":
+        if step.kind == StepKind.START:
             return self._with_time(*self._started([*step.what, _start_entry(step)]))
-        outcome = self.outcome(world, step)
-        nodes, clients, under_way, left, node_timers, _ = world
+        outcome = self.outcome(current, step)
+        nodes, clients, in_flight, left, node_timers, _ = current
         state = self.nodes.states[nodes[step.node]]
         match step.kind:
-            case "message" | "lose":
-                under_way = self._without(under_way, step.what, is_last=self.loses_last(world, step))
-            case "double":
+            case StepKind.MESSAGE | StepKind.LOSE:
+                in_flight = self._without(in_flight, step.what, is_last=self.loses_last(current, step))
+            case StepKind.DOUBLE:
                 left = left._replace(doubles=left.doubles - 1)
-            case "timer" if not state.is_instant(step.what):
+            case StepKind.TIMER if not state.is_instant(step.what):
                 left = left._replace(timers=left.timers - 1)
                 node_timers = tuple(count - (node == step.node) for node, count in enumerate(node_timers))
-            case "request":
+            case StepKind.REQUEST:
                 clients = self.clients.asked(clients, step.what)
-            case "crash" | "restart" if state.is_up:
+            case StepKind.CRASH | StepKind.RESTART if state.is_up:
                 left = left._replace(crashes=left.crashes - 1)
                 clients = self.clients.ended(clients, step.node)
-        after = self._finish(GlobalState(nodes, clients, under_way, left, node_timers), step.node, outcome, step.cut)
+        after = self._finish(GlobalState(nodes, clients, in_flight, left, node_timers), step.node, outcome, step.cut)
         if self.rounds is not None:
-            return after._replace(nodes=self.rounds.after(nodes, self.in_flight(world), step, after.nodes[step.node]))
-        return after if self.timing is None else self.timing.after(self, world, step, after)
+            return after._replace(nodes=self.rounds.after(nodes, self.in_flight(current), step, after.nodes[step.node]))
+        return after if self.timing is None else self.timing.after(self, current, step, after)
 
-    def _finish(self, world: GlobalState, node: int, outcome: Outcome, cut: int) -> GlobalState:
-        """Return the global state that results from applying a callback's outcome to the state ``world``.
+    def _finish(self, state: GlobalState, node: int, outcome: Outcome, cut: int) -> GlobalState:
+        """Return the global state that results from applying a callback's outcome to the state ``state``.
 
         A non-zero ``cut`` crashes the node at one of the callback's saves and, if it is positive, restarts the node.
         """
         if not cut:
-            return self._apply(world, node, outcome)
+            return self._apply(state, node, outcome)
         until, *restart = self._effects(outcome, cut)
-        world = self._apply(world, node, until)
-        left = world.left._replace(crashes=world.left.crashes - 1)
-        world = world._replace(left=left, clients=self.clients.ended(world.clients, node))
-        return self._apply(world, node, restart[0]) if restart else world
+        state = self._apply(state, node, until)
+        left = state.left._replace(crashes=state.left.crashes - 1)
+        state = state._replace(left=left, clients=self.clients.ended(state.clients, node))
+        return self._apply(state, node, restart[0]) if restart else state
 
-    def _without(self, under_way: Any, message: int, *, is_last: bool) -> Any:
+    def _without(self, in_flight: Any, message: int, *, is_last: bool) -> Any:
         if self.network is Network.GROWING:
-            return under_way
+            return in_flight
         if self.network is not Network.FIFO:
             # Remove the last of several equal copies, so that states with the same messages compare equal.
-            while under_way >> (another := self.nodes.another(message)) & 1:
+            while in_flight >> (another := self.nodes.another(message)) & 1:
                 message = another
-            return under_way & ~(1 << message)
+            return in_flight & ~(1 << message)
         sender, to = self.nodes.messages[message][:2]
         channel = sender * self.count + to
-        queue = under_way[channel][:-1] if is_last else under_way[channel][1:]
-        return (*under_way[:channel], queue, *under_way[channel + 1 :])
+        queue = in_flight[channel][:-1] if is_last else in_flight[channel][1:]
+        return (*in_flight[:channel], queue, *in_flight[channel + 1 :])
 
-    def _apply(self, world: GlobalState, node: int, outcome: Outcome) -> GlobalState:
+    def _apply(self, state: GlobalState, node: int, outcome: Outcome) -> GlobalState:
         if outcome.failed is not None:
             raise ViolationFound(self.explain(node, outcome.failed), "failed")
-        clients = world.clients
-        if outcome.told.replies or outcome.told.delivered:
-            successor = self.clients.told(clients, node, outcome.told)
+        clients = state.clients
+        if outcome.visible.replies or outcome.visible.delivered:
+            successor = self.clients.after_effects(clients, node, outcome.visible)
             if isinstance(successor, Rejection):
                 raise ViolationFound(successor, "check")
             clients = successor
-        under_way = self._with(world.under_way, outcome.sent)
-        nodes = (*world.nodes[:node], outcome.state, *world.nodes[node + 1 :])
-        return GlobalState(nodes, clients, under_way, world.left, world.node_timers)
+        in_flight = self._with(state.messages, outcome.sent)
+        nodes = (*state.nodes[:node], outcome.state, *state.nodes[node + 1 :])
+        return GlobalState(nodes, clients, in_flight, state.left, state.node_timers)
 
-    def _with(self, under_way: Any, sent: tuple[int, ...]) -> Any:
+    def _with(self, in_flight: Any, sent: tuple[int, ...]) -> Any:
         if not sent:
-            return under_way
+            return in_flight
         sent = self.travelling(sent)
         if self.network is Network.FIFO:
-            queues = list(under_way)
+            queues = list(in_flight)
             for message in sent:
                 sender, to = self.nodes.messages[message][:2]
                 queues[sender * self.count + to] += (message,)
             return tuple(queues)
         for message in sent:
-            while under_way >> message & 1 and self.network is not Network.GROWING:
+            while in_flight >> message & 1 and self.network is not Network.GROWING:
                 message = self.nodes.another(message)
-            under_way |= 1 << message
-        return under_way
+            in_flight |= 1 << message
+        return in_flight
 
     def explain(self, node: int, failed: Failed) -> str:
         """Describe an exception that the protocol class raised at ``node``, with its source line."""
@@ -554,36 +558,36 @@ class Rules:
         below = line_below(location, facts["text"])
         return f"{self.nodes.names[node]} failed in {failed.callback}: {facts['error']}{below}"
 
-    def is_at_rest(self, world: GlobalState) -> bool:
+    def is_at_rest(self, state: GlobalState) -> bool:
         """Return whether all nodes are up, no crash has happened, and no client can send a request.
 
         With rounds, crashes are final, so they do not count for a property that says what the survivors must deliver.
         """
-        if self.rounds is not None and self.clients.judge.judges_crash_stop:
-            asked = (self.clients.next_request(world.clients, one).node for one in self.clients.can_ask(world.clients))
-            return not any(self.nodes.states[world.nodes[node]].is_up for node in asked)
-        if world.left.crashes != self.budget.crashes or self.clients.can_ask(world.clients):
+        if self.rounds is not None and self.clients.monitor.judges_crash_stop:
+            asked = (self.clients.next_request(state.clients, one).node for one in self.clients.can_ask(state.clients))
+            return not any(self.nodes.states[state.nodes[node]].is_up for node in asked)
+        if state.left.crashes != self.budget.crashes or self.clients.can_ask(state.clients):
             return False
-        return all(self.nodes.states[number].is_up for number in world.nodes)
+        return all(self.nodes.states[number].is_up for number in state.nodes)
 
-    def is_stuck(self, world: GlobalState) -> bool:
+    def is_stuck(self, state: GlobalState) -> bool:
         """Return whether a global state is a deadlock: a client waits, and no message or timer can help.
 
         A partition loses messages, so no request need be answered under it. A pruned state is no deadlock either.
         """
-        if self.steering.groups is not None or self.prunes(world):
+        if self.steering.groups is not None or self.prunes(state):
             return False
-        if not self.is_at_rest(world) or not self.clients.at_end(world.clients):
+        if not self.is_at_rest(state) or not self.clients.at_end(state.clients):
             return False
-        if self.rounds is not None and self.rounds.steps(world.nodes, self.in_flight(world)):
+        if self.rounds is not None and self.rounds.steps(state.nodes, self.in_flight(state)):
             return False
-        in_flight = set(self.in_flight(world))
+        in_flight = set(self.in_flight(state))
         if self.timing is not None and self.timing.follows_messages:
-            return not in_flight and self.timing.is_hopeless(self, world)
+            return not in_flight and self.timing.is_hopeless(self, state)
         return (
-            self._have_no_effect(in_flight, world.nodes)
-            and self.rescue.is_hopeless(world.nodes, world.clients, ())
-            and self._have_no_effect(in_flight, self.rescue.states_ahead(world.nodes, world.clients))
+            self._have_no_effect(in_flight, state.nodes)
+            and self.rescue.is_hopeless(state.nodes, state.clients, ())
+            and self._have_no_effect(in_flight, self.rescue.states_ahead(state.nodes, state.clients))
         )
 
     def _have_no_effect(self, messages: set[int], states: Iterable[int]) -> bool:
@@ -596,7 +600,7 @@ class Rules:
         for state, message in product(states, messages):
             if self.nodes.messages[message].to == self.nodes.states[state].node:
                 for _, outcome in self.nodes.branches(state, Event("message", message)):
-                    if outcome.state != state or any(outcome.told) or not resent.issuperset(outcome.sent):
+                    if outcome.state != state or any(outcome.visible) or not resent.issuperset(outcome.sent):
                         return False
         return True
 
@@ -612,7 +616,7 @@ class Rules:
             return False
         return any(not states[now].is_up and now != first for now, first in zip(nodes, self.first().nodes, strict=True))
 
-    def apps(self, nodes: Iterable[int]) -> dict[str, Any]:
+    def objects(self, nodes: Iterable[int]) -> dict[str, Any]:
         """Return the argument for the user's invariant: the protocol object of each running node, by node name.
 
         If the search has the option ``peek``, each value is instead the node's reply to the request of that name.
@@ -632,9 +636,9 @@ class Rules:
 
         The option ``peek`` names that request. The result is None unless the node replies immediately and successfully.
         """
-        event, observed = Event("request", PEEK), self.clients.judge.observed
+        event, observed = Event("request", PEEK), self.clients.monitor.observed
         outcome = self.nodes.after(state, event) if self.timing is None else self.timing.peek(self, state, event)
-        if any(other.told != outcome.told for other in outcome.others):
+        if any(other.visible != outcome.visible for other in outcome.others):
             observed.approximations.add(Cause.RANDOMNESS, f"the reply to peek={self._peek!r} depends on a random draw")
         if outcome.failed is not None and not observed.peek_error:
             error = self.explain(self.nodes.states[state].node, outcome.failed).partition("\n")[0]
@@ -642,8 +646,8 @@ class Rules:
             observed.approximations.add(Cause.UNEVALUATED, observed.peek_error)
         answer = next(
             (
-                unpack(data, self.clients.judge.classes)
-                for request, ok, data in outcome.told.replies
+                unpack(data, self.clients.monitor.classes)
+                for request, ok, data in outcome.visible.replies
                 if request == PEEK and ok
             ),
             None,
@@ -651,11 +655,11 @@ class Rules:
         observed.peek_answered |= answer is not None
         return answer
 
-    def attributes(self, world: GlobalState) -> dict[str, dict[str, str]]:
+    def attributes(self, state: GlobalState) -> dict[str, dict[str, str]]:
         """Return the attributes of each running node as shortened strings, by node name."""
         return {
             name: dict(self.nodes.attributes(number))
-            for name, number in zip(self.nodes.names, world.nodes, strict=True)
+            for name, number in zip(self.nodes.names, state.nodes, strict=True)
             if self.nodes.states[number].is_up
         }
 

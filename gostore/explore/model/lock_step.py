@@ -14,7 +14,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from gostore.explore.model.step import Step
+from gostore.explore.model.step import Step, StepKind
 from gostore.protocol.rounds import NEEDED_S
 
 if TYPE_CHECKING:
@@ -38,15 +38,17 @@ class LockStep:
 
     def is_round_step(self, nodes: Sequence[int], step: Step) -> bool:
         """Return whether ``step`` is a part of a round, rather than something that happens between two."""
-        return step.kind in ("message", "round") or (step.kind == "lose" and not self._states[nodes[step.node]].is_up)
+        return step.kind in (StepKind.MESSAGE, StepKind.ROUND) or (
+            step.kind == StepKind.LOSE and not self._states[nodes[step.node]].is_up
+        )
 
     def steps(self, nodes: Sequence[int], in_flight: Sequence[int]) -> list[Step]:
         """Return the next step of the present or the next round; none if no round is needed."""
         for node, turn in enumerate(self._turns(nodes, in_flight)):
             if turn:
-                return [Step("message" if self._states[nodes[node]].is_up else "lose", node, turn[0])]
+                return [Step(StepKind.MESSAGE if self._states[nodes[node]].is_up else StepKind.LOSE, node, turn[0])]
             if turn is not None:
-                return [Step("round", node)]
+                return [Step(StepKind.ROUND, node)]
         return []
 
     def after(self, nodes: Sequence[int], in_flight: Sequence[int], step: Step, state: int) -> tuple[int, ...]:

@@ -1,4 +1,4 @@
-"""Stores every state of the user's protocol objects ("apps"), and runs the callbacks that lead from one to the next.
+"""Stores every state of the user's protocol objects, and runs the callbacks that lead from one to the next.
 
 :class:`LocalCallbacks` is the only part of a search that runs the protocol's code. Its interface consists of state
 numbers and serializable values, so it can run in a separate process, as it does for lab submissions.
@@ -71,7 +71,7 @@ class StateFacts(NamedTuple):
 class CallbackResult(NamedTuple):
     """The result of running one callback: the object's next state and the actions that it issued.
 
-    ``app`` is the number of that state, or -1 if the node has failed. ``batches`` groups the actions: each batch is
+    ``object_id`` is the number of that state, or -1 after a failure. ``batches`` groups the actions: each batch is
     released when the save in the previous batch is on disk. ``approximations`` says which other results the callback
     might have had.
 
@@ -79,7 +79,7 @@ class CallbackResult(NamedTuple):
     durations they decide. ``others`` holds the results for other draws.
     """
 
-    app: int
+    object_id: int
     batches: list[list[Action]]
     facts: StateFacts = StateFacts()
     approximations: tuple[Approximation, ...] = ()
@@ -102,18 +102,18 @@ class Callbacks(Protocol):
         self, draws: Draws, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float
     ) -> CallbackResult: ...
     def run(
-        self, draws: Draws, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+        self, draws: Draws, object_id: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> CallbackResult: ...
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int: ...
     def acts(
-        self, draws: Draws, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+        self, draws: Draws, object_id: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> list[TracedEffect]:
         """Run a protocol callback, and return its sends, saves, replies and deliveries with their source lines."""
         ...
 
-    def view(self, app: int, saved: bytes | None, life: int) -> Any: ...
-    def attributes(self, app: int, saved: bytes | None, life: int) -> list[list[str]]:
-        """Return the attributes of the protocol object in the stored state numbered ``app``, as (name, short text)."""
+    def view(self, object_id: int, saved: bytes | None, life: int) -> Any: ...
+    def attributes(self, object_id: int, saved: bytes | None, life: int) -> list[list[str]]:
+        """Return the attributes of the protocol object in the stored state ``object_id``, as (name, short text)."""
         ...
 
 
@@ -202,7 +202,7 @@ class LocalCallbacks:
 
         NEW_SETS.was_created = NEW_SETS.was_received = False
         result = self._branches(node, draws, execute)
-        is_ordered = result.app >= 0 and self._orders_other_sets(self._states[result.app][0])
+        is_ordered = result.object_id >= 0 and self._orders_other_sets(self._states[result.object_id][0])
         return self._with_order_dependence("start", result, probed) if is_ordered else result
 
     def _started(
@@ -243,7 +243,7 @@ class LocalCallbacks:
                 return result
             gaps = [Approximation(Cause.RANDOMNESS, gap)] if gap else []
             approximations |= dict.fromkeys([*result.approximations, *gaps])
-            key: Any = result.app, result.clock, timer_ranges, *map(tuple, result.batches)
+            key: Any = result.object_id, result.clock, timer_ranges, *map(tuple, result.batches)
             results.setdefault(key, result._replace(timer_ranges=timer_ranges))
         first, *others = results.values()
         return first._replace(others=tuple(others), approximations=tuple(approximations))
@@ -273,17 +273,17 @@ class LocalCallbacks:
         return NodeInstance(node, load(), self._shared, self._answers, load)
 
     def run(
-        self, draws: Draws, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+        self, draws: Draws, object_id: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> CallbackResult:
-        """Run one event on the protocol object in the stored state numbered ``app``; return its next state and actions.
+        """Run one event on the protocol object in the stored state ``object_id``; return its next state and actions.
 
         ``callback`` names a method of :class:`~gostore.protocol.node.Core`. Raises the same errors as :meth:`start`.
         """
-        instance, stored = self._states[app]
+        instance, stored = self._states[object_id]
         # Most replies in a search are late or duplicated. They run no code, so the state need not be rebuilt for them.
         call = answered_call(args[1]) if type(stored) is Recipe and callback == "message" else None
         if call is not None and (call[0] != life or (args[0], call[1]) not in cast(Recipe, stored).awaited):
-            return CallbackResult(app, [[]], self._facts[app])
+            return CallbackResult(object_id, [[]], self._facts[object_id])
         step = NodeInput(callback, args, saved, life, clock_s)
 
         def execute(draws: Probe | Draws) -> tuple[Batches, Callable[[], CallbackResult]]:
@@ -300,7 +300,7 @@ class LocalCallbacks:
 
         NEW_SETS.was_created = NEW_SETS.was_received = False
         result = self._branches(instance.node, draws, execute)
-        is_ordered = app in self._with_sets or self._orders_other_sets(instance)
+        is_ordered = object_id in self._with_sets or self._orders_other_sets(instance)
         return self._with_order_dependence(callback, result, probed) if is_ordered else result
 
     def _orders_other_sets(self, instance: NodeInstance) -> bool:
@@ -332,9 +332,9 @@ class LocalCallbacks:
         found = order_dependence(callback, branches, state_key, _rank_of)
         return result._replace(approximations=(*result.approximations, found)) if found else result
 
-    def live(self, app: int) -> NodeInstance:
-        """Return the node of the stored state numbered ``app``, which stays in that state until the next call."""
-        instance, stored = self._states[app]
+    def live(self, object_id: int) -> NodeInstance:
+        """Return the node of the stored state ``object_id``, which stays in that state until the next call."""
+        instance, stored = self._states[object_id]
         self._restore(instance, stored)
         if instance.core.tasks is None and not instance.has_recipes:
             instance.holds = stored
@@ -397,9 +397,9 @@ class LocalCallbacks:
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int:
         """Copy the state of a running simulated node, without modifying it, and return the number of that state."""
         first = self.start((), node, core.name, core.given_peers, life, saved, 0.0)
-        if first.app < 0:
+        if first.object_id < 0:
             raise PolicyError(f"{core.name} cannot be copied: its class fails when it is started again")
-        instance = self._states[first.app][0]
+        instance = self._states[first.object_id][0]
         load = functools.partial(self._load, node, core.name, core.given_peers, life, saved, 0.0)
         theirs = NodeInstance(node, core, self._shared, self._answers, load)
         instance.compare_with(theirs)
@@ -519,32 +519,32 @@ class LocalCallbacks:
         return number
 
     def acts(
-        self, draws: Draws, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+        self, draws: Draws, object_id: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> list[TracedEffect]:
         """Run a protocol callback, and return its sends, saves, replies and deliveries with their source lines."""
-        instance, stored = self._states[app]
+        instance, stored = self._states[object_id]
         self._restore(instance, stored)
         step = NodeInput(callback, args, saved, life, clock_s)
         return trace_effects(lambda: self._apply(instance, step, draws), self._programs[instance.node].source.filename)
 
-    def attributes(self, app: int, saved: bytes | None, life: int) -> list[list[str]]:
-        """Return the attributes of the protocol object in the stored state numbered ``app``, as (name, short text)."""
-        return attributes_of(self.view(app, saved, life))
+    def attributes(self, object_id: int, saved: bytes | None, life: int) -> list[list[str]]:
+        """Return the attributes of the protocol object in the stored state ``object_id``, as (name, short text)."""
+        return attributes_of(self.view(object_id, saved, life))
 
-    def has_frames(self, app: int) -> bool:
-        """Return whether the stored state numbered ``app`` has a suspended coroutine or generator."""
-        return type(self._states[app][1]) is Recipe
+    def has_frames(self, object_id: int) -> bool:
+        """Return whether the stored state ``object_id`` has a suspended coroutine or generator."""
+        return type(self._states[object_id][1]) is Recipe
 
-    def has_variables(self, app: int) -> bool:
-        """Return whether the stored state numbered ``app`` includes global variables or class attributes."""
-        return self._states[app][0].has_variables
+    def has_variables(self, object_id: int) -> bool:
+        """Return whether the stored state ``object_id`` includes global variables or class attributes."""
+        return self._states[object_id][0].has_variables
 
-    def view(self, app: int, saved: bytes | None, life: int) -> Any:
-        """Return a read-only copy of the user's protocol object in the stored state numbered ``app``.
+    def view(self, object_id: int, saved: bytes | None, life: int) -> Any:
+        """Return a read-only copy of the user's protocol object in the stored state ``object_id``.
 
         If :meth:`has_variables`, the copy is valid only until the next callback or view of the same node.
         """
-        instance, stored = self._states[app]
+        instance, stored = self._states[object_id]
         core = object.__new__(Core)
         if isinstance(stored, Recipe):
             stored = self._readable(instance, stored)

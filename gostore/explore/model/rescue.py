@@ -185,13 +185,15 @@ class RescueSearch(Continuations):
         if time.monotonic() > self.end_s:
             raise _OutOfTime
         outcome = outcome or self.outcome(state, step)
-        if outcome.told.replies:
+        if outcome.visible.replies:
             raise _Rescued
         try:
             following = super().after(state, step, outcome)
         except ViolationFound:
             raise _Rescued from None
-        if following in self._rescued or (outcome.told.delivered and not self.rules.clients.at_end(following.clients)):
+        if following in self._rescued or (
+            outcome.visible.delivered and not self.rules.clients.at_end(following.clients)
+        ):
             raise _Rescued
         if not following.in_flight and (key := self._transitions.without_call_numbers(following.nodes)) is not None:
             representative = self._representatives.setdefault((key, following.clients), following)

@@ -2,27 +2,43 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
 from typing import Any, NamedTuple
 
 from gostore.explore.model.fixed_random import Draws
 
 
+class StepKind(StrEnum):
+    """The kinds of step. The values are stored in replay tokens."""
+
+    MESSAGE = "message"
+    DOUBLE = "double"
+    """A message arrives, and a copy stays in flight."""
+    LOSE = "lose"
+    TIMER = "timer"
+    REQUEST = "request"
+    CRASH = "crash"
+    RESTART = "restart"
+    """The node starts again. If it is running, it crashes first."""
+    START = "start"
+    """The node's first start, if it differs from that of the initial state."""
+    WAIT = "wait"
+    """Time passes on all nodes, as the model of time reads ``what``."""
+    ROUND = "round"
+    """The node ends its synchronous round."""
+
+
 class Step(NamedTuple):
     """One transition of the global state, which happens at the node with index ``node``.
 
-    ``kind`` is ``message``, ``double`` (a message arrives and a copy stays in flight), ``lose``, ``timer``,
-    ``request``, ``crash``, ``restart`` (which first crashes the node if it is running), or ``start`` (the node's first
-    start, if it differs from that of the initial state). ``what`` is the message number, timer name or client index;
-    for ``start``, it holds (node, cut, *draws) for each earlier step. ``draws`` selects a branch of the callback.
-
-    With a :class:`Timing`, ``kind`` may also be ``wait``: time passes on all nodes, as ``what`` says.
-    With synchronous channels, it may be ``round``: the node ends its round.
+    ``what`` is the message number, timer name or client index. For a first start, it holds (node, cut, *draws) for each
+    earlier step. ``draws`` selects a branch of the callback.
 
     If ``cut`` is not 0, the node crashes at one of the step's saves: ``abs(cut)`` selects one of the outcome's
     ``cuts``, counted from 1. The node restarts if ``cut`` is positive, and stays down if it is negative.
     """
 
-    kind: str
+    kind: StepKind
     node: int
     what: Any = None
     cut: int = 0

@@ -107,7 +107,7 @@ class Outcome:
 
     state: int
     sent: tuple[int, ...]
-    told: VisibleEffects = NOTHING
+    visible: VisibleEffects = NOTHING
     notes: tuple[str, ...] = ()
     failed: Failed | None = None
     cuts: tuple[Outcome, ...] = ()
@@ -146,7 +146,7 @@ class Outcome:
 
     def is_idle_in(self, state: int) -> bool:
         """Return whether this outcome of an event in ``state`` has no effect at all."""
-        return self.state == state and not self.sent and not any(self.told) and self.failed is None
+        return self.state == state and not self.sent and not any(self.visible) and self.failed is None
 
 
 _EFFECTS: Final = attrgetter(*(field.name for field in fields(Outcome)[1:]))
@@ -156,13 +156,13 @@ _EFFECTS: Final = attrgetter(*(field.name for field in fields(Outcome)[1:]))
 class State:
     """The local state of one node in the model: its object, timers, disk, incarnation and clock.
 
-    ``app`` is the state number of the user's object, or -1 while the node is down. ``timers`` lists each timer's name
+    ``object_id`` numbers the state of the object, or -1 while the node is down. ``timers`` lists each timer's name
     and its remaining seconds, in the order in which they were set, and ``bounds`` says which of them can expire next.
     ``clock_s`` is the value of ``me.now()``.
     """
 
     node: int
-    app: int
+    object_id: int
     timers: tuple[tuple[Hashable, float], ...]
     disk: bytes | None
     life: int
@@ -176,7 +176,7 @@ class State:
     @property
     def is_up(self) -> bool:
         """Whether the node is running."""
-        return self.app >= 0
+        return self.object_id >= 0
 
     def is_instant(self, timer: Hashable) -> bool:
         """Return whether a pending timer was set to 0 s. It only defers work, so its expiry uses no budget."""
@@ -363,7 +363,7 @@ class NodeTransitions:
         if (number, seconds, timers) not in self._later:
             effects = _EffectCollector.continuing(self.states[number])
             effects.advance(seconds, timers=timers)
-            self._later[number, seconds, timers] = self._remember(effects, self.states[number].app)
+            self._later[number, seconds, timers] = self._remember(effects, self.states[number].object_id)
         return self._later[number, seconds, timers]
 
     def at_clock(self, number: int, clock_s: float, left_s: Sequence[float]) -> int:
@@ -373,7 +373,7 @@ class NodeTransitions:
         effects = _EffectCollector.continuing(self.states[number])
         effects.clock_s = clock_s
         effects.timers = [(name, seconds) for (name, _), seconds in zip(effects.timers, left_s, strict=True)]
-        return self._remember(effects, self.states[number].app)
+        return self._remember(effects, self.states[number].object_id)
 
     def has_passing_save(self, outcome: Outcome) -> bool:
         """Return whether a callback saves one value and then another, so that a crash in between leaves the first."""
@@ -403,10 +403,15 @@ class NodeTransitions:
         self._count()
         apps, inputs = (
             self._apps[before.node],
-            (before.app, before.disk, before.life, self._clock_argument(effects.clock_s)),
+            (before.object_id, before.disk, before.life, self._clock_argument(effects.clock_s)),
         )
         result = apps.run(event.draws, *inputs, *args)
-        if result.app == before.app and event.kind == "message" and not any(result.batches) and not result.draws:
+        if (
+            result.object_id == before.object_id
+            and event.kind == "message"
+            and not any(result.batches)
+            and not result.draws
+        ):
             self.approximations.extend(result.approximations)
             return Outcome(number, (), clock=result.clock)  # the common case: the message is ignored
         return self._perform_all(effects, result, is_chosen=bool(event.draws))
@@ -473,7 +478,7 @@ class NodeTransitions:
         The outcome assumes that every save reaches the disk. Its ``cuts`` are the alternatives in which the node
         crashes at one of its writes.
         """
-        self._shapes[effects.node, ran.app] = ran.facts.shape
+        self._shapes[effects.node, ran.object_id] = ran.facts.shape
         self.unidentified = self.unidentified or ran.facts.unidentified
         self.approximations.extend(one for one in ran.approximations if self.is_fifo or one != SEND_ORDER)
         before_writes: list[Outcome] = []
@@ -495,7 +500,7 @@ class NodeTransitions:
                 if writes < CUTS_MAX and effects.failed is None:
                     before_writes.append(self._cut(effects, writes + 1, ()))
                 effects.disk = written
-        outcome = effects.outcome(self._remember(effects, ran.app), (*before_writes, *after_writes))
+        outcome = effects.outcome(self._remember(effects, ran.object_id), (*before_writes, *after_writes))
         for one in (outcome, *outcome.cuts):
             one.clock = ran.clock
         return outcome
@@ -510,16 +515,16 @@ class NodeTransitions:
         outcome.write, outcome.withheld = write, withheld
         return outcome
 
-    def _remember(self, effects: _EffectCollector, app: int) -> int:
-        """Return the number of a node state, assigning one if it is new. ``app`` is -1 for a node that is down."""
+    def _remember(self, effects: _EffectCollector, object_id: int) -> int:
+        """Return the number of a node state, assigning one if it is new. ``object_id`` is -1 while it is down."""
         clock_s = effects.clock_s if self._stores_clock else 0.0
-        timers, bounds = (tuple(effects.timers), effects.bounds) if app >= 0 else ((), ())
+        timers, bounds = (tuple(effects.timers), effects.bounds) if object_id >= 0 else ((), ())
         if timers and not self._stores_clock:  # without a clock, only the bounds distinguish states
             timers = tuple((name, row[0]) for (name, _), row in zip(timers, bounds, strict=True))
-        round_s = effects.round_timer_s if app >= 0 else None
+        round_s = effects.round_timer_s if object_id >= 0 else None
         key = (
             effects.node,
-            app,
+            object_id,
             timers,
             bounds,
             round_s,
@@ -532,7 +537,14 @@ class NodeTransitions:
             number = self._numbers[key] = len(self.states)
             self.states.append(
                 State(
-                    effects.node, app, timers, effects.disk, effects.life, clock_s, bounds=bounds, round_timer_s=round_s
+                    effects.node,
+                    object_id,
+                    timers,
+                    effects.disk,
+                    effects.life,
+                    clock_s,
+                    bounds=bounds,
+                    round_timer_s=round_s,
                 )
             )
         return number
@@ -573,7 +585,7 @@ class NodeTransitions:
         effects = _EffectCollector.continuing(before)
         args = self._arguments(effects, event)
         draws = self.after(state, event).draws
-        return self._apps[before.node].acts(draws, before.app, before.disk, before.life, effects.clock_s, *args)
+        return self._apps[before.node].acts(draws, before.object_id, before.disk, before.life, effects.clock_s, *args)
 
     def without_call_numbers(self, numbers: tuple[int, ...]) -> Hashable | None:
         """Return a key for the states of all nodes that ignores how many calls they have made so far.
@@ -584,7 +596,7 @@ class NodeTransitions:
         if CALLS not in self._parts.shared or self.rounds is not None:
             return None
         states = [self.states[number] for number in numbers]
-        shapes = tuple(self._shapes.get((state.node, state.app), -1) for state in states)
+        shapes = tuple(self._shapes.get((state.node, state.object_id), -1) for state in states)
         if -1 in shapes:
             return None
         return shapes, *((state.timers, state.bounds, state.disk, state.clock_s, state.life) for state in states)
@@ -596,20 +608,20 @@ class NodeTransitions:
         args, apps = self._arguments(effects, event), self._apps[before.node]
         draws = NodeTransitions.after(self, state, event).draws
         return trace_lines(
-            lambda: apps.run(draws, before.app, before.disk, before.life, effects.clock_s, *args),
+            lambda: apps.run(draws, before.object_id, before.disk, before.life, effects.clock_s, *args),
             self.source_of(before.node).filename,
         )[1]
 
     def attributes(self, number: int) -> list[list[str]]:
         """Return the name and shortened value of each attribute in a node state; empty while the node is down."""
         state = self.states[number]
-        return self._apps[state.node].attributes(state.app, state.disk, state.life) if state.is_up else []
+        return self._apps[state.node].attributes(state.object_id, state.disk, state.life) if state.is_up else []
 
     def remote_state(self, number: int) -> dict[str, str]:
         """Return the complete text of each attribute in the state of a running node whose object is in a sandbox."""
         state = self.states[number]
         remote: Any = self._apps[state.node]
-        return dict(remote.state_texts(state.app, state.disk, state.life))
+        return dict(remote.state_texts(state.object_id, state.disk, state.life))
 
     def source_of(self, node: int) -> PolicySource:
         """Return the source code of a node's protocol class."""
@@ -623,12 +635,12 @@ class NodeTransitions:
         state = self.states[number]
         if state.view is not None or not state.is_up:
             return state.view
-        apps, key = self._apps[state.node], (state.node, state.app, state.disk, state.life)
+        apps, key = self._apps[state.node], (state.node, state.object_id, state.disk, state.life)
         view = self._views[key] if key in self._views else apps.view(*key[1:])
         if isinstance(apps, LocalCallbacks):
             view = view if key in self._views else apps.with_watched_ids(view, self.approximations.add)
             apps.clocks_s[state.node] = state.clock_s
-            if apps.has_variables(state.app):  # each view assigns the node's globals and class attributes anew
+            if apps.has_variables(state.object_id):  # each view assigns the node's globals and class attributes anew
                 return view
         self._views[key] = view
         if not self.reads_clock:

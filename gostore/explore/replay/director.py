@@ -25,6 +25,7 @@ from gostore.explore.liveness.trace_verdict import Stall, stall_of
 from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
 from gostore.explore.model.global_state import Rules, Step, ViolationFound
 from gostore.explore.model.network import Network
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search.state_checker import is_reached_in, violation_in
@@ -234,11 +235,11 @@ class Director:
     def _rehearse_functions(self, rules: Rules) -> None:
         """Evaluate the user's functions along the steps, because they too may read a clock or an incarnation number."""
         walk, spec = Walk(rules), self.found.spec
-        if spec.reads_nodes and hasattr(walk, "world"):
+        if spec.reads_nodes and hasattr(walk, "state"):
             for _ in chain(walk.along(map(walk.step_of, self.token.steps)), [None]):
-                violation_in(rules, self.found.invariants, walk.world)
+                violation_in(rules, self.found.invariants, walk.state)
                 for predicate in functions_in(spec.sometimes):
-                    is_reached_in(rules, predicate, walk.world)
+                    is_reached_in(rules, predicate, walk.state)
 
     def perform(self) -> None:
         """Start the simulated cluster and execute the steps of the counterexample.
@@ -257,13 +258,13 @@ class Director:
         for number, step in enumerate(walk.along(map(walk.step_of, () if self.violation else self._steps)), 1):
             if not self._is_possible(step, self.token.steps[number - 1][2]):
                 break
-            rules, world = walk.rules, walk.world
-            outcome = rules.outcome(world, step)
+            rules, state = walk.rules, walk.state
+            outcome = rules.outcome(state, step)
             name = self.names[step.node]
             self.clocks[name] = rules.nodes.states[outcome.state].clock_s
-            self.disks[name] = rules.nodes.states[world.nodes[step.node]].disk
+            self.disks[name] = rules.nodes.states[state.nodes[step.node]].disk
             self.began.append(self.cluster.sim.now)
-            if rules.is_round_step(world, step) and not self.cluster.is_within_round:
+            if rules.is_round_step(state, step) and not self.cluster.is_within_round:
                 self.cluster.note_round(has_ended=False)
             if step.cut:
                 await self._take_cut(name, step, self.token.steps[number - 1][2], outcome.cuts[abs(step.cut) - 1])
@@ -289,7 +290,7 @@ class Director:
         """Set all clocks and the round to those that the model has after ``step``, or at the start if it is None."""
         walk = self._walk
         with suppress(ViolationFound):
-            nodes = (walk.rules.first() if step is None else walk.rules.after(walk.world, step)).nodes
+            nodes = (walk.rules.first() if step is None else walk.rules.after(walk.state, step)).nodes
             self.clocks |= zip(self.names, [walk.rules.nodes.states[one].clock_s for one in nodes], strict=True)
             if self.cluster.is_within_round and not walk.rules.is_restarting(nodes):
                 self.cluster.note_round(has_ended=True)
@@ -298,12 +299,12 @@ class Director:
         """Evaluate ``sometimes`` and ``eventually`` after ``step``. The replies to ``peek`` are those of the model."""
         if not self.checks.spec.predicates or self.violation:
             return
-        rules, world = self._walk.rules, self._walk.world
+        rules, state = self._walk.rules, self._walk.state
         with suppress(ViolationFound):
-            nodes = (world if step is None else rules.after(world, step)).nodes
+            nodes = (state if step is None else rules.after(state, step)).nodes
             if not rules.is_restarting(nodes):
                 messages = self.cluster.messages_in_flight() if self.checks.spec.message_functions else None
-                self.checks.observe(rules.apps(nodes) if rules.peeks else self.cluster.running_instances(), messages)
+                self.checks.observe(rules.objects(nodes) if rules.peeks else self.cluster.running_instances(), messages)
 
     def _stall_of(self, goal: Predicate) -> Stall | None:
         token = self.token
@@ -323,9 +324,9 @@ class Director:
 
         It may be missing if the simulation has diverged from the model checker's execution.
         """
-        if step.kind in ("message", "double"):
+        if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE):
             return bool(sent[1] < len(self._carrier.sent.get(self.names[sent[0]], ())))
-        return step.kind != "timer" or (self.names[step.node], step.what) in self.due
+        return step.kind != StepKind.TIMER or (self.names[step.node], step.what) in self.due
 
     def _violates_peek(self, step: Step) -> bool:
         """Return whether the invariant is violated after ``step`` by the model's replies to its probe (``peek``).
@@ -335,17 +336,17 @@ class Director:
         rules = self._walk.rules
         if self.found.invariants and self.found.peek is not None:
             with suppress(ViolationFound):
-                return bool(violation_in(rules, self.found.invariants, rules.after(self._walk.world, step)))
+                return bool(violation_in(rules, self.found.invariants, rules.after(self._walk.state, step)))
         return False
 
     async def _take(self, name: str, step: Step, sent: Any) -> None:
         """Execute one step in the cluster. For a delivery, ``sent`` is (sender, index among the sender's messages)."""
         cluster = self.cluster
         match step.kind:
-            case "message" | "double":
+            case StepKind.MESSAGE | StepKind.DOUBLE:
                 sender, index = sent
-                self._carrier.deliver(self.names[sender], index, keeps_copy=step.kind == "double")
-            case "lose":
+                self._carrier.deliver(self.names[sender], index, keeps_copy=step.kind == StepKind.DOUBLE)
+            case StepKind.LOSE:
                 self._carrier.consumed.add((self.names[sent[0]], sent[1]))
                 # The loss may be the violation or its turning point, which needs an event.
                 if self.found.sees_losses or self.found.channels == SYNCHRONOUS:
@@ -353,24 +354,24 @@ class Director:
                     cluster.sim.net.dropped("loss", source.index, target.index, data)
                 else:
                     cluster.sim.net.discarded["loss"] += 1
-            case "timer":
+            case StepKind.TIMER:
                 await asyncio.sleep(max(self.due[name, step.what] - cluster.sim.now, 0.0))
                 cluster.fire(name, step.what)
-            case "round":
+            case StepKind.ROUND:
                 cluster.fire(name, ROUND_TIMER)
-            case "wait" if timing := self._walk.rules.timing:
-                await asyncio.sleep(min(timing.wait_s(self._walk.world, step), WAIT_S_MAX))
-            case "request":
+            case StepKind.WAIT if timing := self._walk.rules.timing:
+                await asyncio.sleep(min(timing.wait_s(self._walk.state, step), WAIT_S_MAX))
+            case StepKind.REQUEST:
                 client = self.found.asks[step.what]
                 index = sum(task.get_name() == client[0].client for task in self._asked)
                 ask = client[index]
                 coroutine = cluster.ask(name, ask.kind, *ask.args, client=ask.client, timeout_s=ASK_TIMEOUT_S)
                 self._asked.append(asyncio.create_task(coroutine, name=ask.client))
-            case "crash" | "restart":
+            case StepKind.CRASH | StepKind.RESTART:
                 if cluster.process_state(name).alive:
                     await cluster.faults.power_cut(name)
                     await asyncio.sleep(MOMENT_S)  # so that the diagram shows the crash before the restart
-                if step.kind == "restart":
+                if step.kind == StepKind.RESTART:
                     await cluster.faults.restart(name)
 
     async def _take_cut(self, name: str, step: Step, sent: Any, cut: Outcome) -> None:
@@ -380,7 +381,7 @@ class Director:
         """
         core = self.cores[name]
         calls, written = core.calls, core.written_calls
-        if cut.withheld or step.kind == "restart":
+        if cut.withheld or step.kind == StepKind.RESTART:
             self.halts[name] = cut
         await self._take(name, step, sent)
         if name in self.halts:
@@ -420,12 +421,12 @@ class Director:
             self.violated = NO_EXCEPTIONS
             return
         # Nodes may disagree for a while. Only the search knows whether the execution ends with its last step.
-        judge = self._walk.rules.clients.judge
-        if not judge.judges_only_at_end or (last and kind not in _OF_NODES):
-            answer = self.checks.find_violation(cluster, judge if kind in ("check", "waits") else None)
+        monitor = self._walk.rules.clients.monitor
+        if not monitor.judges_only_at_end or (last and kind not in _OF_NODES):
+            answer = self.checks.find_violation(cluster, monitor if kind in ("check", "waits") else None)
             if answer is not None:
                 self.violation, self.about = answer.violation, answer.about
-            elif judge.exempts_silent_nodes and kind == "waits":
+            elif monitor.exempts_silent_nodes and kind == "waits":
                 self._judge_silent_nodes()
         is_restarting = Network(self.token.network).is_lossy and not all(
             cluster.process_state(name).alive for name in self.names

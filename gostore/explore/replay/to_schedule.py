@@ -62,7 +62,7 @@ def _build_schedule(token: Token, config: Setup) -> Steps:
     """Maps each link to its current delay, counted in steps, and whether it duplicates messages."""
     for number, step in enumerate(walk.along(map(walk.step_of, token.steps)), 1):
         node = step.node
-        outcome = walk.rules.outcome(walk.world, step)
+        outcome = walk.rules.outcome(walk.state, step)
         wanted: dict[tuple[int, str], tuple[int, bool]] = {}
         for index, message in enumerate(outcome.sent, len(walk.sent[node])):
             when = arrives.get((node, index), [])
@@ -88,11 +88,11 @@ def _build_schedule(token: Token, config: Setup) -> Steps:
 def _entries_for(walk: Walk, step: Step) -> Steps:
     """Return the schedule entries, without times, for a step's client request, crash or restart."""
     kind, node, what = step[:3]
-    rules, world, name = walk.rules, walk.world, walk.rules.nodes.names[node]
+    rules, state, name = walk.rules, walk.state, walk.rules.nodes.names[node]
     if kind == "request":
-        ask = rules.clients.next_request(world.clients, what)
+        ask = rules.clients.next_request(state.clients, what)
         return [request_step(name, ask.kind, ask.args)]
-    cut: Steps = [("power_cut", name)] if rules.nodes.states[world.nodes[node]].is_up else []
+    cut: Steps = [("power_cut", name)] if rules.nodes.states[state.nodes[node]].is_up else []
     return cut if kind == "crash" else [*cut, ("restart", name)] if kind == "restart" else []
 
 

@@ -15,6 +15,7 @@ from gostore.explore.model.durations import Duration
 from gostore.explore.model.global_state import GlobalState, Rules, Step, cuts_in
 from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.network import Network
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Event, Outcome, State
 from gostore.explore.sampling.scheduler import Phase, draw_cut
 
@@ -41,14 +42,14 @@ class Execution:
     crashes, and requests without an effect on their node. The search sets ``is_at_target``.
     """
 
-    def __init__(self, rules: Rules, world: GlobalState, steps: list[Step], *, is_wrong: bool = False) -> None:
-        self.nodes, self.clients, self.steps = list(world.nodes), world.clients, steps
+    def __init__(self, rules: Rules, current: GlobalState, steps: list[Step], *, is_wrong: bool = False) -> None:
+        self.nodes, self.clients, self.steps = list(current.nodes), current.clients, steps
         self.is_wrong, self.is_calm = is_wrong, not cuts_in(steps)
         self.is_at_target = False
         self.cost = cuts_in(steps)
         self._rules, self._transitions = rules, rules.nodes
         self._is_fifo, self._is_lossy = rules.network is Network.FIFO, rules.network.is_lossy
-        self._in_flight = rules.in_flight(world)
+        self._in_flight = rules.in_flight(current)
         """The messages that can arrive in this phase. Those of one FIFO channel are in order."""
         self._held: list[int] = []
         self._cut = self._requests = 0
@@ -60,7 +61,7 @@ class Execution:
             for node, state in enumerate(self.nodes)
             for name, seconds in rules.nodes.states[state].timers
         }
-        self._timers, self._crashes = world.left.timers, world.left.crashes
+        self._timers, self._crashes = current.left.timers, current.left.crashes
         self._node_timers = list(rules.steering.timers or [self._timers] * rules.count)
 
     def fork(self) -> Execution:
@@ -109,7 +110,7 @@ class Execution:
             self._take(step, phase, rng)
             if self.is_wrong or ((state != nodes[node] or clients != self.clients) and observe(self, node)):
                 return False
-            if not self._is_lossy and (step.kind == "crash" or self.steps[-1].cut):
+            if not self._is_lossy and (step.kind == StepKind.CRASH or self.steps[-1].cut):
                 self._lose_unsent(node, rng)
             if self._replied_after and phase.is_orderly:
                 left = min(left, phase.linger)
@@ -157,13 +158,13 @@ class Execution:
                 self._held.append(number)
             elif not self._transitions.states[self.nodes[to]].is_up:
                 if not self._is_lossy:
-                    return Step("lose", to, number)
+                    return Step(StepKind.LOSE, to, number)
                 self._held.append(number)
             elif phase.duplicate and self._is_lossy and rng.random() < phase.duplicate:
                 self._held.append(number)
-                return Step("double", to, number)
+                return Step(StepKind.DOUBLE, to, number)
             else:
-                return Step("message", to, number)
+                return Step(StepKind.MESSAGE, to, number)
         return None
 
     def _expiry(self, phase: Phase, rng: Random) -> Step | None:
@@ -172,7 +173,7 @@ class Execution:
             for state in map(states.__getitem__, self.nodes):
                 for name in (state.timers[index][0] for index in state.due()):
                     if state.is_instant(name):
-                        return Step("timer", state.node, name)
+                        return Step(StepKind.TIMER, state.node, name)
         if not self._timers:
             return None
         timed = [
@@ -185,7 +186,7 @@ class Execution:
         if phase.is_orderly:
             return self._next_deadline(timed)
         state = timed[int(rng.random() * len(timed))]
-        return Step("timer", state.node, state.timers[rng.choice([*state.due()]) if state.timers[1:] else 0][0])
+        return Step(StepKind.TIMER, state.node, state.timers[rng.choice([*state.due()]) if state.timers[1:] else 0][0])
 
     def _next_deadline(self, timed: list[State]) -> Step | None:
         """Return the expiry with the earliest deadline among the timers of these node states that have an effect.
@@ -199,7 +200,7 @@ class Execution:
             if self._has_effect(node, Event("timer", name), LOOKAHEAD):
                 for skipped in due[:place]:
                     deadlines[skipped] = deadlines[node, name]
-                return Step("timer", node, name)
+                return Step(StepKind.TIMER, node, name)
         return None
 
     def _has_effect(self, node: int, event: Event, hops: int) -> bool:
@@ -210,7 +211,7 @@ class Execution:
         outcome = transitions.after(state, event)
         if outcome.others or outcome.is_sampled:
             return True
-        if outcome.state != state or outcome.failed is not None or any(outcome.told) or (outcome.sent and not hops):
+        if outcome.state != state or outcome.failed is not None or any(outcome.visible) or (outcome.sent and not hops):
             return True
         for number in self._rules.travelling(outcome.sent):
             to = transitions.messages[number].to
@@ -224,7 +225,7 @@ class Execution:
         if not self._requests or not (ready := clients.can_ask(self.clients)):
             return None
         client = ready[int(rng.random() * len(ready))]
-        node = clients.asks[client][clients.fronts[self.clients].at[client] // 2].node
+        node = clients.asks[client][clients.states[self.clients].at[client] // 2].node
         state = self.nodes[node]
         if not self._transitions.states[state].is_up:
             return None
@@ -232,18 +233,20 @@ class Execution:
             outcome = self._transitions.after(state, Event("request", clients.request(self.clients, client)))
             if outcome.state == state and not outcome.sent and not outcome.draws:
                 return None
-        return Step("request", node, client)
+        return Step(StepKind.REQUEST, node, client)
 
     def _fault(self, rng: Random) -> Step | None:
         """Choose a node, and restart it if it is down or crash it if the budget allows."""
         node = rng.randrange(len(self.nodes))
         if not self._transitions.states[self.nodes[node]].is_up:
-            return Step("restart", node)
-        return Step("restart" if self._is_lossy else "crash", node) if self._crashes else None
+            return Step(StepKind.RESTART, node)
+        return Step(StepKind.RESTART if self._is_lossy else StepKind.CRASH, node) if self._crashes else None
 
     def _restart(self) -> Step | None:
         states = self._transitions.states
-        return next((Step("restart", node) for node, state in enumerate(self.nodes) if not states[state].is_up), None)
+        return next(
+            (Step(StepKind.RESTART, node) for node, state in enumerate(self.nodes) if not states[state].is_up), None
+        )
 
     # taking a step
 
@@ -281,11 +284,11 @@ class Execution:
     def _faulty_event(self, step: Step, state: int) -> Event | None:
         """Count a duplicate, loss, crash or restart, and return the event for its node if a callback runs."""
         self.is_calm = False
-        if step.kind == "double":
+        if step.kind == StepKind.DOUBLE:
             return Event("message", step.what)
-        if step.kind != "lose" and self._transitions.states[state].is_up:
+        if step.kind != StepKind.LOSE and self._transitions.states[state].is_up:
             self._count_crash(step.node)
-        return _START if step.kind == "restart" else None
+        return _START if step.kind == StepKind.RESTART else None
 
     def _take_cut(self, step: Step, outcome: Outcome, rng: Random) -> None:
         self.steps.append(step)
@@ -305,7 +308,7 @@ class Execution:
                     continue
                 # A step cannot tell equal messages at the two ends of a channel apart if the receiver is down too.
                 if rng.random() < UNSENT_SHARE and self._transitions.states[self.nodes[message.to]].is_up:
-                    self.steps.append(Step("lose", message.to, queue.pop(index)))
+                    self.steps.append(Step(StepKind.LOSE, message.to, queue.pop(index)))
                 elif self._is_fifo:
                     kept_to.add(message.to)
 
@@ -324,10 +327,10 @@ class Execution:
             self._in_flight += self._rules.travelling(outcome.sent)
         if outcome.failed is not None:
             self.is_wrong = True
-        elif outcome.told.replies or outcome.told.delivered:
-            if outcome.told.replies:
+        elif outcome.visible.replies or outcome.visible.delivered:
+            if outcome.visible.replies:
                 self._replied_after = len(self.steps)
-            successor = self._rules.clients.told(self.clients, node, outcome.told)
+            successor = self._rules.clients.after_effects(self.clients, node, outcome.visible)
             if isinstance(successor, Rejection):
                 self.is_wrong = True
             else:

@@ -18,6 +18,7 @@ from random import Random
 from typing import Final, Generic, TypeVar
 
 from gostore.explore.model.global_state import Rules, Step, ViolationFound, opening_of
+from gostore.explore.model.step import StepKind
 from gostore.explore.sampling.execution import Execution
 from gostore.explore.sampling.round_execution import RoundExecution
 from gostore.explore.sampling.scheduler import Phase
@@ -125,18 +126,18 @@ class RandomSearch:
                 break
             crashed.append(rng.choice(cuts))
         starts = {
-            node: Step("start", node, draws=draws)
+            node: Step(StepKind.START, node, draws=draws)
             for node, outcome in enumerate(rules.first_starts())
             if (draws := outcome.random_draws(rng))
         }
-        world, steps = self._first, list[Step]()
+        state, steps = self._first, list[Step]()
         for step in opening_of((starts | {step.node: step for step in crashed}).values()):
             steps.append(step)
             try:
-                world = rules.after(world, step)
+                state = rules.after(state, step)
             except ViolationFound:
-                return execution(rules, world, steps, is_wrong=True)
-        return execution(rules, world, steps)
+                return execution(rules, state, steps, is_wrong=True)
+        return execution(rules, state, steps)
 
     def _phase(self, is_orderly: bool) -> Phase:
         phases = self._phases[is_orderly]

@@ -13,9 +13,9 @@ from gostore.explore.sampling.scheduler import Phase
 class RoundExecution(Execution):
     """An :class:`Execution` of rules with ``channels="synchronous"``."""
 
-    def __init__(self, rules: Rules, world: GlobalState, steps: list[Step], *, is_wrong: bool = False) -> None:
-        super().__init__(rules, world, steps, is_wrong=is_wrong)
-        self._world = world
+    def __init__(self, rules: Rules, state: GlobalState, steps: list[Step], *, is_wrong: bool = False) -> None:
+        super().__init__(rules, state, steps, is_wrong=is_wrong)
+        self._world = state
 
     def run(self, phase: Phase, rng: Random, observe: Callable[[Execution, int], bool]) -> bool:
         rules = self._rules
@@ -24,14 +24,14 @@ class RoundExecution(Execution):
                 return False
             self.steps.append(step)
             try:
-                world = self._world = rules.after(self._world, step)
+                state = self._world = rules.after(self._world, step)
             except ViolationFound:
                 self.is_wrong = True
                 return False
-            self.nodes, self.clients, self._in_flight = list(world.nodes), world.clients, rules.in_flight(world)
-            self.is_calm = world.left.crashes == rules.budget.crashes
-            self.cost = sum(rules.budget) - sum(world.left)
-            if not rules.is_restarting(world.nodes) and any(observe(self, node) for node in range(rules.count)):
+            self.nodes, self.clients, self._in_flight = list(state.nodes), state.clients, rules.in_flight(state)
+            self.is_calm = state.left.crashes == rules.budget.crashes
+            self.cost = sum(rules.budget) - sum(state.left)
+            if not rules.is_restarting(state.nodes) and any(observe(self, node) for node in range(rules.count)):
                 return False
         return True
 

@@ -23,6 +23,7 @@ from gostore.explore.model.approximations import Approximation, Cause
 from gostore.explore.model.fixed_random import EXACT, SAMPLING
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.network import Network
+from gostore.explore.model.step import StepKind
 from gostore.explore.properties import NewLimits, describe_undecided, with_predicate
 from gostore.explore.sampling.execution import Execution
 from gostore.explore.sampling.random_search import STEPS_MAX, RandomSearch
@@ -139,7 +140,7 @@ class RandomSession:
                 self._note_witnesses([one for one in self._sought if is_reached_in(rules, one, state)], run.steps)
         except ViolationFound as error:
             return self._shortened(rules, run.steps, error.kind)
-        is_calm = all(step.kind != "lose" for step in run.steps)
+        is_calm = all(step.kind != StepKind.LOSE for step in run.steps)
         if is_calm and rules.judges_end and (run.is_idle or rules.timing is None) and rules.is_stuck(run.state):
             return rules, Failure(rules.clients.at_end(run.state.clients), "waits", run.steps)
         if rules.timing is None:
@@ -185,7 +186,7 @@ class RandomSession:
 
     def _satisfies(self, predicate: Predicate, rules: Rules, nodes: tuple[int, ...]) -> bool:
         names = self._config.names
-        return not rules.is_restarting(nodes) and satisfies("sometimes", predicate, rules.apps(nodes), names)
+        return not rules.is_restarting(nodes) and satisfies("sometimes", predicate, rules.objects(nodes), names)
 
     def _violation(self, rules: Rules, execution: Execution) -> Counterexample | None:
         """Return the shortened violation of safety in which an execution ends, if any. Note a witness."""
@@ -193,12 +194,12 @@ class RandomSession:
             return self._shortened(rules, execution.steps, _end_of(rules, execution.steps).kind)
         if execution.is_at_target:
             if self._is_unsafe(rules, tuple(execution.nodes)):
-                return self._shortened(rules, execution.steps, lambda world: self._is_unsafe(rules, world.nodes))
+                return self._shortened(rules, execution.steps, lambda state: self._is_unsafe(rules, state.nodes))
             reached = [one for one in self._sought if self._satisfies(one, rules, tuple(execution.nodes))]
             self._note_witnesses(reached, execution.steps)
         elif execution.is_calm and not execution.in_flight and rules.judges_end:
-            world = GlobalState(tuple(execution.nodes), execution.clients, _no_messages(rules), rules.budget)
-            if rules.is_stuck(world):
+            state = GlobalState(tuple(execution.nodes), execution.clients, _no_messages(rules), rules.budget)
+            if rules.is_stuck(state):
                 steps = shorten(rules, execution.steps, lambda end: not rules.in_flight(end) and rules.is_stuck(end))
                 return rules, Failure(rules.clients.at_end(state_after(rules, steps).clients), "waits", steps)
         return None
@@ -209,7 +210,7 @@ class RandomSession:
         """Shorten an execution. If channels are lossy, any delivery may use an earlier copy of its message."""
         if rules.network.is_lossy and not self._is_simulated:
             rules = rules.again(Network.GROWING, rules.budget._replace(doubles=0))
-            steps = [step._replace(kind="message") if step.kind == "double" else step for step in steps]
+            steps = [step._replace(kind=StepKind.MESSAGE) if step.kind == StepKind.DOUBLE else step for step in steps]
         steps = shorten(rules, steps, is_target)
         if isinstance(is_target, str):
             return rules, _end_of(rules, steps)

@@ -18,6 +18,7 @@ from typing import Final, Self
 from gostore.explore.model.durations import longest, shortest
 from gostore.explore.model.global_state import GlobalState, Rules, Step, opening_of
 from gostore.explore.model.network import Network
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Event, Outcome
 from gostore.explore.timing.exact_time import ExactTime
 
@@ -103,7 +104,9 @@ class SimulatedRun:
     def _begin(self) -> None:
         rules = self._rules
         drawing = [node for node, one in enumerate(rules.first_starts() if self._is_from_start else ()) if one.draws]
-        starts = [Step("start", node, draws=rules.nodes.draw(-1 - node, Event("start"), self._rng)) for node in drawing]
+        starts = [
+            Step(StepKind.START, node, draws=rules.nodes.draw(-1 - node, Event("start"), self._rng)) for node in drawing
+        ]
         for step in opening_of(starts):
             self.steps.append(step)
             self.state = rules.after(self.state, step)
@@ -114,9 +117,9 @@ class SimulatedRun:
         for message in rules.in_flight(self.state):
             self._send(message, may_be_slow=self._is_from_start)
         for _ in range(self.state.left.crashes):
-            self._plan(Step("crash", self._rng.randrange(rules.count)), 2 * self._pause_s())
+            self._plan(Step(StepKind.CRASH, self._rng.randrange(rules.count)), 2 * self._pause_s())
         for number in range(OBSERVATIONS if self._timing and rules.nodes.reads_clock else 0):
-            self._plan(Step("wait", 0), (number + self._rng.random()) * self._conditions.scale_s)
+            self._plan(Step(StepKind.WAIT, 0), (number + self._rng.random()) * self._conditions.scale_s)
 
     # planning
 
@@ -131,7 +134,7 @@ class SimulatedRun:
         sender, to = self._rules.nodes.messages[message][:2]
         is_cut = conditions.isolated in (sender, to) and sender != to and self._now_s >= conditions.isolated_from_s
         if network.is_lossy and (is_cut or rng.random() < conditions.loss):
-            self._plan(Step("lose", to, message), 0.0)
+            self._plan(Step(StepKind.LOSE, to, message), 0.0)
             return
         delays_s = [rng.random() * LATENCY_S * may_be_slow]
         if may_be_slow and (is_cut or rng.random() < conditions.slow):
@@ -139,7 +142,7 @@ class SimulatedRun:
         if network.is_lossy and rng.random() < conditions.duplication:
             delays_s.append(delays_s[0] + self._pause_s())
         longest_s = 0.99 * ((self._timing and self._timing.max_delay_s) or math.inf)
-        for kind, delay_s in zip(("double", "message")[-len(delays_s) :], delays_s, strict=True):
+        for kind, delay_s in zip((StepKind.DOUBLE, StepKind.MESSAGE)[-len(delays_s) :], delays_s, strict=True):
             arrival_s = self._now_s + min(delay_s, longest_s)
             if network is Network.FIFO:
                 arrival_s = self._arrivals_s[sender, to] = max(arrival_s, self._arrivals_s.get((sender, to), 0.0))
@@ -147,11 +150,11 @@ class SimulatedRun:
 
     def _plan_requests_and_restarts(self) -> None:
         clients, state = self._rules.clients, self.state
-        steps = [Step("restart", node) for node in range(self._rules.count) if not self._is_up(node)]
+        steps = [Step(StepKind.RESTART, node) for node in range(self._rules.count) if not self._is_up(node)]
         for client in clients.can_ask(state.clients):
             node = clients.next_request(state.clients, client).node
             if self._is_up(node):
-                steps.append(Step("request", node, client))
+                steps.append(Step(StepKind.REQUEST, node, client))
         for step in steps:
             if step not in self._planned:
                 self._planned.add(step)
@@ -165,7 +168,7 @@ class SimulatedRun:
     def _round_steps(self) -> Iterator[Step]:
         """Yield random steps. Synchronous rounds have no time."""
         while steps := list(self._rules.steps(self.state)):
-            weights = [0.05 if step.kind == "crash" or step.cut else 1 for step in steps]
+            weights = [0.05 if step.kind == StepKind.CRASH or step.cut else 1 for step in steps]
             yield self._rng.choices(steps, weights)[0]
 
     def _timed_steps(self) -> Iterator[Step]:
@@ -183,7 +186,7 @@ class SimulatedRun:
                 return
             elif (step := self._adapted(heapq.heappop(self._agenda)[2])) is not None:
                 yield from self._wait_until(planned_s, step)
-                if step.kind != "wait":
+                if step.kind != StepKind.WAIT:
                     yield step
 
     def _expiries(self) -> Iterator[tuple[float, Step]]:
@@ -191,23 +194,23 @@ class SimulatedRun:
             own = self._rules.nodes.states[number]
             for name in (own.timers[index][0] for index in own.due()):
                 seconds = (self._deadlines_s[node, name] - self._first_clocks_s[node]) / self._rates[node]
-                yield self._first_s + seconds, Step("timer", node, name)
+                yield self._first_s + seconds, Step(StepKind.TIMER, node, name)
 
     def _adapted(self, step: Step) -> Step | None:
         """Return what becomes of a planned step in the present state, or None if it does not happen."""
         self._planned.discard(step)
         is_up, left = self._is_up(step.node), self.state.left
         match step.kind:
-            case "message" if not is_up:
-                return step._replace(kind="lose")
-            case "request" | "double" | "crash" if not is_up:
+            case StepKind.MESSAGE if not is_up:
+                return step._replace(kind=StepKind.LOSE)
+            case StepKind.REQUEST | StepKind.DOUBLE | StepKind.CRASH if not is_up:
                 return None
-            case "double" if not left.doubles:
+            case StepKind.DOUBLE if not left.doubles:
                 return None
-            case "crash" if not left.crashes:
+            case StepKind.CRASH if not left.crashes:
                 return None
-            case "crash" if self._timing is None and self._rules.network.is_lossy:
-                return step._replace(kind="restart")
+            case StepKind.CRASH if self._timing is None and self._rules.network.is_lossy:
+                return step._replace(kind=StepKind.RESTART)
         return step
 
     def _wait_until(self, time_s: float, step: Step) -> Iterator[Step]:
@@ -217,20 +220,20 @@ class SimulatedRun:
         for first_s, rate, latest_s in zip(self._first_clocks_s, self._rates, self._clocks_s, strict=True):
             clock_s = first_s + rate * (time_s - self._first_s)
             clocks_s.append(clock_s if rate == 1 else max(_quantized(clock_s), latest_s + QUANTUM_S / 4))
-        if step.kind == "timer":
+        if step.kind == StepKind.TIMER:
             clocks_s[step.node] = max(self._deadlines_s[step.node, step.what], self._clocks_s[step.node])
         self._now_s, self._clocks_s = time_s, tuple(clocks_s)
         if self._timing is not None:
-            yield Step("wait", 0, (time_s, *clocks_s))
+            yield Step(StepKind.WAIT, 0, (time_s, *clocks_s))
 
     # taking steps
 
     def _take(self, step: Step) -> None:
         rules, before, rng = self._rules, self.state, self._rng
-        if step.kind not in ("wait", "lose", "crash") and rules.rounds is None:
+        if step.kind not in (StepKind.WAIT, StepKind.LOSE, StepKind.CRASH) and rules.rounds is None:
             step = step._replace(draws=rules.nodes.draw(before.nodes[step.node], rules.event(before, step), rng))
             cuts = list(rules.cuts(rules.outcome(before, step), before.left.crashes))
-            if cuts and step.kind != "restart" and rng.random() < 0.2:
+            if cuts and step.kind != StepKind.RESTART and rng.random() < 0.2:
                 step = step._replace(cut=rng.choice(cuts))
         self.steps.append(step)
         self.state = rules.after(before, step)

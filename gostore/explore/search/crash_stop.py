@@ -13,6 +13,7 @@ from typing import Final
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step
 from gostore.explore.model.rescue import RescueSearch
+from gostore.explore.model.step import StepKind
 from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import Failure
@@ -31,16 +32,16 @@ def find_lost_broadcast(
     rules, undecided = search.rules, ""
     messages = rules.nodes.messages
     for crashed in (nodes for size in range(1, crashes + 1) for nodes in combinations(range(rules.count), size)):
-        clients = rules.clients.with_monitor(rules.clients.judge.after_crash_stop(crashed))
+        clients = rules.clients.with_monitor(rules.clients.monitor.after_crash_stop(crashed))
         rescue = RescueSearch(rules.over(rules.nodes, clients), stopped=crashed)
         rescue.end_s = end_s
-        for world in search.visited():
-            if not clients.at_end(world.clients) or rules.prunes(world):
+        for state in search.visited():
+            if not clients.at_end(state.clients) or rules.prunes(state):
                 continue
-            surviving = [number for number in rules.in_flight(world) if messages[number].sender not in crashed]
-            if rescue.is_hopeless(world.nodes, world.clients, surviving):
-                steps, world = _crash_and_drain(rules, search.path_to(world), world, crashed)
-                return Failure(clients.at_end(world.clients), "waits", steps), ""
+            surviving = [number for number in rules.in_flight(state) if messages[number].sender not in crashed]
+            if rescue.is_hopeless(state.nodes, state.clients, surviving):
+                steps, state = _crash_and_drain(rules, search.path_to(state), state, crashed)
+                return Failure(clients.at_end(state.clients), "waits", steps), ""
             if rescue.undecided:
                 break
         undecided = undecided or rescue.undecided
@@ -48,15 +49,15 @@ def find_lost_broadcast(
 
 
 def _crash_and_drain(
-    rules: Rules, steps: list[Step], world: GlobalState, crashed: Iterable[int]
+    rules: Rules, steps: list[Step], state: GlobalState, crashed: Iterable[int]
 ) -> tuple[list[Step], GlobalState]:
-    """Extend the execution ``steps``, which ends in ``world``, by the crashes and by the survivors' messages."""
+    """Extend the execution ``steps``, which ends in ``state``, by the crashes and by the survivors' messages."""
     down = set(crashed)
-    steps = [*steps, *(Step("crash", node) for node in sorted(down))]
+    steps = [*steps, *(Step(StepKind.CRASH, node) for node in sorted(down))]
     for _ in range(DRAIN_STEPS_MAX):
-        arrivals = (step for step in rules.steps(world) if step.kind == "message" and step.node not in down)
+        arrivals = (step for step in rules.steps(state) if step.kind == StepKind.MESSAGE and step.node not in down)
         if (step := next((one for one in arrivals if rules.nodes.messages[one.what].sender not in down), None)) is None:
             break
         steps.append(step)
-        world = rules.after(world, step)
-    return steps, world
+        state = rules.after(state, step)
+    return steps, state

@@ -94,7 +94,7 @@ def cyclic_deliveries(nodes: NodeTransitions) -> set[Delivery]:
     cyclic = {
         (state, event.what, event.draws): outcome
         for state, event, outcome in nodes.callbacks_run()
-        if event.kind == "message" and not outcome.told.replies
+        if event.kind == "message" and not outcome.visible.replies
     }
     size = -1
     while size != len(cyclic):
@@ -117,12 +117,12 @@ def waiting_requests(rules: Rules) -> Iterator[str]:
 
     queue = [] if any(map(loses_message, rules.first_starts())) else [rules.first()]
     seen = set(queue)
-    for world in queue:
-        is_quiet = rules.is_at_rest(world) and (may_circulate or not rules.in_flight(world))
-        waiting = rules.clients.unmet(world.clients) if is_quiet and not rules.prunes(world) else ""
-        yield waiting if waiting and not rules.rescue.retries(world.nodes, world.clients) else ""
-        for step in rules.steps(world):
-            if not loses_message(rules.outcome(world, step)) and (after := rules.after(world, step)) not in seen:
+    for state in queue:
+        is_quiet = rules.is_at_rest(state) and (may_circulate or not rules.in_flight(state))
+        waiting = rules.clients.unmet(state.clients) if is_quiet and not rules.prunes(state) else ""
+        yield waiting if waiting and not rules.rescue.retries(state.nodes, state.clients) else ""
+        for step in rules.steps(state):
+            if not loses_message(rules.outcome(state, step)) and (after := rules.after(state, step)) not in seen:
                 seen.add(after)
                 queue.append(after)
 
@@ -131,18 +131,18 @@ def find_livelock(search: ExactlyOnceSearch | ReferenceSearch) -> Failure | None
     """Look among the states of a completed search for one in which a request waits while messages circulate."""
     rules = search.rules
     cyclic = cyclic_deliveries(rules.nodes)
-    for world in search.visited() if cyclic or rules.rounds else ():
-        if not rules.is_at_rest(world) or not (violation := rules.clients.at_end(world.clients)):
+    for state in search.visited() if cyclic or rules.rounds else ():
+        if not rules.is_at_rest(state) or not (violation := rules.clients.at_end(state.clients)):
             continue
-        in_flight = rules.in_flight(world)
-        circulates = any((world.nodes[rules.nodes.messages[number].to], number) in cyclic for number in in_flight)
+        in_flight = rules.in_flight(state)
+        circulates = any((state.nodes[rules.nodes.messages[number].to], number) in cyclic for number in in_flight)
         if rules.rounds is not None:  # rounds may go on for ever without any message
-            circulates = not rules.rounds.is_within(world.nodes)
-        if circulates and rules.rescue.is_hopeless(world.nodes, world.clients, in_flight):
+            circulates = not rules.rounds.is_within(state.nodes)
+        if circulates and rules.rescue.is_hopeless(state.nodes, state.clients, in_flight):
             if rules.nodes.reads_clock:
                 rules.nodes.approximations.add(Cause.UNDECIDED, CIRCULATES_UNTIL_LATER)
                 break
-            return Failure(violation, "waits", search.path_to(world))
+            return Failure(violation, "waits", search.path_to(state))
         if rules.rescue.undecided:
             break
     return None

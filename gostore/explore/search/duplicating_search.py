@@ -13,6 +13,7 @@ from operator import or_
 from typing import Any
 
 from gostore.explore.model.global_state import Step, bits
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Event
 from gostore.explore.search.packed_transitions import NODE_BITS, NODE_MASK, NodeMoves, is_externally_visible
 from gostore.explore.search.subsumption_search import Search, Visits
@@ -37,7 +38,7 @@ class DuplicatingSearch(Search):
         """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""
         keys, masks, parents, seen, states = self._keys, self._masks, self._parents, self._seen, self._states
         top, inbox, nodes_only = self._top, self._inbox, self._nodes_only
-        asks, told, enqueue, everyone = self._asks, self._told, self._enqueue, self._everyone
+        asks, visible, enqueue, everyone = self._asks, self._told, self._enqueue, self._everyone
         position, commutes, prunes, touched_by = self._position, self._commutes, self._prunes, self._touched
         obsolete = self._obsolete is not None
         while position < len(waiting) and len(keys) < end and self.failure is None:
@@ -86,7 +87,7 @@ class DuplicatingSearch(Search):
                         now = mask | sent if sent else mask  # sharing the integer saves memory
                         after = key + added
                         if outcomes:
-                            change = told.get((key >> top, outcomes))
+                            change = visible.get((key >> top, outcomes))
                             if change is None:
                                 change = self._update_clients(key, node, outcomes, False, index)
                                 if change is None:
@@ -224,5 +225,5 @@ class DuplicatingSearch(Search):
                     for draws, outcome in self._outcome(state.number, Event("message", message)).branches():
                         if mask | (sent := self._sent(outcome)) != mask:
                             mask |= sent
-                            steps.append(Step("message", node, message, draws=draws))
+                            steps.append(Step(StepKind.MESSAGE, node, message, draws=draws))
         return steps

@@ -49,7 +49,7 @@ class ExactlyOnceSearch(Search):
     @property
     def states(self) -> int:
         key_bits = (1 << self._top + FRONT_BITS) - 1
-        self._distinct.update(world & key_bits for world in self._worlds[self._counted :])
+        self._distinct.update(state & key_bits for state in self._worlds[self._counted :])
         self._counted = len(self._worlds)
         return len(self._distinct)
 
@@ -71,9 +71,9 @@ class ExactlyOnceSearch(Search):
             if self.rules.nodes.states[number].is_up:
                 yield from ((number, position - self._head) for position in bits(state.useless))
 
-    def path_to(self, world: GlobalState) -> list[Step]:
+    def path_to(self, state: GlobalState) -> list[Step]:
         """Return the steps from the initial state to a state that the search has found."""
-        key, mask = self._numbers_of(world)
+        key, mask = self._numbers_of(state)
         return self.path_at(self._worlds.index(mask << self._top + FRONT_BITS | key))
 
     def _is_useless(self, number: int, message: int, outcome: Outcome) -> bool:
@@ -81,18 +81,18 @@ class ExactlyOnceSearch(Search):
 
     def _numbers_at(self, index: int) -> tuple[int, int]:
         width = self._top + FRONT_BITS
-        world = self._worlds[index]
-        return world & (1 << width) - 1, world >> width
+        state = self._worlds[index]
+        return state & (1 << width) - 1, state >> width
 
     def _enqueue(self, key: int, mask: int, index: int) -> bool:
         if self._reduce is not None and index >= 0:
             key, mask, _ = self._reduce(key, mask)
-        world = mask << self._top + FRONT_BITS | key
-        if world in self._known:
+        state = mask << self._top + FRONT_BITS | key
+        if state in self._known:
             return False
-        self._known.add(world)
+        self._known.add(state)
         self._queue_for[mask & self._budget_bits](len(self._worlds))
-        self._worlds.append(world)
+        self._worlds.append(state)
         self._parents.append(index)
         return self._passed is not None and self._judge(key)
 
@@ -100,15 +100,15 @@ class ExactlyOnceSearch(Search):
         """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""
         worlds, parents, known, states, quick = self._worlds, self._parents, self._known, self._states, self._quick
         top, inbox, nodes_only, passed = self._top, self._inbox, self._nodes_only, self._passed
-        asks, told, reduce, everyone = self._asks, self._told, self._reduce, self._everyone
+        asks, visible, reduce, everyone = self._asks, self._told, self._reduce, self._everyone
         position, commutes, prunes = self._position, self._commutes, self._prunes
         width, has_faults = top + FRONT_BITS, self._crashes | self._doubles
         key_bits = (1 << width) - 1
         while position < len(waiting) and len(parents) < end and self.failure is None:
             index = waiting[position]
             position += 1
-            world = worlds[index]
-            key, mask = world & key_bits, world >> width
+            current = worlds[index]
+            key, mask = current & key_bits, current >> width
             if prunes and self.rules.is_pruned(self._nodes_in(key)):
                 continue
             last, before, told_before, visits = 0, 0, False, everyone
@@ -136,9 +136,9 @@ class ExactlyOnceSearch(Search):
                             now = mask ^ (self._last_copy(mask, move[3]) if move[3] & self._copied else move[3])
                             after = ((self._put(now, sent) if now & sent else now | sent) << width | key) + move[0]
                         else:
-                            after = world + delta
+                            after = current + delta
                         if outcomes:
-                            change = told.get((key >> top, outcomes))
+                            change = visible.get((key >> top, outcomes))
                             if change is None:
                                 change = self._update_clients(key, node, outcomes, False, index)
                                 if change is None:

@@ -11,6 +11,7 @@ from collections import defaultdict
 from typing import Any, Final
 
 from gostore.explore.model.global_state import GlobalState, Step, ViolationFound
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Event
 from gostore.explore.search.packed_transitions import is_externally_visible
 from gostore.explore.search.reference import ReferenceSearch
@@ -35,15 +36,15 @@ class FifoSearch(ReferenceSearch):
         super().__init__(*args, **options)
         self._is_general = self._representatives is not None or self.rules.steering.prune is not None
 
-    def _search(self, world: GlobalState) -> None:  # noqa: PLR0912 - calls are slow
+    def _search(self, current: GlobalState) -> None:  # noqa: PLR0912 - calls are slow
         rules, states = self.rules, self.rules.nodes.states
-        nodes, clients, queues, left, node_timers, _ = world
+        nodes, clients, queues, left, node_timers, _ = current
         if left.crashes or self._is_general or any(not states[number].is_up for number in nodes):
-            return super()._search(world)
-        if self._below is not None and self._depth_of(world) + 1 >= self._below:
+            return super()._search(current)
+        if self._below is not None and self._depth_of(current) + 1 >= self._below:
             return None
-        count, known, came_from = rules.count, self._from, self._from[world]
-        before, last = (world, 0) if came_from is None else (came_from[0], came_from[1].node)
+        count, known, came_from = rules.count, self._from, self._from[current]
+        before, last = (current, 0) if came_from is None else (came_from[0], came_from[1].node)
         quiet = True
         for node, number in enumerate(nodes):
             deliveries = self._deliveries[number]
@@ -53,34 +54,34 @@ class FifoSearch(ReferenceSearch):
                 quiet = False
                 step, state, sent, is_general = deliveries.get(queue[0]) or self._delivery(node, number, queue[0])
                 if is_general:
-                    self._take(world, step)
-                elif node >= last or not before.under_way[channel]:
-                    under_way, after = list(queues), list(nodes)
-                    under_way[channel], after[node] = queue[1:], state
+                    self._take(current, step)
+                elif node >= last or not before.messages[channel]:
+                    in_flight, after = list(queues), list(nodes)
+                    in_flight[channel], after[node] = queue[1:], state
                     for target, messages in sent:
-                        under_way[target] += messages
-                    fields = tuple(after), clients, tuple(under_way), left, node_timers, None
+                        in_flight[target] += messages
+                    fields = tuple(after), clients, tuple(in_flight), left, node_timers, None
                     successor = _new_state(GlobalState, fields)
                     if successor not in known:
-                        self._enqueue(successor, (world, step))
+                        self._enqueue(successor, (current, step))
                 if self.failure is not None:
                     return None
-            for step in rules.expiries(world, node) if states[number].timers else ():
-                self._take(world, step)
+            for step in rules.expiries(current, node) if states[number].timers else ():
+                self._take(current, step)
         for client in rules.clients.can_ask(clients):
-            self._take(world, Step("request", rules.clients.next_request(clients, client).node, client))
-        if quiet and self.failure is None and rules.is_stuck(world):
-            self.failure = Failure(rules.clients.at_end(clients), "waits", self.path_to(world))
+            self._take(current, Step(StepKind.REQUEST, rules.clients.next_request(clients, client).node, client))
+        if quiet and self.failure is None and rules.is_stuck(current):
+            self.failure = Failure(rules.clients.at_end(clients), "waits", self.path_to(current))
         return None
 
-    def _take(self, world: GlobalState, step: Step) -> None:
+    def _take(self, state: GlobalState, step: Step) -> None:
         """Queue the state after each branch of ``step``, or record a violation. Do nothing after a violation."""
-        for branch in self.rules.variants(world, step):
+        for branch in self.rules.variants(state, step):
             if self.failure is None:
                 try:
-                    self._enqueue(self.rules.after(world, branch), (world, branch))
+                    self._enqueue(self.rules.after(state, branch), (state, branch))
                 except ViolationFound as error:
-                    self.failure = Failure(str(error), error.kind, [*self.path_to(world), branch])
+                    self.failure = Failure(str(error), error.kind, [*self.path_to(state), branch])
 
     def _delivery(self, node: int, number: int, message: int) -> _Delivery:
         rules = self.rules
@@ -89,6 +90,6 @@ class FifoSearch(ReferenceSearch):
         for one in rules.travelling(outcome.sent):
             sent[node * rules.count + rules.nodes.messages[one].to] += (one,)
         is_general = is_externally_visible(outcome) or bool(outcome.others)
-        delivery = Step("message", node, message), outcome.state, tuple(sent.items()), is_general
+        delivery = Step(StepKind.MESSAGE, node, message), outcome.state, tuple(sent.items()), is_general
         self._deliveries[number][message] = delivery
         return delivery

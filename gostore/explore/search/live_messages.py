@@ -78,9 +78,9 @@ class LiveMessageSearch(ExactlyOnceSearch):
         return False  # a live message that arrives too early is gone
 
     def _deadlock(self, index: int) -> Failure | None:
-        world = self.state_at(index)
-        violation = self.rules.clients.at_end(world.clients)
-        return Failure(violation, "waits", []) if violation and self.rules.is_stuck(world) else None
+        state = self.state_at(index)
+        violation = self.rules.clients.at_end(state.clients)
+        return Failure(violation, "waits", []) if violation and self.rules.is_stuck(state) else None
 
 
 def _is_moving(state: int, outcome: Outcome) -> bool:

@@ -50,7 +50,7 @@ def may_act_twice(rules: Rules) -> bool:
     states = rules.nodes.states
     for state, event, outcome in rules.nodes.callbacks_run():
         if event.kind in ("message", "request") and outcome.state != state:
-            acts = event.kind == "message" and states[outcome.state].app != states[state].app
+            acts = event.kind == "message" and states[outcome.state].object_id != states[state].object_id
             changes[state].append((outcome.state, 1 << event.what if acts else 0))
     acted: dict[int, int] = defaultdict(int)
     """Maps a node state to the bit set of the messages that have changed a state on some way to it."""

@@ -120,13 +120,13 @@ class PackedTransitions:
 
     # a global state as a key and a mask
 
-    def _numbers_of(self, world: GlobalState) -> tuple[int, int]:
-        key = world.clients << self._top
-        for node, state in enumerate(world.nodes):
+    def _numbers_of(self, current: GlobalState) -> tuple[int, int]:
+        key = current.clients << self._top
+        for node, state in enumerate(current.nodes):
             key |= state << node * NODE_BITS
-        mask = int(world.under_way) << self._head
+        mask = int(current.messages) << self._head
         offset = 0
-        for size, left in zip(self._sizes, (*world.left, *world.node_timers), strict=True):
+        for size, left in zip(self._sizes, (*current.left, *current.node_timers), strict=True):
             mask |= (1 << left) - 1 << offset
             offset += size
         self._number_messages()
@@ -325,4 +325,4 @@ def nodes_in(key: int, count: int) -> tuple[int, ...]:
 
 def is_externally_visible(outcome: Outcome) -> bool:
     """Return whether a callback's outcome is visible outside the nodes: it has a reply, a delivery or an exception."""
-    return bool(outcome.told.replies or outcome.told.delivered or outcome.failed)
+    return bool(outcome.visible.replies or outcome.visible.delivered or outcome.failed)

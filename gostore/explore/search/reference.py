@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound, cuts_in
+from gostore.explore.model.step import StepKind
 from gostore.explore.search.packed_transitions import NODE_BITS
 from gostore.explore.search.state_checker import StateChecker, violation_in
 from gostore.explore.search.subsumption_search import Failure
@@ -67,7 +68,7 @@ class ReferenceSearch:
     @property
     def states(self) -> int:
         """The number of distinct combinations of node states and client state that the search has reached."""
-        return len({world[:2] for world in self._from})
+        return len({state[:2] for state in self._from})
 
     @property
     def queued(self) -> int:
@@ -105,67 +106,67 @@ class ReferenceSearch:
         """Queue the next alternative initial state, in which some nodes have crashed during their first start."""
         steps, self._opening = self._opening, next(self._openings, ())
         try:
-            world = self.rules.after(next(self.visited()), steps[-1])
+            state = self.rules.after(next(self.visited()), steps[-1])
         except ViolationFound as error:
             self.failure = Failure(str(error), error.kind, list(steps))
             return
-        if world not in self._from:
-            self._opened[world] = steps
-            self._enqueue(world, None)
+        if state not in self._from:
+            self._opened[state] = steps
+            self._enqueue(state, None)
 
-    def _search(self, world: GlobalState) -> None:
-        if self._below is not None and self._depth_of(world) + 1 >= self._below:
+    def _search(self, state: GlobalState) -> None:
+        if self._below is not None and self._depth_of(state) + 1 >= self._below:
             return
         quiet = True
-        for step in self._steps(world):
+        for step in self._steps(state):
             try:
-                after = self.rules.after(world, step)
+                after = self.rules.after(state, step)
             except ViolationFound as error:
-                self.failure = Failure(str(error), error.kind, [*self.path_to(world), step])
+                self.failure = Failure(str(error), error.kind, [*self.path_to(state), step])
                 return
-            quiet = quiet and (after == world or step.kind != "message")
-            self._enqueue(self._representatives.of(after)[0] if self._representatives else after, (world, step))
+            quiet = quiet and (after == state or step.kind != StepKind.MESSAGE)
+            self._enqueue(self._representatives.of(after)[0] if self._representatives else after, (state, step))
             if self.failure is not None:
                 return
-        if quiet and not self.has_losses and self.rules.is_stuck(world):
-            self.failure = Failure(self.rules.clients.at_end(world.clients), "waits", self.path_to(world))
+        if quiet and not self.has_losses and self.rules.is_stuck(state):
+            self.failure = Failure(self.rules.clients.at_end(state.clients), "waits", self.path_to(state))
 
-    def _steps(self, world: GlobalState) -> Iterator[Step]:
+    def _steps(self, state: GlobalState) -> Iterator[Step]:
         """Yield the enabled steps."""
         rules = self.rules
-        yield from rules.steps(world)
-        if self.has_losses and not rules.prunes(world):
-            for number in dict.fromkeys(rules.in_flight(world)):
-                yield Step("lose", rules.nodes.messages[number].to, number)
+        yield from rules.steps(state)
+        if self.has_losses and not rules.prunes(state):
+            for number in dict.fromkeys(rules.in_flight(state)):
+                yield Step(StepKind.LOSE, rules.nodes.messages[number].to, number)
 
-    def _enqueue(self, world: GlobalState, came_from: tuple[GlobalState, Step] | None) -> None:
-        if world in self._from:
+    def _enqueue(self, state: GlobalState, came_from: tuple[GlobalState, Step] | None) -> None:
+        if state in self._from:
             return
-        self._from[world] = came_from
-        self._found.append(world)
-        used = 0 if self._below is not None else sum(self.rules.budget) - sum(world.left)
-        self._levels[used].append(world)
-        if self.checker.of_states and (violation := violation_in(self.rules, self.checker.of_states, world)):
-            self.failure = Failure(violation, "always", self.path_to(world))
+        self._from[state] = came_from
+        self._found.append(state)
+        used = 0 if self._below is not None else sum(self.rules.budget) - sum(state.left)
+        self._levels[used].append(state)
+        if self.checker.of_states and (violation := violation_in(self.rules, self.checker.of_states, state)):
+            self.failure = Failure(violation, "always", self.path_to(state))
         elif self.checker.is_needed:
-            key = sum(number << node * NODE_BITS for node, number in enumerate(world.nodes))
+            key = sum(number << node * NODE_BITS for node, number in enumerate(state.nodes))
             if key not in self.checker.passed and (violation := self.checker.violation(key)):
-                self.failure = Failure(violation, "always", self.path_to(world))
+                self.failure = Failure(violation, "always", self.path_to(state))
 
-    def _trail(self, world: GlobalState) -> tuple[tuple[Step, ...], list[tuple[GlobalState, Step]]]:
-        """Return the cut starts, and then the states and their steps, that lead to the known state ``world``."""
+    def _trail(self, state: GlobalState) -> tuple[tuple[Step, ...], list[tuple[GlobalState, Step]]]:
+        """Return the cut starts, and then the states and their steps, that lead to the known state ``state``."""
         trail = []
-        while (came_from := self._from[world]) is not None:
+        while (came_from := self._from[state]) is not None:
             trail.append(came_from)
-            world = came_from[0]
-        return self._opened.get(world, ()), trail[::-1]
+            state = came_from[0]
+        return self._opened.get(state, ()), trail[::-1]
 
-    def _depth_of(self, world: GlobalState) -> int:
-        return sum(map(len, self._trail(world)))
+    def _depth_of(self, state: GlobalState) -> int:
+        return sum(map(len, self._trail(state)))
 
-    def path_to(self, world: GlobalState) -> list[Step]:
+    def path_to(self, state: GlobalState) -> list[Step]:
         """Return the steps from the initial state to a state that the search has found."""
-        opening, trail = self._trail(world)
+        opening, trail = self._trail(state)
         steps = list(opening)
         for before, step in trail:
             steps.append(step)

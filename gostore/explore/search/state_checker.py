@@ -113,9 +113,9 @@ class StateChecker:
         return violation
 
 
-def violation_in(rules: Rules, invariants: Invariants, world: GlobalState) -> str:
+def violation_in(rules: Rules, invariants: Invariants, state: GlobalState) -> str:
     """Evaluate the ``invariants`` on a global state; return the violation, or ""."""
-    return next(filter(None, rules.results(world, *invariant_test(rules, invariants, world))), "")
+    return next(filter(None, rules.results(state, *invariant_test(rules, invariants, state))), "")
 
 
 def invariant_test(rules: Rules, invariants: Invariants, state: GlobalState) -> tuple[Hashable, Callable[[], str]]:
@@ -125,7 +125,7 @@ def invariant_test(rules: Rules, invariants: Invariants, state: GlobalState) -> 
         messages = rules.messages_in(state) if invariants.reads_messages else None
         return violation_of_nodes(rules, invariants, state.nodes, messages)
 
-    return (invariants, state.nodes, invariants.reads_messages and state.under_way), test
+    return (invariants, state.nodes, invariants.reads_messages and state.messages), test
 
 
 def is_reached_in(rules: Rules, predicate: Predicate, state: GlobalState) -> bool:
@@ -134,16 +134,16 @@ def is_reached_in(rules: Rules, predicate: Predicate, state: GlobalState) -> boo
         return False
     messages = rules.messages_in(state) if reads_messages(predicate) else None
     names = rules.nodes.topology or rules.nodes.names
-    return satisfies("sometimes", predicate, rules.apps(state.nodes), names, messages)
+    return satisfies("sometimes", predicate, rules.objects(state.nodes), names, messages)
 
 
 def violation_of_nodes(
     rules: Rules, invariants: Invariants, nodes: Sequence[int], messages: Sequence[MessageInFlight] | None = None
 ) -> str:
     """Evaluate the ``invariants`` on the states of the nodes; return the violation, or ""."""
-    return "" if not invariants or rules.is_restarting(nodes) else invariants.violation(rules.apps(nodes), messages)
+    return "" if not invariants or rules.is_restarting(nodes) else invariants.violation(rules.objects(nodes), messages)
 
 
-def guilty_nodes(rules: Rules, invariants: Invariants, world: GlobalState) -> list[str]:
+def guilty_nodes(rules: Rules, invariants: Invariants, state: GlobalState) -> list[str]:
     """Return a minimal list of nodes whose states violate an invariant in a global state."""
-    return invariants.guilty_nodes(rules.apps(world.nodes), rules.messages_in(world))
+    return invariants.guilty_nodes(rules.objects(state.nodes), rules.messages_in(state))

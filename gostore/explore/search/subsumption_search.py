@@ -22,6 +22,7 @@ from typing import Any, Final
 from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound, bits, cuts_in
 from gostore.explore.model.monitors import Rejection
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.search.obsolete_messages import ObsoleteMessages
 from gostore.explore.search.packed_representatives import PackedRepresentatives
@@ -145,7 +146,7 @@ class Search(PackedTransitions):
         self._review_at = OBSOLETE_FROM / (10 if is_large else 1) if may_reduce and symmetry is None else math.inf
         self._set_aside = array("i")
         """The states that were not expanded because another one covers them, apart from obsolete messages."""
-        self._skips_refusals = is_large and not rules.clients.judge.judges_end
+        self._skips_refusals = is_large and not rules.clients.monitor.judges_end
         self._openings = rules.openings()
         self._opening: tuple[Step, ...] = ()
         """The next sequence of cut starts, whose state is still to be queued."""
@@ -299,11 +300,11 @@ class Search(PackedTransitions):
         steps, self._opening = self._opening, next(self._openings, ())
         self._opened[self.worlds] = steps
         try:
-            world = self.rules.after(self.state_at(0), steps[-1])
+            state = self.rules.after(self.state_at(0), steps[-1])
         except ViolationFound as error:
             self.failure = Failure(str(error), error.kind, list(steps))
         else:
-            self._enqueue(*self._numbers_of(world), -1)
+            self._enqueue(*self._numbers_of(state), -1)
 
     def _expand(self, waiting: MutableSequence[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls are slow
         """Expand the states queued in ``waiting`` until ``end`` states are known or a violation is found.
@@ -312,7 +313,7 @@ class Search(PackedTransitions):
         """
         keys, masks, parents, seen, states = self._keys, self._masks, self._parents, self._seen, self._states
         top, inbox, again, nodes_only = self._top, self._inbox, self._again, self._nodes_only
-        asks, told, enqueue, everyone = self._asks, self._told, self._enqueue, self._everyone
+        asks, visible, enqueue, everyone = self._asks, self._told, self._enqueue, self._everyone
         position, shortest, commutes, prunes = self._position, self._below is not None, self._commutes, self._prunes
         obsolete = self._obsolete is not None
         while position < len(waiting) and len(keys) < end and self.failure is None:
@@ -356,7 +357,7 @@ class Search(PackedTransitions):
                                 now = self._put(now, sent) if now & sent else now | sent
                         after = key + added
                         if outcomes:
-                            change = told.get((key >> top, outcomes))
+                            change = visible.get((key >> top, outcomes))
                             if change is None:
                                 change = self._update_clients(key, node, outcomes, False, index)
                                 if change is None:
@@ -400,13 +401,13 @@ class Search(PackedTransitions):
         key, mask = self._numbers_at(index)
         if mask & self._crashes != self._crashes or not (violation := rules.clients.at_end(key >> self._top)):
             return None
-        world = self.state_at(index)
+        state = self.state_at(index)
         # The ignored messages arrive now, because a timer could give them an effect.
-        has_timers = any(rules.nodes.states[number].timers for number in world.nodes)
-        ignored = rules.in_flight(world) if has_timers and not self._again else []
-        if not rules.is_stuck(world._replace(under_way=0) if ignored else world):
+        has_timers = any(rules.nodes.states[number].timers for number in state.nodes)
+        ignored = rules.in_flight(state) if has_timers and not self._again else []
+        if not rules.is_stuck(state._replace(messages=0) if ignored else state):
             return None
-        arrivals = [Step("message", rules.nodes.messages[number].to, number) for number in ignored]
+        arrivals = [Step(StepKind.MESSAGE, rules.nodes.messages[number].to, number) for number in ignored]
         return Failure(violation, "waits", self.path_at(index) + arrivals)
 
     def _enqueue(self, key: int, mask: int, index: int) -> bool:
@@ -478,7 +479,7 @@ class Search(PackedTransitions):
         if not self._skips_refusals:
             return False
         clients, client = self.rules.clients, request // REQUESTS_MAX
-        before, after = clients.fronts[self._numbers_at(index)[0] >> self._top], clients.fronts[key >> self._top]
+        before, after = clients.states[self._numbers_at(index)[0] >> self._top], clients.states[key >> self._top]
         progress = (*before.at[:client], 2 * len(clients.asks[client]), *before.at[client + 1 :])
         return after == (progress, before.lost, before.known)
 
@@ -496,7 +497,7 @@ class Search(PackedTransitions):
             return change
         front = clients.ended(first, node) if ends and len(outcomes) < 2 else first
         for position, outcome in enumerate(outcomes):
-            successor = clients.told(front, node, outcome.told)
+            successor = clients.after_effects(front, node, outcome.visible)
             if outcome.failed is not None or isinstance(successor, Rejection):
                 self._fail("", "broken", index)
                 return None
@@ -568,11 +569,11 @@ class Search(PackedTransitions):
                 return step, renaming
         raise AssertionError("the search and its rules differ")
 
-    def _last(self, world: GlobalState) -> tuple[Step, ViolationFound]:
-        """Return the first step from the global state ``world`` that causes a violation, together with its error."""
-        for step in self.rules.steps(world):
+    def _last(self, state: GlobalState) -> tuple[Step, ViolationFound]:
+        """Return the first step from the global ``state`` that causes a violation, together with its error."""
+        for step in self.rules.steps(state):
             try:
-                self.rules.after(world, step)
+                self.rules.after(state, step)
             except ViolationFound as error:
                 return step, error
         raise AssertionError("the search and its rules differ")

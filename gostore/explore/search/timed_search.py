@@ -42,35 +42,35 @@ class TimedSearch(ReferenceSearch):
     def states(self) -> int:
         return len(self._distinct)
 
-    def _enqueue(self, world: GlobalState, came_from: tuple[GlobalState, Step] | None) -> None:
+    def _enqueue(self, state: GlobalState, came_from: tuple[GlobalState, Step] | None) -> None:
         if came_from is not None and came_from[1].kind == "timer":
             self._expired.add((came_from[1].node, came_from[1].what))
-        rivals = self._rivals(world)
-        if not any(self._subsumes(rival, world) for rival in rivals):
-            rivals[:] = [*(rival for rival in rivals if not self._subsumes(world, rival)), world]
-            self._distinct.add(world[:2])
-            super()._enqueue(world, came_from)
+        rivals = self._rivals(state)
+        if not any(self._subsumes(rival, state) for rival in rivals):
+            rivals[:] = [*(rival for rival in rivals if not self._subsumes(state, rival)), state]
+            self._distinct.add(state[:2])
+            super()._enqueue(state, came_from)
 
-    def _rivals(self, world: GlobalState) -> list[GlobalState]:
+    def _rivals(self, state: GlobalState) -> list[GlobalState]:
         # A further message can only add executions, unless it must arrive or an invariant can see it.
         may_have_more = self.rules.network.is_lossy and not self.rules.judges_end and not self.has_losses
-        return self._maximal[world.nodes, world.clients, None if may_have_more else world.under_way]
+        return self._maximal[state.nodes, state.clients, None if may_have_more else state.messages]
 
     def _subsumes(self, one: GlobalState, other: GlobalState) -> bool:
         assert self.rules.timing is not None
         return (
-            (one.under_way == other.under_way or not other.under_way & ~one.under_way)
+            (one.messages == other.messages or not other.messages & ~one.messages)
             and all(map(ge, one.left + one.node_timers, other.left + other.node_timers))
             and self.rules.timing.includes(one.time, other.time)
         )
 
-    def _search(self, world: GlobalState) -> None:
-        if self._below is None and world not in self._rivals(world):
+    def _search(self, state: GlobalState) -> None:
+        if self._below is None and state not in self._rivals(state):
             return  # subsumed by a state that was found later
-        for node, number in enumerate(() if self.rules.prunes(world) else world.nodes):
-            if self.rules.nodes.states[number].timers and not self.rules.has_timer_budget(world, node):
-                self._note_stop(world, node)
-        super()._search(world)
+        for node, number in enumerate(() if self.rules.prunes(state) else state.nodes):
+            if self.rules.nodes.states[number].timers and not self.rules.has_timer_budget(state, node):
+                self._note_stop(state, node)
+        super()._search(state)
 
     def _note_stop(self, state: GlobalState, node: int) -> None:
         """Note the timers that are pending when ``node`` has used up its budget, and when time stops for that."""

@@ -12,6 +12,7 @@ from types import ModuleType
 from typing import Any, Final
 
 from gostore.explore.model.global_state import Rules, ViolationFound
+from gostore.explore.model.step import StepKind
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack
 
@@ -33,28 +34,28 @@ def growing_attribute(rules: Rules) -> str:
 
     If no attribute grows but the protocol keeps producing new messages, describe one of those instead.
     """
-    rng, world = random.Random(1), rules.first()
+    rng, state = random.Random(1), rules.first()
     middle: dict[tuple[str, str], float] = {}
     messages = 0
     for number in range(STEPS):
-        steps = list(rules.steps(world))
+        steps = list(rules.steps(state))
         if not steps:
             break
         # Prefer newer messages: old ones can be delivered again and again without making progress.
-        step = max(rng.choices(steps, k=2), key=lambda step: step.what if step.kind == "message" else 0)
+        step = max(rng.choices(steps, k=2), key=lambda step: step.what if step.kind == StepKind.MESSAGE else 0)
         try:
-            world = rules.after(world, step)
+            state = rules.after(state, step)
         except ViolationFound:
             break
         if number == STEPS // 2:
-            middle = {key: size for key, (size, _) in _sizes(rules.apps(world.nodes)).items()}
+            middle = {key: size for key, (size, _) in _sizes(rules.objects(state.nodes)).items()}
             messages = len(rules.nodes.messages)
     candidates = [
         (
             size / max(middle[key], 1.0),
             f"the attribute `{key[1]}` keeps growing: on {key[0]} it reached {size_text} after {STEPS} steps",
         )
-        for key, (size, size_text) in _sizes(rules.apps(world.nodes)).items()
+        for key, (size, size_text) in _sizes(rules.objects(state.nodes)).items()
         if key in middle and size >= SIZE and size > FACTOR * middle[key]
     ]
     if not candidates and messages and len(rules.nodes.messages) - messages >= SIZE:

@@ -136,7 +136,7 @@ class InvarianceCheck:
         try:
             return dict(zip(self._rules.nodes.names, map(self._probes.__getitem__, arrangement), strict=True))
         except KeyError:
-            apps = self._rules.apps(self._examples[number] for number in arrangement)
+            apps = self._rules.objects(self._examples[number] for number in arrangement)
             probes = zip(self._rules.nodes.names, arrangement, strict=True)
             return apps | {name: self._probes[number] for name, number in probes if number in self._probes}
 

@@ -109,7 +109,7 @@ class Symmetry:
         if transition in self._verified_clients or not self.is_verifying:
             return
         (front, method, argument), known = transition, self.swaps[0]
-        if front in known.fronts and (method != "told" or argument in known.effects):
+        if front in known.fronts and (method != "after_effects" or argument in known.effects):
             self._close(transition, self._verified_clients, self._client_twins)
 
     def _close(self, first: T, verified: set[T], twins: Callable[[T, set[T]], list[T]]) -> None:
@@ -150,8 +150,8 @@ class Symmetry:
             raise _Difference("only one of them raises an exception")
         if one.sent or other.sent:
             self._match_messages(swap, one.sent, other.sent)
-        if any(one.told) or any(other.told):
-            self._match_effects(swap, self._nodes.states[one.state].node, one.told, other.told)
+        if any(one.visible) or any(other.visible):
+            self._match_effects(swap, self._nodes.states[one.state].node, one.visible, other.visible)
         if swap.states.get(one.state) != other.state:
             self._match_states(swap, one.state, other.state)
         if one.cuts or other.cuts:
@@ -206,7 +206,7 @@ class Symmetry:
         requests = [(swap.request(request), ok) for request, ok, _ in one.replies]
         if requests != [reply[:2] for reply in other.replies] or len(one.delivered) != len(other.delivered):
             raise _Difference("the two nodes differ in their replies or deliveries")
-        values = ([*(data for _, _, data in told.replies), *told.delivered] for told in (one, other))
+        values = ([*(data for _, _, data in visible.replies), *visible.delivered] for visible in (one, other))
         for value, image in zip(*values, strict=True):
             if not self._are_alike(swap, value, image):
                 raise _Difference(f"one replies or delivers {short(unpack(value))}, the other {short(unpack(image))}")
@@ -264,8 +264,8 @@ class Symmetry:
 
     def _client_result(self, front: int, method: str, argument: Any) -> int | str:
         """Return the next client state, or a text: a violation, or "" if an execution may end in ``front``."""
-        if method == "told":
-            return self._clients.told(front, *argument)
+        if method == "after_effects":
+            return self._clients.after_effects(front, *argument)
         if method == "at_end":
             return self._clients.at_end(front)
         return self._clients.asked(front, argument) if method == "asked" else self._clients.ended(front, argument)
@@ -275,7 +275,7 @@ class Symmetry:
         (front, method, argument), twins = transition, []
         result = self._client_result(*transition)
         for swap in self.swaps:
-            if method == "told":
+            if method == "after_effects":
                 renamed: Any = swap.effects[argument]
             else:
                 renamed = swap.clients[argument] if method == "asked" else swap.node(argument)
@@ -344,9 +344,9 @@ class _VerifiedClients(Clients):
         self._symmetry.verify_clients((number, "asked", client))
         return self._plain.asked(number, client)
 
-    def told(self, number: int, node: int, told: VisibleEffects) -> int | Rejection:
-        self._symmetry.verify_clients((number, "told", (node, told)))
-        return self._plain.told(number, node, told)
+    def after_effects(self, number: int, node: int, visible: VisibleEffects) -> int | Rejection:
+        self._symmetry.verify_clients((number, "after_effects", (node, visible)))
+        return self._plain.after_effects(number, node, visible)
 
     def ended(self, number: int, node: int) -> int:
         self._symmetry.verify_clients((number, "ended", node))

@@ -163,14 +163,14 @@ class Representatives:
             symmetry, self._renamer
         )
 
-    def of(self, world: GlobalState) -> tuple[GlobalState, Renaming]:
-        """Return the representative of ``world``, and the renaming that leads to it."""
+    def of(self, state: GlobalState) -> tuple[GlobalState, Renaming]:
+        """Return the representative of ``state``, and the renaming that leads to it."""
         colours = self._sorter.colours
-        messages = bits(world.under_way) if isinstance(world.under_way, int) else chain(*world.under_way)
-        total = colours["clients", world.clients] + sum([colours["state", number] for number in world.nodes])
+        messages = bits(state.messages) if isinstance(state.messages, int) else chain(*state.messages)
+        total = colours["clients", state.clients] + sum([colours["state", number] for number in state.nodes])
         total += sum([colours["message", number] for number in messages])
-        total += sum(colours["node", node] * left for node, left in enumerate(world.node_timers))
-        return self._sorter.representative(world, total)
+        total += sum(colours["node", node] * left for node, left in enumerate(state.node_timers))
+        return self._sorter.representative(state, total)
 
     def _renamer(self, renaming: Renaming) -> Callable[[GlobalState], GlobalState]:
         count = self._rules.count
@@ -180,16 +180,16 @@ class Representatives:
         messages: Table[int] = Table(lambda number: renamed_part(("message", number), renaming))
         fronts: Table[int] = Table(lambda number: renamed_part(("clients", number), renaming))
 
-        def rename(world: GlobalState) -> GlobalState:
-            nodes, clients, under_way, left, node_timers, _ = world
-            if isinstance(under_way, int):
-                under_way = sum(1 << messages[number] for number in bits(under_way))
+        def rename(state: GlobalState) -> GlobalState:
+            nodes, clients, in_flight, left, node_timers, _ = state
+            if isinstance(in_flight, int):
+                in_flight = sum(1 << messages[number] for number in bits(in_flight))
             else:
-                queues = map(under_way.__getitem__, channels)
-                under_way = tuple([queue and tuple(map(messages.__getitem__, queue)) for queue in queues])
+                queues = map(in_flight.__getitem__, channels)
+                in_flight = tuple([queue and tuple(map(messages.__getitem__, queue)) for queue in queues])
             node_timers = node_timers and tuple(node_timers[node] for node in sources)
             return GlobalState(
-                tuple([states[nodes[node]] for node in sources]), fronts[clients], under_way, left, node_timers
+                tuple([states[nodes[node]] for node in sources]), fronts[clients], in_flight, left, node_timers
             )
 
         return rename

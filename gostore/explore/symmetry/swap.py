@@ -8,6 +8,7 @@ from typing import Literal
 
 from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.global_state import PEEK, Rules, Step, opening_of
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Event, NodeTransitions, VisibleEffects
 
 Part = tuple[Literal["state", "message", "clients", "node"], int]
@@ -82,11 +83,11 @@ class Swap:
     def step(self, state: int, step: Step) -> Step:
         """Return the image of a step whose node is in ``state``."""
         what = step.what
-        if step.kind in ("message", "double", "lose"):
+        if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE, StepKind.LOSE):
             what = self.messages[what]
-        elif step.kind == "timer":
+        elif step.kind == StepKind.TIMER:
             what = self.event(state, Event("timer", what)).what
-        elif step.kind == "request":
+        elif step.kind == StepKind.REQUEST:
             what = self.clients[what]
         return step._replace(node=self.node(step.node), what=what)
 
@@ -102,12 +103,12 @@ def renamed_steps(rules: Rules, steps: Sequence[Step], renaming: Renaming) -> li
     """
     if not renaming:
         return list(steps)
-    world, renamed = rules.first(), []
+    current, renamed = rules.first(), []
     for step in steps:
-        state, image = world.nodes[step.node], step
+        state, image = current.nodes[step.node], step
         for swap in renaming:
             state, image = swap.states[state], swap.step(state, image)
         renamed.append(image)
-        world = rules.after(world, step)
-    starts = opening_of(step for step in renamed if step.kind == "start")
+        current = rules.after(current, step)
+    starts = opening_of(step for step in renamed if step.kind == StepKind.START)
     return starts + renamed[len(starts) :]

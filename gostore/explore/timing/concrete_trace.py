@@ -18,6 +18,7 @@ from gostore.explore.findings import Counterexample, Findings
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.fixed_random import EXACT, Draws
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound, opening_of
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.search.state_checker import invariant_test, violation_in
 from gostore.explore.search.subsumption_search import Failure
@@ -123,7 +124,7 @@ class _LinearProgram:
         assert isinstance(rules.timing, ContinuousTime)
         self.timing = timing = rules.timing
         self.rules = rules
-        self.opening = [step for step in steps if step.kind == "start"]
+        self.opening = [step for step in steps if step.kind == StepKind.START]
         self.first_starts = rules.first_starts()
         self.moments: list[_Moment] = []
         self._drift = exact(timing.zones.drift)
@@ -135,22 +136,22 @@ class _LinearProgram:
         self._rows: list[tuple[Row, Constraint]] = []
         walk = Walk(rules)
         for step in self.opening:
-            self.first_starts[step.node] = rules.outcome(walk.world, step)
+            self.first_starts[step.node] = rules.outcome(walk.state, step)
             walk.take(step)
         self.first_values = self._apply(timing.first_update(rules, *rules.started(self.opening)))
         for step in steps[len(self.opening) :]:
             self._take(walk, step)
-        self.last: GlobalState = walk.world
+        self.last: GlobalState = walk.state
         self._pass_time()
         self.moments.append(_Moment(None, None, self._real[self._presents[0]], self._values))
         self._size = next(self._unknowns)
 
     def _take(self, walk: Walk, step: Step) -> None:
-        rules, before, encoded = walk.rules, walk.world, walk.encode(step)
+        rules, before, encoded = walk.rules, walk.state, walk.encode(step)
         self._pass_time()
         try:
             walk.take(step)
-            update = self.timing.update(rules, before, step, walk.world)
+            update = self.timing.update(rules, before, step, walk.state)
         except ViolationFound:
             update = ZoneUpdate(tuple(self.timing.conditions(rules, before, step)), ())
         values = self._apply(update)
@@ -234,16 +235,16 @@ def _exact_steps(walk: Walk, program: _LinearProgram, solution: Sequence[Rationa
         if (draws := _draws_of(program.rules, outcome, program.first_values, solution)) != rules.nodes.start(
             node
         ).draws:
-            starts[node] = starts.get(node, Step("start", node))._replace(draws=draws)
+            starts[node] = starts.get(node, Step(StepKind.START, node))._replace(draws=draws)
     yield from opening_of(starts.values())
-    first_clocks_s = walk.world.time.clocks_s
+    first_clocks_s = walk.state.time.clocks_s
     for encoded, ran, now, values in program.moments:
-        if (now_s := _value_of(now, solution)) > walk.world.time.now_s:
+        if (now_s := _value_of(now, solution)) > walk.state.time.now_s:
             clocks_s = [at + _value_of(values[present_of(node)], solution) for node, at in enumerate(first_clocks_s)]
-            yield Step("wait", 0, (now_s, *clocks_s))
+            yield Step(StepKind.WAIT, 0, (now_s, *clocks_s))
         if encoded is not None and ran is not None:
             step, draws = walk.step_of(encoded)._replace(draws=()), _draws_of(program.rules, ran, values, solution)
-            yield step if draws == rules.outcome(walk.world, step).draws else step._replace(draws=draws)
+            yield step if draws == rules.outcome(walk.state, step).draws else step._replace(draws=draws)
 
 
 def _execute(
@@ -254,7 +255,7 @@ def _execute(
     walk, steps = Walk(rules), list[Step]()
     try:
         for step in _exact_steps(walk, program, solution):
-            if not _is_possible(rules, walk.world, step) or not rules.timing.is_punctual(walk.world, step):
+            if not _is_possible(rules, walk.state, step) or not rules.timing.is_punctual(walk.state, step):
                 return None
             steps.append(step)
             walk.take(step)
@@ -264,17 +265,17 @@ def _execute(
         return None
     what = ""
     if failure.kind == "always":
-        what = violation_in(rules, config.invariants, walk.world)
-    elif failure.kind in ("waits", "eventually") and _have_same_shape(rules, walk.world, program):
+        what = violation_in(rules, config.invariants, walk.state)
+    elif failure.kind in ("waits", "eventually") and _have_same_shape(rules, walk.state, program):
         what = failure.what
     return Failure(what, failure.kind, steps) if what else None
 
 
 def _is_possible(rules: Rules, state: GlobalState, step: Step) -> bool:
-    if step.kind == "request" and step.what not in rules.clients.can_ask(state.clients):
+    if step.kind == StepKind.REQUEST and step.what not in rules.clients.can_ask(state.clients):
         return False
     arriving = [number for number in rules.in_flight(state) if rules.nodes.messages[number].to == step.node]
-    if step.kind in ("message", "double", "lose") and step.what not in arriving:
+    if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE, StepKind.LOSE) and step.what not in arriving:
         return False
     return abs(step.cut) <= len(rules.outcome(state, step).cuts)
 

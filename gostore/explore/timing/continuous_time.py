@@ -17,6 +17,7 @@ from gostore.explore.model.durations import longest, shortest
 from gostore.explore.model.global_state import GlobalState, Rules, Step, Timing
 from gostore.explore.model.object_states import CLOCK, HiddenStateFound
 from gostore.explore.model.observations import TimeScales
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Event, NodeTransitions, Outcome
 from gostore.explore.timing.constraints import (
     NANOSECONDS,
@@ -134,16 +135,20 @@ class ContinuousTime(Timing):
     def _preconditions(self, rules: Rules, state: GlobalState, step: Step, use: ClockUse) -> Guards:
         """Return when ``step`` can happen: a timer at its deadline, and a reading after those that precede it."""
         present = present_of(step.node)
-        if step.kind == "timer":
+        if step.kind == StepKind.TIMER:
             names = [name for name, _ in self._nodes.states[state.nodes[step.node]].timers]
             return (at_most(deadline_of(step.node, names.index(step.what)), present, 0),)
-        if not self.is_symbolic or not (use.has_read or step.kind == "request"):
+        if not self.is_symbolic or not (use.has_read or step.kind == StepKind.REQUEST):
             return ()
         earlier = [variable for variable in state.time.variables if variable.kind is VariableKind.READING]
         # A client may have learned of any earlier step, and a check orders the requests of all clients.
-        is_ordered = step.kind == "request" and (self._has_check or rules.clients.fronts[state.clients].at[step.what])
+        is_ordered = step.kind == StepKind.REQUEST and (
+            self._has_check or rules.clients.states[state.clients].at[step.what]
+        )
         if not is_ordered:
-            known = self._held_by([state.nodes[step.node]], [step.what] if step.kind in ("message", "double") else [])
+            known = self._held_by(
+                [state.nodes[step.node]], [step.what] if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE) else []
+            )
             earlier = [variable for variable in earlier if variable.node == step.node or variable in known]
         return tuple(at_most(present, variable, 0, is_real=True).negated() for variable in (ORIGIN, *earlier))
 
@@ -178,7 +183,7 @@ class ContinuousTime(Timing):
         self._noted.add(use)
 
     def _note_visible_readings(self, outcome: Outcome) -> None:
-        replies, delivered = outcome.told
+        replies, delivered = outcome.visible
         if self._has_check and variables_in([*delivered, *(data for _, _, data in replies)]):
             text = "a clock reading is replied or delivered, and check= cannot compare it; leave it out of that value"
             self._nodes.approximations.add(Cause.CLOCK, text)
@@ -193,7 +198,7 @@ class ContinuousTime(Timing):
         return state._replace(time=self.zones.elapsed(zone, False))
 
     def after(self, rules: Rules, before: GlobalState, step: Step, after: GlobalState) -> GlobalState:
-        if step.kind == "wait":  # it comes from the token of a search in which the clock was read
+        if step.kind == StepKind.WAIT:  # it comes from the token of a search in which the clock was read
             raise HiddenStateFound(CLOCK)
         return after._replace(time=self.zones.elapsed(self.zone_on_entry(rules, before, step, after), False))
 
@@ -215,7 +220,9 @@ class ContinuousTime(Timing):
         """Return what ``step``, which leads from ``before`` to ``after``, means for time."""
         sent = [variable for variable in before.time.variables if variable.kind is VariableKind.SENT]
         # Of equal messages the oldest arrives, which leaves the most time for the others.
-        if step.kind in ("message", "lose") and (copies := [one for one in sent if one.number == step.what]):
+        if step.kind in (StepKind.MESSAGE, StepKind.LOSE) and (
+            copies := [one for one in sent if one.number == step.what]
+        ):
             sent.remove(copies[-1 if rules.loses_last(before, step) else 0])
         conditions = self.conditions(rules, before, step)
         return self._update(rules, before, after, rules.effects(before, step), conditions, sent)
@@ -307,7 +314,7 @@ class ContinuousTime(Timing):
             use = branch.clock or NO_USE
             run.guards.update(use.guards)
             run.unmodelled = run.unmodelled or use.unmodelled
-            replied = variables_in(data for _, _, data in branch.told.replies)
+            replied = variables_in(data for _, _, data in branch.visible.replies)
             if use.jittered or any(name in replied for _, name in use.names):
                 run.unmodelled = "the reply to peek= contains the present time"
         return outcome

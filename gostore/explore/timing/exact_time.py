@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from gostore.core.errors import BadRequest
 from gostore.explore.model.durations import longest, shortest
 from gostore.explore.model.global_state import GlobalState, Rules, Step, Timing
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.timing.ticks import describe_seconds
 
@@ -60,15 +61,15 @@ class ExactTime(Timing):
 
     def after(self, rules: Rules, before: GlobalState, step: Step, after: GlobalState) -> GlobalState:
         time: Instant = before.time
-        if step.kind == "wait":
+        if step.kind == StepKind.WAIT:
             if len(step.what) != 1 + rules.count:
                 raise BadRequest("the token is damaged, because a wait lacks a clock: copy the whole token again")
             return _at(rules, after, time._replace(now_s=step.what[0], clocks_s=step.what[1:], has_waited=True), ())
         outcomes, sent = rules.effects(before, step), list(time.sent)
-        if step.kind in ("message", "lose") and (copies := [one for one in sent if one[0] == step.what]):
+        if step.kind in (StepKind.MESSAGE, StepKind.LOSE) and (copies := [one for one in sent if one[0] == step.what]):
             sent.remove(copies[-1 if rules.loses_last(before, step) else 0])
         sent += [(message, time.now_s) for outcome in outcomes for message in rules.travelling(outcome.sent)]
-        has_waited = time.has_waited and step.kind in ("lose", "crash")
+        has_waited = time.has_waited and step.kind in (StepKind.LOSE, StepKind.CRASH)
         return _at(rules, after, time._replace(sent=tuple(sent), has_waited=has_waited), outcomes)
 
     def is_due(self, rules: Rules, state: GlobalState, node: int, index: int) -> bool:
@@ -79,16 +80,16 @@ class ExactTime(Timing):
         time: Instant = state.time
         until_due_s = min(filter(None, (_left_s(one, time) for one in time.deadlines)), default=OFFERED_WAITS_S[0])
         for seconds in sorted({until_due_s, *OFFERED_WAITS_S}):
-            step = Step("wait", 0, tuple(clock_s + seconds for clock_s in (time.now_s, *time.clocks_s)))
+            step = Step(StepKind.WAIT, 0, tuple(clock_s + seconds for clock_s in (time.now_s, *time.clocks_s)))
             if self.is_punctual(state, step):
                 yield step
 
     def is_punctual(self, state: GlobalState, step: Step) -> bool:
         """Return whether ``step`` is neither a timer that is not due, nor a wait past a timer or a message."""
         time: Instant = state.time
-        if step.kind == "timer":
+        if step.kind == StepKind.TIMER:
             return any(one[:2] == (step.node, step.what) and not _left_s(one, time) for one in time.deadlines)
-        if step.kind != "wait":
+        if step.kind != StepKind.WAIT:
             return True
         now_s, *clocks_s = step.what
         if time.sent and now_s - time.sent[0][1] > (self.max_delay_s or math.inf) + TOLERANCE_S:
@@ -96,11 +97,15 @@ class ExactTime(Timing):
         return all(clocks_s[one.node] <= one.latest_s + TOLERANCE_S for one in time.deadlines)
 
     def allows(self, rules: Rules, state: GlobalState, step: Step) -> bool:
-        if step.kind == "wait":
+        if step.kind == StepKind.WAIT:
             return self.is_punctual(state, step) and not rules.prunes(state)
-        if rules.nodes.reads_clock and step.kind not in ("timer", "lose", "crash") and not state.time.has_waited:
+        if (
+            rules.nodes.reads_clock
+            and step.kind not in (StepKind.TIMER, StepKind.LOSE, StepKind.CRASH)
+            and not state.time.has_waited
+        ):
             return False  # two callbacks would get the same reading
-        if step.kind == "timer" and not self.is_punctual(state, step):
+        if step.kind == StepKind.TIMER and not self.is_punctual(state, step):
             return False
         return super().allows(rules, state, step)
 

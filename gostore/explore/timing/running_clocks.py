@@ -15,6 +15,7 @@ from gostore.core.errors import BadRequest
 from gostore.explore.diagnosis.shortening import is_enabled
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.step import StepKind
 from gostore.explore.search.state_checker import is_reached_in, violation_in
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search_config import Setup
@@ -41,31 +42,31 @@ def _recurs(config: Setup, rules: Rules, steps: Sequence[TokenStep], kind: str) 
             step = walk.step_of(encoded)
         except BadRequest:  # the message or timer no longer exists
             return False
-        if step.kind != "start":
-            timers = dict(rules.nodes.states[walk.world.nodes[step.node]].timers)
-            seconds = MOMENT_S + (timers[step.what] if step.kind == "timer" else 0.0)
-            walk.world = walk.world._replace(nodes=tuple(rules.nodes.later(one, seconds) for one in walk.world.nodes))
-        if step.kind != "crash" and not is_enabled(rules, walk.world, step, taken):  # a node may crash for good
+        if step.kind != StepKind.START:
+            timers = dict(rules.nodes.states[walk.state.nodes[step.node]].timers)
+            seconds = MOMENT_S + (timers[step.what] if step.kind == StepKind.TIMER else 0.0)
+            walk.state = walk.state._replace(nodes=tuple(rules.nodes.later(one, seconds) for one in walk.state.nodes))
+        if step.kind != StepKind.CRASH and not is_enabled(rules, walk.state, step, taken):  # a node may crash for good
             return False
         taken.append(step)
         try:
             walk.take(step)
         except ViolationFound as error:
             return error.kind == kind
-    return _is_reached(config, rules, walk.world, kind)
+    return _is_reached(config, rules, walk.state, kind)
 
 
-def _is_reached(config: Setup, rules: Rules, world: GlobalState, kind: str) -> bool:
-    """Return whether ``world`` can be the last state of a counterexample or witness of this ``kind``."""
+def _is_reached(config: Setup, rules: Rules, state: GlobalState, kind: str) -> bool:
+    """Return whether ``state`` can be the last state of a counterexample or witness of this ``kind``."""
     spec = config.spec
     match kind:
         case "always":
-            return bool(violation_in(rules, config.invariants, world))
+            return bool(violation_in(rules, config.invariants, state))
         case "sometimes":
-            return any(is_reached_in(rules, one, world) for one in functions_in(spec.sometimes))
+            return any(is_reached_in(rules, one, state) for one in functions_in(spec.sometimes))
         case "eventually":
             models = [FairModel(rules, one) for one in functions_in(spec.eventually)]
-            return any(not model.pending(model.state_of(world)) and model.stays_false(world.nodes) for model in models)
+            return any(not model.pending(model.state_of(state)) and model.stays_false(state.nodes) for model in models)
         case "waits":  # a missing delivery after a crash is no deadlock
-            return rules.is_stuck(world) or not rules.is_at_rest(world)
+            return rules.is_stuck(state) or not rules.is_at_rest(state)
     return False

@@ -267,7 +267,9 @@ class SymbolicTransitions(NodeTransitions):
         """Return the variables in a node's object and on its disk."""
         if number not in self._of_states:
             state = self.states[number]
-            self._of_states[number] = self.symbolic.variables[state.app] | variables_in([state.disk or b""]) - {ORIGIN}
+            self._of_states[number] = self.symbolic.variables[state.object_id] | variables_in([state.disk or b""]) - {
+                ORIGIN
+            }
         return self._of_states[number]
 
     def variables_of_message(self, number: int) -> frozenset[TimeVariable]:

@@ -19,6 +19,7 @@ from gostore.core.plural import plural
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.durations import longest, shortest
 from gostore.explore.model.global_state import GlobalState, Rules, Step, Timing
+from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
 
 MOMENT_S: Final = 1e-6
@@ -65,15 +66,15 @@ class Ticks(Timing):
         scales += [f"{LONG_TICKS} ticks of {describe_seconds(self._long_s)}"] if self._long_s else []
         return f"{rates}The resolution of time is {', or '.join(scales)}."
 
-    def begin(self, rules: Rules, world: GlobalState, starts: Sequence[Outcome]) -> GlobalState:
+    def begin(self, rules: Rules, state: GlobalState, starts: Sequence[Outcome]) -> GlobalState:
         _record_ranges(rules, starts)
-        return _a_moment_later(rules, world._replace(time=Time()))
+        return _a_moment_later(rules, state._replace(time=Time()))
 
     def after(self, rules: Rules, before: GlobalState, step: Step, after: GlobalState) -> GlobalState:
-        if step.kind == "wait":
+        if step.kind == StepKind.WAIT:
             return self._waited(rules, before, Wait(*step.what))
         after = after._replace(time=before.time)
-        if step.kind in ("crash", "lose"):
+        if step.kind in (StepKind.CRASH, StepKind.LOSE):
             return after
         if (outcome := rules.outcome(before, step)) not in self._leaves_trace or step.cut:
             _record_ranges(rules, rules.effects(before, step))
@@ -81,21 +82,21 @@ class Ticks(Timing):
             self._leaves_trace[outcome] = _traces(rules, outcome) != _traces(rules, shifted)
         return _a_moment_later(rules, after) if self._leaves_trace[outcome] or step.cut else after
 
-    def is_due(self, rules: Rules, world: GlobalState, node: int, index: int) -> bool:
-        return not rules.nodes.states[world.nodes[node]].timers[index][1]
+    def is_due(self, rules: Rules, state: GlobalState, node: int, index: int) -> bool:
+        return not rules.nodes.states[state.nodes[node]].timers[index][1]
 
-    def waits(self, rules: Rules, world: GlobalState) -> Iterator[Step]:
-        for resolution_s, passed_s, slow in [world.time.waited] if world.time.waited else self._beginnings(rules):
+    def waits(self, rules: Rules, state: GlobalState) -> Iterator[Step]:
+        for resolution_s, passed_s, slow in [state.time.waited] if state.time.waited else self._beginnings(rules):
             stops_s = [
                 left_s / self._rate(slow, node)
-                for node, number in enumerate(world.nodes)
+                for node, number in enumerate(state.nodes)
                 for _, left_s in rules.nodes.states[number].timers
             ]
             tick_s, count = resolution_s + OVERSHOOT_S, LONG_TICKS if resolution_s == self._long_s else self._count
             if (tick := math.floor((passed_s + MOMENT_S) / tick_s) + 1) <= count:
                 stops_s.append(round(tick * tick_s - passed_s, 9))
             if (seconds := min(stops_s, default=0.0)) > 0:
-                yield Step("wait", 0, (resolution_s, seconds, slow))
+                yield Step(StepKind.WAIT, 0, (resolution_s, seconds, slow))
 
     def wait_s(self, state: GlobalState, step: Step) -> float:
         return Wait(*step.what).seconds
@@ -108,17 +109,17 @@ class Ticks(Timing):
         remark = f" ({shown} on the clock{'s' * (len(slow) > 1)} of {', '.join(slow)})"
         return f"time advances by {describe_seconds(wait.seconds)}{remark if slow else ''}"
 
-    def _waited(self, rules: Rules, world: GlobalState, wait: Wait) -> GlobalState:
-        (waited, moments), later = world.time, rules.nodes.later
+    def _waited(self, rules: Rules, state: GlobalState, wait: Wait) -> GlobalState:
+        (waited, moments), later = state.time, rules.nodes.later
         counted = min(moments, int(wait.seconds * self._slow_rate / MOMENT_S))
         nodes = tuple(
             later(
                 later(number, round(wait.seconds * self._rate(wait.slow, node), 9)), -counted * MOMENT_S, timers=False
             )
-            for node, number in enumerate(world.nodes)
+            for node, number in enumerate(state.nodes)
         )
         seconds = round(wait.seconds + (waited.seconds if waited else 0.0), 9)
-        return world._replace(nodes=nodes, time=Time(wait._replace(seconds=seconds), moments - counted))
+        return state._replace(nodes=nodes, time=Time(wait._replace(seconds=seconds), moments - counted))
 
     def _rate(self, slow: int, node: int) -> float:
         return self._slow_rate if slow >> node & 1 else 1.0
@@ -131,15 +132,15 @@ class Ticks(Timing):
             yield Wait(self._long_s, 0.0, 0)
 
 
-def _a_moment_later(rules: Rules, world: GlobalState) -> GlobalState:
-    nodes = tuple([rules.nodes.later(number, MOMENT_S, timers=False) for number in world.nodes])
-    return world._replace(nodes=nodes, time=Time(world.time.waited, world.time.moments + 1))
+def _a_moment_later(rules: Rules, state: GlobalState) -> GlobalState:
+    nodes = tuple([rules.nodes.later(number, MOMENT_S, timers=False) for number in state.nodes])
+    return state._replace(nodes=nodes, time=Time(state.time.waited, state.time.moments + 1))
 
 
 def _traces(rules: Rules, outcome: Outcome) -> tuple[object, ...]:
     """Return everything in which a clock reading can have left a trace."""
     state = rules.nodes.states[outcome.state]
-    return state.app, state.disk, outcome.sent, outcome.told
+    return state.object_id, state.disk, outcome.sent, outcome.visible
 
 
 def describe_seconds(seconds: float) -> str:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 from gostore.explore.model.continuation import RESCUE_STEPS
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.rescue import RescueSearch
+from gostore.explore.model.step import StepKind
 from gostore.explore.timing.zones import Zone
 
 if TYPE_CHECKING:
@@ -35,12 +36,12 @@ class TimedContinuations:
         return state._replace(left=_ANOTHER_TIMER, node_timers=(), time=self._timing.zones.elapsed(zone, True))
 
     def steps(self, state: GlobalState, *, timers_overtake: bool = False) -> list[Step]:
-        steps = [step for step in self.rules.steps(state) if step.kind != "lose"]
+        steps = [step for step in self.rules.steps(state) if step.kind != StepKind.LOSE]
         urgent = ["request", "restart"]
         if self._timing.max_delay_s is None and not timers_overtake:
             urgent.append("message")
         if any(step.kind in urgent for step in steps):
-            return [step for step in steps if step.kind != "timer"]
+            return [step for step in steps if step.kind != StepKind.TIMER]
         return steps
 
     def after(self, state: GlobalState, step: Step) -> tuple[GlobalState, Zone]:
@@ -76,7 +77,7 @@ class TimedContinuations:
             after, _ = self.after(state, step)
         except ViolationFound:  # It is a violation of another kind, if it is within the bounds.
             return None
-        has_ended = self.rules.outcome(state, step).told.replies or not self.rules.clients.at_end(after.clients)
+        has_ended = self.rules.outcome(state, step).visible.replies or not self.rules.clients.at_end(after.clients)
         return None if has_ended or after in self._rescued else after
 
     def _circulates(

@@ -69,20 +69,20 @@ class SearchHost:
     def acts(self, search: int, *args: Any) -> list[list[Any]]:
         return [list(act) for act in self._apps[search].acts(*self._unpacked(*args))]
 
-    def attributes(self, search: int, app: int, saved: bytes | None, life: int) -> list[list[str]]:
-        return self._apps[search].attributes(app, saved, life)
+    def attributes(self, search: int, object_id: int, saved: bytes | None, life: int) -> list[list[str]]:
+        return self._apps[search].attributes(object_id, saved, life)
 
-    def state_texts(self, search: int, app: int, saved: bytes | None, life: int) -> list[Any]:
-        return list(StateTracker().observe(self._apps[search].view(app, saved, life), None, []).changed.items())
+    def state_texts(self, search: int, object_id: int, saved: bytes | None, life: int) -> list[Any]:
+        return list(StateTracker().observe(self._apps[search].view(object_id, saved, life), None, []).changed.items())
 
     def _unpacked(
-        self, draws: Draws, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+        self, draws: Draws, object_id: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> tuple[Any, ...]:
         if callback == "timer":
             args = (self._timers[args[0]],)
         elif callback == "request":
             args = (args[0], args[1], tuple(unpack(args[2])))
-        return tuple(draws), app, saved, life, clock_s, callback, *args
+        return tuple(draws), object_id, saved, life, clock_s, callback, *args
 
     def _told(self, callback: Callable[[], CallbackResult]) -> list[Any]:
         try:
@@ -96,7 +96,15 @@ class SearchHost:
     def _encoded(self, result: CallbackResult) -> list[Any]:
         batches = [self._packed(batch) for batch in result.batches]
         approximations = [[cause.value, text] for cause, text in result.approximations]
-        return [result.app, batches, *result.facts, approximations, result.draws, result.drawn, result.timer_ranges]
+        return [
+            result.object_id,
+            batches,
+            *result.facts,
+            approximations,
+            result.draws,
+            result.drawn,
+            result.timer_ranges,
+        ]
 
 
 class RemoteCallbacks:
@@ -123,34 +131,36 @@ class RemoteCallbacks:
         return self._ask("start", draws, node, name, peers_to_wire(peers), life, saved, clock_s)
 
     def run(
-        self, draws: Draws, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+        self, draws: Draws, object_id: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> CallbackResult:
         if callback == "request":
             args = (*args[:2], pack(list(args[2])))
-        return self._ask("run", draws, app, saved, life, clock_s, callback, *args)
+        return self._ask("run", draws, object_id, saved, life, clock_s, callback, *args)
 
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int:
         self._known |= {core.name, *destinations(core.given_peers)}
-        return self._ask("adopt", node, core.name, saved, life).app
+        return self._ask("adopt", node, core.name, saved, life).object_id
 
-    def view(self, app: int, saved: bytes | None, life: int) -> Any:
+    def view(self, object_id: int, saved: bytes | None, life: int) -> Any:
         return None
 
     def acts(
-        self, draws: Draws, app: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
+        self, draws: Draws, object_id: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> list[TracedEffect]:
         if callback == "request":
             args = (*args[:2], pack(list(args[2])))
-        answer = self._student.ask("search", "acts", self._search, draws, app, saved, life, clock_s, callback, *args)
+        answer = self._student.ask(
+            "search", "acts", self._search, draws, object_id, saved, life, clock_s, callback, *args
+        )
         return [TracedEffect(kind, line) for kind, line in _pairs(answer, str, int)]
 
-    def attributes(self, app: int, saved: bytes | None, life: int) -> list[list[str]]:
-        answer = self._student.ask("search", "attributes", self._search, app, saved, life)
+    def attributes(self, object_id: int, saved: bytes | None, life: int) -> list[list[str]]:
+        answer = self._student.ask("search", "attributes", self._search, object_id, saved, life)
         return [[short(name), short(text)] for name, text in _pairs(answer, str, str)[:ATTRIBUTES_MAX]]
 
-    def state_texts(self, app: int, saved: bytes | None, life: int) -> list[Any]:
+    def state_texts(self, object_id: int, saved: bytes | None, life: int) -> list[Any]:
         """Return the name and the complete text of each attribute in a stored state, for the debugger."""
-        return list(_pairs(self._student.ask("search", "state_texts", self._search, app, saved, life), str, str))
+        return list(_pairs(self._student.ask("search", "state_texts", self._search, object_id, saved, life), str, str))
 
     def _ask(self, what: str, *args: Any) -> CallbackResult:
         """Run a search operation in the sandbox, and decode the resulting state and actions.
@@ -172,9 +182,9 @@ class RemoteCallbacks:
     def _decoded(self, encoded: Any) -> CallbackResult:
         """Decode the result of a callback for one list of draws. A malformed one may raise any exception."""
         match encoded:
-            case [int(app), list(batches), int(shape), str(unidentified), entries, draws, str(drawn), ranges]:
+            case [int(object_id), list(batches), int(shape), str(unidentified), entries, draws, str(drawn), ranges]:
                 return CallbackResult(
-                    app,
+                    object_id,
                     [[action_of(self._student, self._known, *action) for action in batch] for batch in batches],
                     StateFacts(shape, short(unidentified, 200)),
                     tuple(Approximation(Cause(cause), short(text, 300)) for cause, text in entries),
