@@ -385,7 +385,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
     "saved": (
         "protocol",
         "The value that the user's node saved has reached the disk.",
-        {"bytes": ("bytes", "its size")},
+        {"bytes": ("bytes", "its size"), "file": ("text", "the path that a simulated host synced; absent otherwise")},
     ),
     "operation": (
         "protocol",
@@ -463,8 +463,8 @@ CATEGORIES: Final[tuple[str, ...]] = ("message", "cls", "storage", "db", "fs", "
 ON_REQUEST: Final[tuple[str, ...]] = ("write",)
 """Further categories, which a subscriber gets only by naming them. Earlier releases reject their events."""
 
-_OPTIONAL: Final = frozenset({"entries"})
-"""The fields of a ``recv`` event that may be absent."""
+_OPTIONAL: Final = {"recv": {"entries"}, "saved": {"file"}}
+"""The fields that may be absent, by kind of event."""
 
 current_cause: ContextVar[EventId | None] = ContextVar("current_cause", default=None)
 """The id of the event that the current task is reacting to. The RPC layer sets it when it dispatches a frame."""
@@ -585,7 +585,7 @@ class Events:
         if not self.active:
             return 0
         category, fields = _FIELDS[kind]
-        if data.keys() != fields and (kind != "recv" or data.keys() != fields - _OPTIONAL):
+        if data.keys() != fields and data.keys() != fields - _OPTIONAL.get(kind, set()):
             raise ValueError(f"event {kind!r} takes the fields {KINDS[kind][1]}, not {tuple(data)}")
         if category not in self._wanted:
             return 0

@@ -47,6 +47,9 @@ if TYPE_CHECKING:
 _worlds: dict[int, Scheduler] = {}
 """Maps the id of each thread that is running a simulation to the scheduler of that simulation."""
 
+_users: list[Scheduler] = []
+"""The running simulations, including those that are :func:`suspended`."""
+
 _lock = threading.Lock()
 _saved: list[tuple[Any, str, Any]] = []
 
@@ -89,8 +92,9 @@ def installed(world: Scheduler) -> Iterator[None]:
     """Replace real time and forbid nondeterministic calls in this thread while it runs the scheduler ``world``."""
     thread = get_ident()
     with _lock:
-        if not _worlds:
+        if not _users:
             _install()
+        _users.append(world)
         outer, _worlds[thread] = _worlds.get(thread), world
     try:
         yield
@@ -100,7 +104,8 @@ def installed(world: Scheduler) -> Iterator[None]:
                 del _worlds[thread]
             else:
                 _worlds[thread] = outer
-            if not _worlds:
+            _users.remove(world)
+            if not _users:
                 _restore()
 
 

@@ -27,7 +27,7 @@ from gostore.sim.errors import DeterminismError
 from gostore.sim.host_cluster import simulate_hosts
 from gostore.sim.host_program import Host
 from gostore.testbed.protocol_cluster import ProtocolCluster
-from gostore.usercode.runtime.error_reports import describe_user_error
+from gostore.usercode.runtime.error_reports import describe_user_error, quiet
 
 SEEDS_MAX: Final = 1_000_000
 
@@ -131,7 +131,7 @@ class _Search:
         self.properties = {_ASSERTIONS: None, _NO_EXCEPTION: None}
 
     def run(self, seed: int | str, schedule: Schedule) -> _Run:
-        with self._create(seed=seed) as cluster:
+        with quiet(), self._create(seed=seed) as cluster:
             if not isinstance(cluster, ProtocolCluster):
                 raise BadRequest("search_faults tests hosts or a protocol; for the store, run `gostore sim`")
             run = _Run(seed, list(schedule), cluster)

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NoReturn, cast
 
+from gostore.check.history import Operation
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported
 from gostore.core.events import Event, Events
@@ -33,6 +34,9 @@ if TYPE_CHECKING:
     from gostore.sim.hosts.world import HostNode, HostWorld
 
 HOSTS_MAX: Final = 2_000
+
+DIAGRAM_ROWS: Final = 48
+"""The events in the diagram of a failure. One request of a program takes several packets and syncs."""
 
 STARTUP_S: Final = 0.01
 """The virtual time for which a start or restart waits, so that a program that needs no peer is listening afterwards."""
@@ -235,6 +239,14 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
     def _failure_reports(self) -> list[str]:
         self._collect_task_errors()
         return super()._failure_reports()
+
+    def explain(self, sentence: str, time_s: float | None = None, about: Iterable[Any] = (), **options: Any) -> Any:
+        """Draw the events that led to a failure. A lone wrong operation is shown with the last update of its key."""
+        facts = list(about)
+        if len(facts) == 1 and isinstance(wrong := facts[0], Operation):
+            earlier = self.history.operations[: wrong.id]
+            facts += [other for other in earlier if other.key == wrong.key and other.kind != wrong.kind][-1:]
+        return super().explain(sentence, time_s, facts, **{"events_max": DIAGRAM_ROWS, **options})
 
     # the parts of a protocol's cluster that need a protocol class
 

@@ -22,7 +22,7 @@ from contextvars import copy_context
 from dataclasses import dataclass, field
 from heapq import heappush
 from random import Random
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.sim.handles import SimHandle
@@ -89,18 +89,11 @@ class NetConfig:
         checked_bandwidth(self.bandwidth_bytes_per_s, "bandwidth_bytes_per_s")
 
 
-class PacketObserver(Protocol):
-    """Sees each datagram and TCP segment of a host. Both methods return the bytes to pass on."""
-
-    def sent(self, to: str, transport: str, data: bytes) -> bytes: ...
-    def received(self, transport: str, data: bytes) -> bytes: ...
-
-
 class Host:
     """One machine in the simulated network, with its address and sockets. A restarted node keeps its host."""
 
     __slots__ = (
-        "_next_port", "address", "bandwidth", "direct", "down", "index", "name", "net", "nic_free_at", "observer",
+        "_next_port", "address", "bandwidth", "direct", "down", "index", "name", "net", "nic_free_at",
         "rng", "sockets", "streams",
     )  # fmt: skip
 
@@ -114,7 +107,6 @@ class Host:
         """The wire of the protocol node that runs here, if :mod:`gostore.sim.direct_driver` can deliver to it."""
         self.bandwidth = net.placement.bandwidths.get(name, net.config.bandwidth_bytes_per_s)
         self.nic_free_at = 0.0
-        self.observer: PacketObserver | None = None
         self.rng = self.new_rng()
         self.sockets: dict[tuple[int, str, int], Any] = {}  # (kind, address, port) -> endpoint or listener
         self.streams: dict[Any, None] = {}  # open connections, used as an ordered set
@@ -526,8 +518,6 @@ class DatagramTransport(asyncio.DatagramTransport):
         if host is None:
             net.dropped("no such host", self._host.index, 0, data)
         else:
-            if self._host.observer is not None:
-                data = self._host.observer.sent(host.name, "udp", data)
             net.send_to(host, self._host, self._name, target, data)
 
     def has_room(self, data: bytes) -> bool:
@@ -547,8 +537,6 @@ class DatagramTransport(asyncio.DatagramTransport):
         self.queued_bytes -= size + DATAGRAM_OVERHEAD_BYTES
         if not self._closing:
             self._loop.debt_s += size * self._byte_s
-            if self._host.observer is not None:
-                data = self._host.observer.received("udp", data)
             self._protocol.datagram_received(data, source)
 
     def set_protocol(self, protocol: Any) -> None:

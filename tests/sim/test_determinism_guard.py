@@ -242,3 +242,13 @@ def test_another_thread_cannot_call_in():
         return str(outcome[0])
 
     assert "another thread" in run(main)
+
+
+def test_another_simulation_during_a_suspension_leaves_the_guard_installed():
+    async def main():
+        with determinism_guard.suspended(), World() as other:
+            other.run_for(1)
+        return time.monotonic()
+
+    with World() as world:
+        assert world.run(main()) == 0

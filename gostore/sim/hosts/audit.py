@@ -3,8 +3,7 @@
 The patches cover the functions that are simulated. CPython raises an audit event inside most others that change the
 machine, however they were obtained, and :func:`refusals` lists the rest.
 
-A hook cannot be removed; this one is added when hosts first
-run, and does nothing unless the calling thread is running the code of a host.
+A hook cannot be removed, so this one is only turned off while no host runs.
 """
 
 from __future__ import annotations
@@ -12,6 +11,7 @@ from __future__ import annotations
 import functools
 import importlib
 import io
+import operator
 import os
 import select
 import socket
@@ -25,6 +25,7 @@ from types import ModuleType
 from typing import Any, Final, NoReturn
 
 from gostore.sim.determinism_guard import forbid
+from gostore.sim.hosts.cpython import Patch
 from gostore.sim.hosts.files import DEVICES, FIRST_DESCRIPTOR
 from gostore.sim.hosts.modules import responsible_process
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process
@@ -124,9 +125,12 @@ def _hook(event: str, args: tuple[Any, ...]) -> None:
         _refuse(process, f"{call} {_EFFECT_OF[event]}, which is not simulated")
 
 
-@functools.cache
-def add_hook() -> None:
-    sys.addaudithook(_hook)
+def hook_patch() -> Patch:
+    """Add the audit hook, and return the patch that turns it on."""
+    # Every call of id() is an audit event, so the idle hook is a function in C that ignores its two arguments.
+    hook: Any = functools.partial(operator.is_)
+    sys.addaudithook(hook)
+    return Patch(*(functools.partial(hook.__setstate__, (target, (), {}, None)) for target in (_hook, operator.is_)))
 
 
 def _refusal(owner: Any, name: str, problem: str, *, also_in_tests: bool = False) -> Replacement:
@@ -155,7 +159,9 @@ def refusals() -> Iterator[Replacement]:
     for module, names in _WITHOUT_EVENT.items():
         with suppress(ImportError):
             for name in names.split():
-                yield _refusal(importlib.import_module(module), name, f"{module}.{name} is not simulated")
+                yield _refusal(
+                    importlib.import_module(module), name, f"{module}.{name} is not simulated; use sockets and hosts"
+                )
     # The guard refuses it too, but not during an import.
     yield _refusal(subprocess.Popen, "__init__", "subprocess.Popen cannot start another process; run it as a host")
     for name in ("send", "sendall", "recv", "recv_into", "recvfrom", "_accept", "listen", "shutdown"):

@@ -137,7 +137,7 @@ class _DirectoryEntry:
     def __init__(self, files: HostFiles, directory: Any, name: str) -> None:
         self._files, self._dir_fd = files, directory if isinstance(directory, int) else None
         self.name = name
-        self.path = name if isinstance(directory, int) else os.path.join(os.fsdecode(directory), name)
+        self.path = name if isinstance(directory, int) else os.path.join(directory, name)
 
     def __fspath__(self) -> str:
         return self.path

@@ -217,6 +217,8 @@ class HostFiles:
         return bool(_real_mode(full)) if self.is_real(full) else self._disk.exists(_name(full))
 
     def listdir(self, path: Any = ".") -> Any:
+        if isinstance(path, bytes):
+            return list(map(os.fsencode, self.listdir(os.fsdecode(path))))
         full = self._path("." if path is None else path)
         if self.is_real(full):
             return sorted(_REAL.listdir(full))
@@ -404,7 +406,7 @@ class HostFiles:
     def fsync(self, fd: int) -> None:
         descriptor, node = self._descriptor(fd), self._process.node
         self._disk.sync_blocking(_name(descriptor.path), descriptor.file, lambda: self._take_time(node._sync_s()))
-        node.env.events.publish("saved", bytes=descriptor.file.size() if descriptor.file else 0)
+        node.env.events.publish("saved", bytes=descriptor.file.size() if descriptor.file else 0, file=descriptor.path)
         self._take_time(CHANGE_S / 2)
 
     fdatasync = fsync

@@ -89,6 +89,7 @@ def _compile(entries: Iterable[Replacement | Patch], find_process: FindProcess =
 
 
 _patches: Final = [
+    audit.hook_patch(),
     assignment(determinism_guard, "get_ident", real_thread_id),
     *_compile(entry for module in (*_SIMULATED, sources, threads) for entry in module.replacements()),
     *_compile(audit.refusals(), modules.responsible_process),
@@ -130,7 +131,6 @@ def cover_new_libraries() -> None:
 @contextmanager
 def installed() -> Iterator[None]:
     """Apply all patches for a while. Use it on the carrier thread, inside the determinism guard."""
-    audit.add_hook()
     with ExitStack() as undo:
         _installations.append(undo)
         undo.callback(_installations.pop)

@@ -54,6 +54,10 @@ _open_files: Final[dict[int, _File]] = {}
 also after the simulation."""
 
 
+class _SyncedPaths(set[str]):
+    """The existing files that SQLite has synced in one process. With ``synchronous=OFF``, there are none."""
+
+
 def _process() -> HostProcess:
     return cast(HostProcess, current_process())
 
@@ -137,6 +141,7 @@ def _truncate(file: _File, size: int) -> None:
 @_method(c_int)
 def _sync(file: _File, flags: int) -> None:
     os.fsync(file.descriptor)
+    _process().part(_SyncedPaths).add(file.path)
 
 
 @_method(POINTER(c_int64))
@@ -243,6 +248,9 @@ def _open(_: int, name: bytes | None, address: int, flags: int, granted: Any) ->
 def _delete(_: int, name: bytes, _syncs_directory: int) -> None:
     with suppress(FileNotFoundError):
         os.remove(name)
+    if (path := os.fsdecode(name)) not in (synced := _process().part(_SyncedPaths)):
+        return
+    synced.remove(path)
     # Deleting the journal commits a transaction. Real SQLite syncs the directory only with synchronous=EXTRA, and
     # otherwise relies on the file system's next periodic commit, which the simulated disk does not have.
     directory = os.open(os.path.dirname(name), os.O_RDONLY)

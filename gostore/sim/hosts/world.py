@@ -24,7 +24,7 @@ from gostore.sim.hosts.finalizers import may_clean_up_files
 from gostore.sim.hosts.main_thread import isolate, run_program
 from gostore.sim.hosts.modules import BOOTSTRAP, ModuleTables
 from gostore.sim.hosts.output import STREAMS, give_own_output
-from gostore.sim.hosts.process import HostProcess, Kernel
+from gostore.sim.hosts.process import HostProcess, Kernel, current_process
 from gostore.sim.hosts.task_failures import TaskRegistry
 from gostore.sim.hosts.threads import release_locks_of_dead
 from gostore.sim.loop import SimTask
@@ -87,6 +87,8 @@ class HostNode(SimNode):
     def cut_power(self) -> None:
         self.host.net.power_cut(self.host)
         self.stop_process()
+        if (cause := current_process()) is not None:  # the losses must follow the fault in the journal
+            self.env.hlc.received(cause.node.env.hlc.now())
         with disk_losses(self.disk, self.env):
             self.disk.power_cut()
 

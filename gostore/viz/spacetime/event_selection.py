@@ -28,7 +28,7 @@ PAUSE_S: Final = 1e-4
 which no event is recorded.
 """
 
-TELLING: Final = frozenset({"reply", "deliver", "saved", "note", "node_failed", "drop"})
+TELLING: Final = frozenset({"reply", "deliver", "saved", "note", "node_failed", "drop", "operation"})
 """Kinds of events that are always shown with their step, even if they caused no further events."""
 
 WAY_EACH: Final = 8

@@ -101,7 +101,8 @@ def describe_lost_writes(data: Mapping[str, Any]) -> str:
         return f"loses the unsynced file {file}"
     if written < 0:
         return f"loses the unsynced removal of {file}"
-    return f"loses unsynced writes to {file}: it had {format_bytes(written)}, and has {format_bytes(kept)}"
+    sizes = "" if kept == written else f" ({format_bytes(kept)} of {format_bytes(written)} left)"
+    return f"loses unsynced writes to {file}{sizes}"
 
 
 def describe_reply_event(data: Mapping[str, Any]) -> str:
@@ -155,7 +156,7 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "request": lambda d: f"receives request {d['name']}" + (f"({', '.join(d['args'])})" if d["args"] else ""),
     "reply": describe_reply_event,
     "deliver": lambda d: f"delivers {d['value'] if isinstance(d['value'], str) else stable_repr(d['value'], 2_000)}",
-    "saved": lambda d: f"persists {format_bytes(d['bytes'])}",
+    "saved": lambda d: f"syncs {printable(d['file'])}" if "file" in d else f"persists {format_bytes(d['bytes'])}",
     "operation": lambda d: printable(d["text"]),
     "writes_lost": describe_lost_writes,
     "note": lambda d: f"prints {printable(d['text'])}",
