@@ -52,7 +52,11 @@ export class StatePanels {
     put(this.toTable, { "aria-pressed": !this.table.element.hidden });
     for (const zoom of this.zoomButtons) zoom.hidden = picture.nodes.length < MAGNIFIED_MIN;
     const arrows = picture.arrows.map(({ name }) => name);
-    const remarks = [isIncomplete && this.table.element.hidden && "more in the table", bareLabel && `label: ${bareLabel}`, motion?.undrawn && `${motion.undrawn} messages not drawn`];
+    const remarks = [
+      isIncomplete && this.table.element.hidden && "more in the table",
+      bareLabel && `label: ${bareLabel}`,
+      motion?.undrawn && `${motion.undrawn} messages not drawn`,
+    ];
     rebuild(this.key, [picture.key, arrows, remarks], () => [
       ...colorKey(picture.key),
       ...arrows.map((name, index) => html("b", { style: `color: ${ARROW_COLORS[index]}` }, `→ ${name}`)),
