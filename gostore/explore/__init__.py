@@ -108,7 +108,7 @@ def explore(
     of each message that is not lost. With ``fair_draws``, ``eventually`` must hold with probability 1.
     ``deadlock=False`` lets requests wait for ever.
 
-    Before it reports that safety holds, the search runs ``simulations`` seeded simulations in which any number of
+    Before it reports that a property holds, the search runs ``simulations`` seeded simulations in which any number of
     timers may expire. A failure within the bounds is a violation. One beyond them makes the result inconclusive, or is
     only noted if ``timers`` was given. ``reductions=False`` selects the plain reference search, without symmetry.
 

@@ -29,6 +29,7 @@ from gostore.explore.model.observations import Observations
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search.timed_search import TimedSearch
 from gostore.explore.search_config import Setup
+from gostore.explore.second_opinion import with_second_opinion
 from gostore.explore.timing.choice import NO_PAUSES
 from gostore.explore.timing.concrete_trace import exact_counterexamples
 from gostore.explore.timing.continuous_time import ContinuousTime
@@ -166,6 +167,8 @@ def _check_liveness(config: Setup, function: Predicate, limits: NewLimits) -> Fi
     findings = search(_without_check(derived, clock_drift=0)) if config.spec.clock_drift else Findings()
     if findings.violation is None and not findings.stopped:
         findings = search(derived)
+    if findings.violation is None and not findings.approximations:
+        findings = confirm(config, with_second_opinion(derived, findings, limits(), predicate))
     if findings.violation is None or findings.violation.kind is not FailureKind.LIVENESS:
         return findings
     return replace(findings, violation=findings.violation._replace(hint=predicate.hint(derived)))

@@ -74,4 +74,4 @@ def _is_accepted(spec: Specification, options: SearchOptions, changes: dict[str,
         replace(options, **own).validate(spec.replace(**changes))
     except ConfigError:
         return False
-    return True
+    return all(getattr(spec, name) != value for name, value in changes.items())

@@ -106,14 +106,14 @@ def search(
 
     def search_safety(config: Setup, limits: SearchLimits) -> Findings:
         findings = with_exact_times(config, _SearchSession(config, budget, limits, restarts).run())
-        return with_second_opinion(config, budget, findings, limits, options.simulations)
+        return with_second_opinion(config, findings, limits)
 
     parts: list[Findings] = []
     config, stopped, end_s = None, "", started_s + limit_s
     with memory.applied(), fewer_collections():
         try:
             with interrupts.allowed():
-                config = replace(setup_for(spec, start), reductions=reductions)
+                config = replace(setup_for(spec, start), reductions=reductions, simulations=options.simulations)
                 if is_random:
                     parts = sample(config, budget, 0 if seed is None else seed, partial(limits_until, end_s))
                 else:

@@ -62,6 +62,8 @@ class Setup:
     parts: TrackedStateParts = field(default_factory=TrackedStateParts)
     observed: Observations = field(default_factory=Observations)
     reductions: bool = True
+    simulations: int = 0
+    """The number of simulations that give a second opinion."""
     seeks_witness: bool = False
     """Whether the invariant is the negation of a predicate of ``sometimes``."""
     classes: ClassTable = field(init=False, compare=False)

@@ -15,12 +15,15 @@ from itertools import islice
 from random import Random
 from typing import Final, NamedTuple
 
+from gostore.check.predicates import Predicate, subject_of
 from gostore.check.specification import TIMERS_MAX
 from gostore.core.errors import PolicyError
 from gostore.core.plural import plural
 from gostore.explore.diagnosis.shortening import shrink_counterexample
 from gostore.explore.findings import Findings
 from gostore.explore.limits import SearchLimits
+from gostore.explore.liveness.fair_model import FairModel
+from gostore.explore.liveness.trace_verdict import Stall
 from gostore.explore.model.approximations import Cause, Remedy
 from gostore.explore.model.fixed_random import EXACT
 from gostore.explore.model.global_state import Budget, Rules, Step, ViolationFound
@@ -59,8 +62,14 @@ class _FailedRun(NamedTuple):
     timeouts: Counter[str]
 
 
-def with_second_opinion(config: Setup, budget: Budget, findings: Findings, limits: SearchLimits, runs: int) -> Findings:
-    """Return the ``findings`` of a search of ``config``, corrected by up to ``runs`` simulations."""
+def with_second_opinion(
+    config: Setup, findings: Findings, limits: SearchLimits, goal: Predicate | None = None
+) -> Findings:
+    """Return the ``findings`` of a search of ``config``, corrected by its simulations.
+
+    ``goal`` is the predicate of a search for ``eventually``. A simulation violates it only by ending without it.
+    """
+    runs = config.simulations
     spec = config.spec
     is_unsure = spec.is_timed and any(cause is Cause.CLOCK for cause, _ in findings.approximations)
     is_large = findings.stopped and findings.states >= LARGE_STATES
@@ -71,7 +80,7 @@ def with_second_opinion(config: Setup, budget: Budget, findings: Findings, limit
     limits.end_s = max(limits.end_s, time.monotonic() + GRACE_S)
     observed = Observations(learners=set(config.observed.learners), conflicts_last=config.observed.conflicts_last)
     own = replace(config, spec=spec.replace(timers=TIMERS_MAX), parts=copy.deepcopy(config.parts), observed=observed)
-    simulations = _Simulations(own, config, budget, limits)
+    simulations = _Simulations(own, config, goal, limits)
     with limits.applied():
         own.settled(lambda: simulations.run(runs, FALLBACK_RUNS if is_unsure else 0))
     findings = replace(findings, seen={**findings.seen, "simulations": simulations.count})
@@ -96,12 +105,13 @@ class _Simulations:
     ``failed`` is a failure within the bounds, or else the first one beyond them.
     """
 
-    def __init__(self, own: Setup, searched: Setup, budget: Budget, limits: SearchLimits) -> None:
+    def __init__(self, own: Setup, searched: Setup, goal: Predicate | None, limits: SearchLimits) -> None:
         self.count = 0
         self.unevaluated = ""
         """An error that has ended a simulation beyond the bounds, or ""."""
         self.failed: _FailedRun | None = None
-        self._own, self._searched, self._budget, self._limits = own, searched, budget, limits
+        self._own, self._searched, self._goal, self._limits = own, searched, goal, limits
+        self._budget = Budget(searched.spec.timer_budget, searched.spec.crashes)
 
     def is_within_bounds(self, timeouts: Counter[str]) -> bool:
         by_node = self._searched.spec.timers_by_node
@@ -129,6 +139,7 @@ class _Simulations:
                 self._limits.check_time()
                 if violation := violation_in(rules, self._own.invariants, state):
                     return Failure(violation, "always", run.steps)
+            return self._failure_at_end(rules, run) if run.is_idle else None
         except ViolationFound as error:
             return Failure(str(error), error.kind, run.steps)
         except (PolicyError, LookupError, ArithmeticError, AttributeError, TypeError, ValueError) as error:
@@ -138,11 +149,20 @@ class _Simulations:
             self.unevaluated = f"{type(error).__name__}: {error}"
         return None
 
+    def _failure_at_end(self, rules: Rules, run: SimulatedRun) -> Failure | None:
+        if self._goal is not None and FairModel(rules, self._goal).stays_false(run.state.nodes):
+            text = Stall(len(run.steps), 0).describe(subject_of("eventually", self._goal))
+            return Failure(text, "eventually", run.steps)
+        if run.is_calm and rules.judges_end and rules.is_stuck(run.state):
+            return Failure(rules.clients.at_end(run.state.clients), "waits", run.steps)
+        return None
+
     def _keep(self, seed: int, rules: Rules, failure: Failure) -> bool:
         """Record a failure if it is the most useful so far, and return whether it is within the bounds."""
         if self.failed is not None and not self.is_within_bounds(_timeouts_in(rules, failure.steps)):
             return False
-        failure = shrink_counterexample(rules, failure, self._own.invariants, SHORTENING_STEPS)
+        if failure.kind != "eventually":
+            failure = shrink_counterexample(rules, failure, self._own.invariants, SHORTENING_STEPS)
         timeouts = _timeouts_in(rules, failure.steps)
         is_within = self.is_within_bounds(timeouts)
         if needs_stopped_clocks(self._own, rules, failure) or (self._searched.seeks_witness and not is_within):

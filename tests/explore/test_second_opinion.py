@@ -61,6 +61,7 @@ def test_a_failure_that_a_faulty_search_misses_is_a_violation(monkeypatch):
     assert gs.explore(spec, always=lambda nodes: faces.add(nodes["n1"].face), simulations=0)
     assert gs.explore(spec, always=lambda nodes: nodes["n1"].face in faces).replay().reproduced
     assert gs.explore(spec, sometimes=lambda nodes: nodes["n1"].face not in faces).witness is not None
+    assert gs.explore(spec, eventually=lambda nodes: nodes["n1"].face in faces - {None}).kind == "liveness"
 
 
 @pytest.mark.parametrize("channels", ["lossy", "reliable", "fifo"])

@@ -140,8 +140,7 @@ class RandomSession:
                 self._note_witnesses([one for one in self._sought if is_reached_in(rules, one, state)], run.steps)
         except ViolationFound as error:
             return self._shortened(rules, run.steps, error.kind)
-        is_calm = all(step.kind != StepKind.LOSE for step in run.steps)
-        if is_calm and rules.judges_end and (run.is_idle or rules.timing is None) and rules.is_stuck(run.state):
+        if run.is_calm and rules.judges_end and (run.is_idle or rules.timing is None) and rules.is_stuck(run.state):
             return rules, Failure(rules.clients.at_end(run.state.clients), "waits", run.steps)
         if rules.timing is None:
             return self._stall(Execution(rules, run.state, run.steps))

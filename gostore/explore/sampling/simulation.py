@@ -91,6 +91,11 @@ class SimulatedRun:
         self._arrivals_s: dict[tuple[int, int], float] = {}
         self._planned: set[Step] = set()
 
+    @property
+    def is_calm(self) -> bool:
+        """Whether no message was lost or duplicated, as the definition of a deadlock requires."""
+        return all(step.kind not in (StepKind.LOSE, StepKind.DOUBLE) for step in self.steps)
+
     def states(self) -> Iterator[GlobalState]:
         """Yield the first state, and the one after each step. Raises :class:`ViolationFound`."""
         self._begin()

@@ -9,9 +9,6 @@ from typing import Final, NamedTuple, TypeVar
 
 NANOSECONDS: Final = 1_000_000_000
 
-PIVOTS_MAX: Final = 5_000
-"""The number of pivots after which the solver gives up. A counterexample needs about two per step."""
-
 Rational = int | Fraction
 
 K = TypeVar("K")
@@ -102,13 +99,13 @@ CONSTANT: Final = -1
 
 
 def solve(rows: Iterable[Mapping[int, Rational]], count: int) -> list[Rational] | None:
-    """Return ``count`` numbers of at least 0 for which each row is at least 0, or None if none are found.
+    """Return ``count`` numbers of at least 0 for which each row is at least 0, or None if there are none.
 
     A row maps the indexes of the numbers to their coefficients. This is the dual simplex method with Bland's rule,
     which cannot cycle. It begins at 0 and raises the first numbers first, so that little time passes in a solution.
     """
     basis = {slack: dict(row) for slack, row in enumerate(rows, count)}
-    for _ in range(PIVOTS_MAX):
+    while True:  # No basis recurs.
         leaving = min((index for index, row in basis.items() if row.get(CONSTANT, 0) < 0), default=None)
         if leaving is None:
             return [basis.get(index, {}).get(CONSTANT, 0) for index in range(count)]
@@ -123,4 +120,3 @@ def solve(rows: Iterable[Mapping[int, Rational]], count: int) -> list[Rational] 
             if entering in row:
                 add_scaled(row, solved.items(), row.pop(entering))
         basis[entering] = solved
-    return None

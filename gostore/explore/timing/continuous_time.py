@@ -167,6 +167,7 @@ class ContinuousTime(Timing):
         for constraint, place in (*use.guards, *((one, "") for one in use.definitions)):
             pair, seconds = constraint.difference(), constraint.bound_ns / NANOSECONDS
             if pair is None:
+                self._scales.require(relative_s=abs(seconds))
                 self.inexact = self.inexact or place
                 continue
             if ORIGIN in pair:

@@ -8,7 +8,8 @@ from typing import Final
 
 from gostore.usercode.syntax_trees import parse
 
-_FUNCTIONS: Final = frozenset({"print", "str", "repr", "format", "int", "float", "round", "abs", "len"})
+_PRINTERS: Final = ("print", "logging.debug", "logging.info", "logging.warning", "logging.error")
+_FUNCTIONS: Final = frozenset({"str", "repr", "format", "int", "float", "round", "abs", "len", "sorted"})
 _METHODS: Final = frozenset(
     {
         "now",
@@ -17,6 +18,7 @@ _METHODS: Final = frozenset(
         "monotonic",
         "perf_counter",
         "format",
+        "join",
         "strftime",
         "isoformat",
         "ctime",
@@ -32,6 +34,11 @@ _EXPRESSIONS: Final = (
     ast.Tuple,
     ast.keyword,
     ast.Load,
+    ast.IfExp,
+    ast.Compare,
+    ast.cmpop,
+    ast.UnaryOp,
+    ast.unaryop,
 )
 _OPERATORS: Final = (ast.Add, ast.Sub, ast.Mult)
 
@@ -44,14 +51,19 @@ def printing_lines(source: str) -> frozenset[int]:
     waiting: list[ast.AST] = [parse(source)]
     for node in waiting:
         match node:
-            case ast.FunctionDef(name) | ast.arg(name) | ast.Name(name, ast.Store()) if name == "print":
+            case ast.FunctionDef(name) | ast.arg(name) | ast.Name(name, ast.Store()) if name in ("print", "logging"):
                 return frozenset()
-            case ast.Expr(ast.Call(ast.Name("print")) as call) if all(map(_has_no_effect, ast.walk(call))):
+            case ast.Expr(ast.Call() as call) if _only_prints(call):
                 printing.update(range(call.lineno, (call.end_lineno or call.lineno) + 1))
             case _:
                 others.add(getattr(node, "lineno", 0))
                 waiting += ast.iter_child_nodes(node)
     return frozenset(printing - others)
+
+
+def _only_prints(call: ast.Call) -> bool:
+    parts = (part for argument in (*call.args, *call.keywords) for part in ast.walk(argument))
+    return ast.unparse(call.func) in _PRINTERS and all(map(_has_no_effect, parts))
 
 
 def _has_no_effect(node: ast.AST) -> bool:

@@ -190,6 +190,8 @@ class ClockRun:
         """Return the words for the innermost line of the user's code that is running, and whether it only prints."""
         for frame, line in traceback.walk_stack(sys._getframe(1)):
             code, module = frame.f_code, str(frame.f_globals.get("__name__"))
+            if module == "logging":
+                return "", True
             if (source := self._sources.get(code.co_filename)) is not None:
                 text = source.source.split("\n")[line - 1].strip()
                 return f" in {source.place(line) or f'line {line}'} (`{text}`)", line in printing_lines(source.source)

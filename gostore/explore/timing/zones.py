@@ -9,8 +9,8 @@ most by which ``i`` may be later than ``j``. The bounds are tight, so zones are 
 Drifting clocks need two matrices: one in real time, and one in the values that the clocks show. A bound between two
 variables of the same clock carries over from either to the other, widened by the drift.
 
-Every operation returns at least the times that are possible. It may return more: it ignores a constraint that is no
-difference, and it forgets bounds that are longer than any duration of the protocol. A proof over zones is therefore
+Every operation returns at least the times that are possible. It may return more: it keeps only constraints that are
+differences, and it forgets bounds that are longer than any duration of the protocol. A proof over zones is therefore
 sound, and :mod:`~gostore.explore.timing.concrete_trace` solves the exact constraints of a counterexample.
 """
 
@@ -26,13 +26,17 @@ from typing import Final, NamedTuple
 
 from gostore.explore.model.observations import TimeScales
 from gostore.explore.timing.constraints import (
+    CONSTANT,
     NANOSECONDS,
     ORIGIN,
     Constraint,
+    Rational,
     TimeVariable,
     VariableKind,
+    add_scaled,
     at_most,
     present_of,
+    solve,
 )
 
 UNIT: Final = 1 << 16
@@ -86,7 +90,9 @@ class Zones:
 
     def _allows(self, zone: Zone, constraints: tuple[Constraint, ...]) -> bool:
         """Return whether some times in ``zone`` may satisfy all ``constraints``."""
-        return _Matrices(self, zone).constrain(constraints)
+        matrices = _Matrices(self, zone)
+        others = [constraint for constraint in constraints if constraint.difference() is None]
+        return matrices.constrain(constraints) and not (others and matrices.excludes(others))
 
     def _updated(self, zone: Zone, update: ZoneUpdate) -> Zone:
         """Return the zone at the instant after a step. A constraint that cannot hold is skipped, for a replay."""
@@ -171,6 +177,22 @@ class _Matrices:
             is_possible &= self._carry(real, clocks, 1 - drift, 1 + drift)
             is_possible &= self._carry(clocks, real, 1 / (1 + drift), 1 / (1 - drift))
         return is_possible
+
+    def excludes(self, constraints: Sequence[Constraint]) -> bool:
+        """Return whether linear programming shows that ``constraints`` that are no differences cannot hold together."""
+        sums = [
+            ([(self._index(variable), factor) for variable, factor in one.terms], one.bound_ns) for one in constraints
+        ]
+        used, clocks = sorted({0, *(index for terms, _ in sums for index, _ in terms)}), self._matrices[-1]
+        for later, earlier in permutations(used, 2):
+            if (bound := clocks[later][earlier]) != math.inf:
+                sums.append(([(later, 1), (earlier, -1)], -(-int(bound) // UNIT)))
+        rows = []
+        for terms, bound_ns in sums:  # Each value is an unknown less that of the origin, so it may be negative.
+            row: dict[int, Rational] = {CONSTANT: bound_ns}
+            add_scaled(row, [*terms, (0, -sum(factor for _, factor in terms))], -1)
+            rows.append(row)
+        return solve(rows, len(clocks)) is None
 
     def _carry(self, source: Matrix, target: Matrix, least: float, most: float) -> bool:
         """Apply the bounds of ``source`` to ``target``, where a duration is ``least`` to ``most`` times as long."""

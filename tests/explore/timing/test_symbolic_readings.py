@@ -66,7 +66,7 @@ def test_leases_agree_with_arithmetic(styles, grid):
 
 
 SOURCE = """\
-import copy, json, math, time
+import copy, json, logging, math, time
 
 class Stopwatch:
     began = result = None
@@ -94,6 +94,8 @@ def stopwatch(statement, **options):
         "self.result = copy.deepcopy([now]) != [now] or not isinstance(now, float) or now == 'text'",
         "me.save({'at': (began, 1)}); self.result = me.saved['at'][0] + 2 < now",
         "print(f'{now - began:.3f} s', round(now), '%d' % now, time.strftime('%H'))",
+        "logging.info(f'{now}'); logging.info('%f', now)",
+        "self.result = (now + began) / 2 > now or now + 2 * began < 1.9",
         "self.began = round(now - began, 3), now % 60",
         "await me.sleep(began + 5 - now); self.result = me.now() != began + 5",
         "self.result = now > began + me.random.uniform(2, 3)",
