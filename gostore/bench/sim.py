@@ -14,6 +14,9 @@ These cases take up to two minutes on one core:
 * *graded protocol messages*: the same twenty nodes as a lab runs them, without hashing the trace and without logging
   inputs for recordings or diagrams.
 
+The cases with many nodes (:mod:`gostore.bench.sim_scale`) take another three minutes, and 4 GB: echo on 6-regular
+graphs of 10,000 and 100,000 nodes, and gossip under churn. ``--vs simpy`` instead runs one class on both simulators.
+
 ``--full`` adds these, which take up to half an hour:
 
 * *members*: :data:`MEMBERS` nodes that run only the membership layer (RPC, log, SWIM and gossip, with shared views),
@@ -27,11 +30,12 @@ import asyncio
 import gc
 import statistics
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
 
-from gostore.bench.result_format import Case, case
+from gostore.bench.result_format import Case, case, check_peers
+from gostore.bench.sim_scale import scale_cases, simpy_cases
 from gostore.cluster import RingCache
 from gostore.comm import Endpoint
 from gostore.config import NodeConfig
@@ -77,11 +81,16 @@ GROWTH_MB_MAX: Final = 16.0
 PORT: Final = 7_000
 
 
-def bench_sim(*, rounds: int, full: bool = True, progress: Callable[[str], None]) -> list[Case]:
+def bench_sim(
+    *, rounds: int, full: bool = True, peers: Sequence[str] = (), progress: Callable[[str], None]
+) -> list[Case]:
     """Run the simulator benchmark and return its result rows. The quick ones are medians of ``rounds`` rounds.
 
-    ``full`` adds the slow cases of :func:`full_cases`.
+    ``full`` adds the slow cases of :func:`full_cases`. With ``peers``, the comparison replaces the cases with many
+    nodes, unless ``full`` is true.
     """
+    check_peers(peers, ("simpy",))
+    compared = simpy_cases(rounds, progress) if peers else []
     rates, events, messages, worlds, graded = [], [], [], [], []
     for number in range(rounds):
         rate, rate_events = run_rate()
@@ -103,7 +112,8 @@ def bench_sim(*, rounds: int, full: bool = True, progress: Callable[[str], None]
         _case("create a simulation, 5 nodes", "ms", statistics.median(worlds), WORLD_MS_MAX, less_is_better=True),
         _case("graded protocol messages", "1/core s", statistics.median(graded)),
     ]  # fmt: skip
-    return quick + full_cases(progress) if full else quick
+    slow = full_cases(progress) if full else []
+    return quick + slow + (scale_cases(progress) if full or not peers else []) + compared
 
 
 def full_cases(progress: Callable[[str], None]) -> list[Case]:

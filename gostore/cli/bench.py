@@ -14,7 +14,7 @@ from gostore.core.errors import BadRequest
     "--vs",
     default="",
     help="Other systems to compare with, separated by commas (launch: dask; db: etcd, redis, pysyncobj; "
-    "rpc: aiorpcx, rpyc, pyzmq, grpc, raw; explore: spin).",
+    "rpc: aiorpcx, rpyc, pyzmq, grpc, raw; explore: spin; sim: simpy).",
 )
 @click.option(
     "--rounds",
@@ -41,9 +41,7 @@ def bench(what: str, vs: str, rounds: int, full: bool) -> None:
     if what == "sim":
         from gostore.bench.sim import bench_sim
 
-        if peers:
-            raise BadRequest(f"--vs {vs}: `bench sim` has no other system to compare with; leave it out")
-        cases = bench_sim(rounds=rounds, full=full, progress=say)
+        cases = bench_sim(rounds=rounds, full=full, peers=peers, progress=say)
     elif what == "explore":
         from gostore.bench.explore import bench_explore
 

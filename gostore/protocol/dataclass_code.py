@@ -1,11 +1,12 @@
 """Generates the functions that take a dataclass apart and rebuild it, which are twice as fast as loops over its fields.
 
-The names of fields enter the generated source only as string literals.
+The names of fields enter the generated source only as string literals, or if they are plain identifiers.
 """
 
 from __future__ import annotations
 
 import functools
+import keyword
 from collections.abc import Callable
 from typing import Any
 
@@ -39,7 +40,7 @@ Factory = Callable[..., Callable[[Any], Any]]
 @functools.lru_cache(maxsize=HEADERS_CACHED)
 def compile_encoder(fields: tuple[str, ...]) -> Factory:
     """Return ``create(header, general)``, whose result encodes a value, or calls ``general`` if it has other fields."""
-    reads = ", ".join(f"getattr(value, {field!r})" for field in fields)
+    reads = ", ".join(map(_read, fields))
     return _compile(_ENCODER.format(reads=reads), FIELDS=frozenset(fields), DATACLASS=DATACLASS)
 
 
@@ -49,6 +50,12 @@ def compile_decoder(fields: tuple[str, ...]) -> Factory:
     variables = ", ".join(f"value{index}" for index in range(len(fields)))
     assignments = "; ".join(f"assign(instance, {field!r}, value{index})" for index, field in enumerate(fields))
     return _compile(_DECODER.format(variables=variables, assignments=assignments), assign=object.__setattr__)
+
+
+def _read(field: str) -> str:
+    if field.isascii() and field.isidentifier() and not keyword.iskeyword(field):
+        return f"value.{field}"
+    return f"getattr(value, {field!r})"
 
 
 def _compile(source: str, **names: Any) -> Factory:

@@ -21,6 +21,7 @@ statements before a crash, and :class:`Failed` is the last action.
 from __future__ import annotations
 
 import math
+from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from itertools import takewhile
@@ -123,6 +124,10 @@ class Failed(NamedTuple):
 Action = Send | Reply | Deliver | SetTimer | CancelTimer | Write | Note | Failed
 
 
+_IGNORED: Final = cast(list[Action], deque(maxlen=0))
+"""Discards the actions that are issued outside any callback."""
+
+
 class Flood(RuntimeError):
     """Raised in a callback when a node exceeds the limits on messages, timers and other actions."""
 
@@ -221,13 +226,14 @@ class Me:
         if to not in core.known:
             core.look_up(to)
         # Fast paths: most messages are dataclasses, or dictionaries whose type is a short identifier.
-        if type(message) is dict:
+        kind, classes = type(message), core.classes
+        if kind is dict:
             label = message.get("type")
             if type(label) is not str or len(label) > LABEL_CHARACTERS or not label.isidentifier():
                 label = label_of(message)
-        elif (label := core.classes.labels.get(type(message))) is None:
+        elif (label := classes.labels.get(kind)) is None:
             label = label_of(message)
-        action = new_action(Send, (to, label, pack(message, core.classes)))
+        action = new_action(Send, (to, label, pack(message, classes)))
         if core.is_writing or core.flood or len(core.actions) >= ACTIONS_MAX:
             core.do_later(action)
         else:
@@ -646,7 +652,12 @@ class Core:
         self.actions = actions
         self.steps.allow()
         try:
-            result = call(*args) if self.capture is None else self._call_within(self.capture(), name, call, args)
+            if self.capture is not None:
+                result = self._call_within(self.capture(), name, call, args)
+            elif len(args) == 2:  # spelled out for messages and timers, because `*` makes the interpreter recurse
+                result = call(args[0], args[1])
+            else:
+                result = call(args[0]) if len(args) == 1 else call(*args)
             if result is not None and isinstance(result, AWAITABLE_TYPES):
                 self.scheduler().spawn(name, result, None)
             if self.tasks is not None:
@@ -660,6 +671,7 @@ class Core:
             if isinstance(error, MemoryError):
                 self.app = None  # free its memory for the other nodes in this process
             actions.append(Failed((self.tasks and self.tasks.running) or name, error))
+        self.actions = _IGNORED  # freeing the actions now, while they are in the CPU's cache, is much faster
         return actions
 
 

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from itertools import groupby, islice
+from itertools import islice
 from typing import Any, Final
 
 import msgpack
 
-from gostore.protocol.node import Action, Send, SetTimer
 from gostore.recordings.input_log import InputLogFile
 from gostore.recordings.recorder import (
+    ACTIONS,
     BEGUN,
     DID,
     ENDED,
@@ -24,7 +24,7 @@ from gostore.recordings.recorder import (
     timeouts_of,
 )
 
-_LENGTHS: Final[dict[Any, int]] = {
+_LENGTHS: Final = {
     BEGUN: 7,
     MESSAGE: 5,
     TIMER: 3,
@@ -34,8 +34,7 @@ _LENGTHS: Final[dict[Any, int]] = {
     REFUSED: 3,
     DID: 4,
     ENDED: 3,
-    Send: 4,
-    SetTimer: 3,
+    ACTIONS: 2,
 }
 """Maps each kind of entry to its number of fields, including the kind itself."""
 
@@ -58,22 +57,6 @@ class MemoryInputLog:
         self.stopped: Callable[[], None] = lambda: None
         """A hook that is called when recording stops."""
 
-    def add_actions(self, actions: list[Action]) -> bool:
-        """Log a callback's actions in place of its ``DID`` entry, and return True, if they are messages and timers.
-
-        Most logs are never read, so the entry is computed only then. Other actions may hold large values.
-        """
-        values = self._values
-        end = len(values)
-        for action in actions:
-            kind = type(action)
-            if kind is not Send and kind is not SetTimer:
-                del values[end:]
-                return False
-            values.append(kind)
-            values += action
-        return True
-
     def stop(self, *, keep: bool = False) -> None:
         """Stop recording, and discard the log unless ``keep`` is true."""
         if not keep:
@@ -85,13 +68,12 @@ class MemoryInputLog:
     def entries(self) -> Iterator[tuple[Any, ...]]:
         """Return the entries that have been logged so far, in order."""
         values = iter(tuple(self._values))
-        logged = ((kind, *islice(values, _LENGTHS[kind] - 1)) for kind in values)
-        for are_actions, group in groupby(logged, lambda entry: isinstance(entry[0], type)):
-            if are_actions:
-                actions = [kind(*fields) for kind, *fields in group]
-                yield DID, checksum_actions(actions), (), timeouts_of(actions)
+        for kind in values:
+            fields = tuple(islice(values, _LENGTHS[kind] - 1))
+            if kind == ACTIONS:
+                yield DID, checksum_actions(fields[0]), (), timeouts_of(fields[0])
             else:
-                yield from group
+                yield kind, *fields
 
     def file(self, node: str) -> InputLogFile:
         pack = msgpack.Packer(autoreset=True, use_bin_type=True).pack

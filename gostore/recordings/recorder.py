@@ -54,6 +54,8 @@ REFUSED: Final = 6
 DID: Final = 7
 COPY: Final = 8
 ENDED: Final = 9
+ACTIONS: Final = -1
+"""In memory only: a callback's actions, which become a ``DID`` entry if the log is ever read."""
 
 EVENTS: Final = ("start", "message", "timer", "request", "written", "meet", "refuse")
 """The methods of a core whose calls are recorded. A stand-in that a check runs instead of a class may lack some."""
@@ -164,7 +166,8 @@ class RecordingProtocol:
             core.message, core.timer, core.request, core.written, core.meet, core.refuse,
         )  # fmt: skip
 
-        defer = getattr(self._notes, "add_actions", None)
+        # Actions are not kept if they may include a saved value or an exception, which can be large.
+        is_eager = isinstance(self._notes, FileInputLog) or not isinstance(core, Core)
 
         def did(actions: list[Action]) -> list[Action]:
             if reads:
@@ -177,15 +180,19 @@ class RecordingProtocol:
         def on_message(sender: str, data: bytes) -> list[Action]:
             event((MESSAGE, now(), sender, self.number, data))
             actions = message(sender, data)
-            if reads or (actions and (defer is None or not defer(actions))):
+            if is_eager or reads or core.is_writing or core.failed:
                 did(actions)
+            elif actions:
+                add((ACTIONS, actions))
             return actions
 
         def on_timer(name: Hashable) -> list[Action]:
             event((TIMER, now(), name if type(name) is str else key_of_timer(name)))
             actions = timer(name)
-            if reads or (actions and (defer is None or not defer(actions))):
+            if is_eager or reads or core.is_writing or core.failed:
                 did(actions)
+            elif actions:
+                add((ACTIONS, actions))
             return actions
 
         def on_request(number: int, kind: str, args: tuple[Any, ...]) -> list[Action]:

@@ -1,7 +1,7 @@
 """The fast path of a simulated protocol: the most frequent messages and timers go from the heap straight to the driver.
 
 A message normally passes through a dozen layers (driver, event bus, clock, wire, network, socket and event loop), whose
-calls take more time than their work. :class:`DirectDriver` does the same work in three functions, for small datagrams
+calls take more time than their work. :class:`DirectDriver` does the same work in a few functions, for small datagrams
 over links that at most lose them. Each function first tests whether it applies, and otherwise hands over to the layers.
 
 **The fast path changes nothing in a run**: not its times, its journal, its recording or its hash. A ``trace_sink``
@@ -10,13 +10,14 @@ turns it off, and ``tests/sim/test_direct_driver.py`` compares the two.
 
 from __future__ import annotations
 
+from collections.abc import Hashable
 from heapq import heappush
 from typing import TYPE_CHECKING, Any
 
 from gostore.protocol.driver import Driver, fields_received, fields_sent
 from gostore.protocol.message_labels import LARGE_BYTES
 from gostore.protocol.node import Send, SetTimer
-from gostore.sim.handles import PlainTimer
+from gostore.sim.handles import PlainTimer, SimTimer
 from gostore.sim.links import Link
 from gostore.sim.net import Host, Network
 from gostore.sim.protocol_packets import PORT, Parts, pack_parts, packet_of
@@ -87,9 +88,25 @@ class DirectDriver(Driver):
         wire = self._wire
         scheduler = wire._scheduler
         when = scheduler.now + seconds
-        self._timers[name] = timer = PlainTimer(when, (Driver._expire, self, name), wire._context, scheduler)
+        self._timers[name] = timer = PlainTimer(when, (_expire, self, name), wire._context, scheduler)
         scheduler.seq = seq = scheduler.seq + 1
-        heappush(scheduler.heap, (when, seq, wire._loop._fire, timer))
+        heappush(scheduler.heap, (when, seq, _fire, timer))
+
+
+def _fire(timer: SimTimer) -> None:
+    scheduler, timer._scheduler = timer._scheduler, None
+    if not timer._cancelled:
+        _, driver, name = timer.call
+        loop = driver._wire._loop
+        if not loop.run_if_idle(timer._context, _expire, driver, name):
+            loop.post(timer)
+    elif scheduler is not None:
+        scheduler.cancelled -= 1
+
+
+def _expire(driver: DirectDriver, name: Hashable) -> None:
+    driver._timers.pop(name, None)
+    driver._do(driver.core.timer(name))
 
 
 def _arrive(message: _InFlight) -> None:

@@ -552,7 +552,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             return RecordingProtocol(place.program, _NO_LOG, float)
         notes = MemoryInputLog(life)
         self._notes.append((place.name, notes, place.program))
-        return RecordingProtocol(place.program, notes, partial(getattr, self.sim.scheduler, "now"))
+        return RecordingProtocol(place.program, notes, self.sim.node(place.name).loop.time)
 
     def disable_recording(self) -> None:
         """Stop logging the nodes' inputs, from which a run is replayed and the debugger computes their states.

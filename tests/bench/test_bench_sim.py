@@ -6,13 +6,14 @@ import pytest
 from click.testing import CliRunner
 
 from gostore.bench import sim as bench_sim
+from gostore.bench import sim_scale
 from gostore.cli import main
 
 
-def test_what_takes_long_is_measured_on_request(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_slow_cases_run_only_with_full(monkeypatch: pytest.MonkeyPatch) -> None:
     for name, measured in {
         "run_rate": (10.0, 5.0), "swim_rate": 48_000.0, "protocol_rate": 37_800.0, "simulation_setup_ms": 10.0,
-        "memory_growth_mb": 4.0, "members_idle": (70.0, 90.0),
+        "memory_growth_mb": 4.0, "members_idle": (70.0, 90.0), "scale_cases": [],
     }.items():  # fmt: skip
         monkeypatch.setattr(bench_sim, name, lambda *_, measured=measured, **__: measured)
     quick = bench_sim.bench_sim(rounds=3, full=False, progress=print)
@@ -34,3 +35,12 @@ def test_a_benchmark_without_a_longer_form_refuses_full() -> None:
     refused = CliRunner().invoke(main, ["bench", "rpc", "--full"])
     assert refused.exit_code != 0
     assert "--full: `bench rpc` has no extended version" in refused.output
+
+
+@pytest.mark.slow
+def test_the_cases_with_many_nodes_and_simpy_run(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, value in {"SIMPY_NODES": (2_000,), "ECHO_NODES": (20, 200), "GOSSIP_NODES": 600}.items():
+        monkeypatch.setattr(sim_scale, name, value)
+    cases = sim_scale.scale_cases(print) + sim_scale.simpy_cases(1, print)
+    assert [case["peer_name"] for case in cases] == [None, "target", "target", None, "target", "simpy", "simpy"]
+    assert all(case["ours"] > 0 for case in cases)
