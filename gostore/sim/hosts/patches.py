@@ -25,6 +25,7 @@ from gostore.sim.hosts import (
     modules,
     output,
     selector,
+    set_order,
     socket_objects,
     sources,
     threads,
@@ -108,7 +109,7 @@ def _library_patches(name: str, library: ModuleType) -> list[Patch]:
     if name == "uvloop":
         return _compile(event_loop.uvloop_replacements(library))
     refusals = _compile(audit.extension_refusals(name, library), modules.responsible_process)
-    return [*refusals, *sources.generator_patches(name, library)]
+    return [*refusals, *_compile(set_order.replacements(name, library)), *sources.generator_patches(name, library)]
 
 
 def _apply(patches: Iterable[Patch]) -> None:

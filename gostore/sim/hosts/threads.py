@@ -22,6 +22,7 @@ from typing import Any, Final
 from gostore.sim.determinism_guard import forbid
 from gostore.sim.hosts.cpython import Function, Patch, assignment
 from gostore.sim.hosts.process import HostProcess, HostThread, Kernel, Replacement
+from gostore.sim.hosts.set_order import InsertionOrderedSet
 
 REAL_WAIT_S: Final = 5.0
 """The longest real time for which a host waits for a lock that a real thread holds."""
@@ -183,12 +184,6 @@ def join_threads(process: HostProcess) -> None:
 # executors
 
 
-class _Workers(list[threading.Thread]):
-    """An executor's set of threads, in an order that does not depend on their addresses."""
-
-    add = list.append
-
-
 class _ThreadPools:
     """A process's own copies of executors, so that one in a shared module runs each job on the host that submits it."""
 
@@ -200,7 +195,7 @@ class _ThreadPools:
     def copy_of(self, executor: ThreadPoolExecutor) -> Any:
         if executor not in self.copies:
             own: Any = copy.copy(executor)
-            own._work_queue, own._threads = queue.SimpleQueue(), _Workers()
+            own._work_queue, own._threads = queue.SimpleQueue(), InsertionOrderedSet()
             own._idle_semaphore, own._shutdown_lock = threading.Semaphore(0), threading.Lock()
             if own._thread_name_prefix.startswith("ThreadPoolExecutor-"):
                 own._thread_name_prefix = f"ThreadPoolExecutor-{next(self.pool_numbers)}"
@@ -212,7 +207,8 @@ def _submit(process: HostProcess, executor: ThreadPoolExecutor, /, *args: Any, *
     own = process.part(_ThreadPools).copy_of(executor)
     future = _SUBMIT(own, *args, **options)
     joined_at_exit: Any = executor_module._threads_queues
-    joined_at_exit.pop(own._threads[-1], None)
+    for worker in own._threads:
+        joined_at_exit.pop(worker, None)
     return future
 
 

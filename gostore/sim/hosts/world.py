@@ -167,3 +167,7 @@ def _dispose(kernel: Kernel) -> None:
         sys.unraisablehook = hook
     release_locks_of_dead(kernel)
     kernel.clear()
+    # anyio forgets a loop only when its first task ends, and would keep the whole simulation in memory.
+    anyio_state = getattr(sys.modules.get("anyio.lowlevel"), "_run_vars", {})
+    for loop in [loop for loop in list(anyio_state) if getattr(loop, "scheduler", None) is kernel]:
+        del anyio_state[loop]
