@@ -3,6 +3,9 @@
 It visits the same states as :class:`ReferenceSearch`, but applies cached deliveries directly to the queues, and uses
 the partial-order reduction of :class:`~gostore.explore.search.subsumption_search.Search`. States in which a crash is
 still possible or a node is down take the general path, as do all states with symmetry or pruning.
+
+The reduction is sound because it skips a delivery only if that was already possible before the latest step, at a lower
+node and unseen by clients. The two steps then commute, and the search takes them in the other order.
 """
 
 from __future__ import annotations

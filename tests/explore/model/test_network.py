@@ -131,5 +131,5 @@ class Fanout:
 def test_timers_of_zero_seconds_use_no_budget(options, timers):
     seen = set()
     spec = gs.Specification(Fanout, 4, ask={"n1": ["go"]}, always=lambda nodes: seen.add(nodes["n1"].done))
-    gs.explore(spec, timers=timers, max_states=500, **options)
+    gs.explore(spec, timers=timers, max_states=500, simulations=0, **options)
     assert seen == {0, 1, 2, 3}
