@@ -12,7 +12,6 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, Literal
 
-from gostore.compat.lab_names import current_lab_path
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.usercode.module_origin import is_own
 
@@ -35,6 +34,8 @@ def load_reference(
 
     Raises ``error`` with a message that starts with ``context``, which should show the argument and its value.
     """
+    from gostore.compat.lab_names import current_lab_path  # most programs never need the old names
+
     location, colon, name = reference.rpartition(":") if isinstance(reference, str) else ("", "", "")
     if not (location and colon and name):
         word = "NAME" if kind == "function" else "CLASS"
