@@ -153,7 +153,8 @@ class ProtocolControl:
         expose_datagrams(self._net)
         ties = self._net.ties
         unseen = {moment: list(packets) for moment, packets in ties._moments.items()} if ties is not None else {}
-        for entry in self._scheduler.heap:
+        # The heap's own order differs in a rerun, which must drop the same slot of a moment.
+        for entry in sorted(self._scheduler.heap, key=lambda entry: entry[:2]):
             arrives_s, _, function, packet = entry
             tied = None
             if ties is not None and function == ties._next:
