@@ -11,6 +11,7 @@ import cmath
 import math
 import random
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from typing import Final
 
 from gostore.viz.cluster.tree_layout import rows_by_hop
@@ -20,6 +21,8 @@ PAIRS_MAX: Final = 20_000
 PIVOTS_MIN: Final = 6
 PASSES: Final = 24
 SPREADING_PASSES: Final = 20
+CLEARED_PAIRS_MAX: Final = 6_000
+"""Up to this many (node, link) pairs, nodes avoid links. That takes a fraction of a second."""
 
 
 def stress_layout(names: Sequence[str], edges: Iterable[tuple[str, str]]) -> dict[str, tuple[float, float]]:
@@ -66,7 +69,39 @@ def _place_component(neighbours: Mapping[str, Sequence[str]], start: str) -> dic
     # Turn the principal axis to the horizontal, because screens are wide.
     centre = sum(points.values()) / len(points)
     turn = cmath.rect(1, -cmath.phase(sum((point - centre) ** 2 for point in points.values())) / 2)
-    return _spread({name: (point - centre) * turn for name, point in points.items()})
+    points = _spread({name: (point - centre) * turn for name, point in points.items()})
+    _clear_links(points, [(a, b) for a in points for b in neighbours[a] if a < b])
+    return points
+
+
+def _clear_links(points: dict[str, complex], links: Sequence[tuple[str, str]]) -> None:
+    """Move the nodes of a small graph off the links of others, which would seem to end there."""
+    if len(points) * len(links) > CLEARED_PAIRS_MAX:
+        return
+    gap = min(0.8, 1.3 * max(map(abs, points.values())) / math.sqrt(len(points)))
+
+    def overlap(name: str, at: complex) -> float:
+        others = [point for other, point in points.items() if other != name]
+        total = 4 * sum(max(gap - abs(at - point), 0) for point in others)
+        for a, b in links:
+            if name in (a, b):
+                end = points[b if a == name else a]
+                total += sum(_intrusion(point, at, end, 0.42 * gap) for point in others)
+            else:
+                total += _intrusion(at, points[a], points[b], 0.42 * gap)
+        return total
+
+    for reach in (0.6, 0.4, 0.25, 0.15):
+        for name, point in points.items():
+            if overlap(name, point):
+                around = [point + cmath.rect(reach * gap, math.tau * part / 6 + reach) for part in range(6)]
+                points[name] = min([point, *around], key=partial(overlap, name))
+
+
+def _intrusion(point: complex, start: complex, end: complex, margin: float) -> float:
+    """Return how far a point reaches into the margin beside a line."""
+    relative = (point - start) / (end - start or 1e-6)
+    return max(margin - abs(relative.imag * (end - start)), 0) if 0.01 < relative.real < 0.99 else 0
 
 
 def _spread(points: dict[str, complex]) -> dict[str, complex]:

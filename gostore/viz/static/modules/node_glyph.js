@@ -48,12 +48,14 @@ export class NodeGlyph {
       "data-state": data.state,
       "data-role": data.role,
       "data-plain": data.plain,
-      "aria-label": this.describe().join(", "),
     });
     put(this.disc, { r: px(radius) });
     const isLabelAbove = (boxes[index]?.y ?? Infinity) < this.y;
     rebuild(this.texts, [data.state, data.role, data.requests, radius, isLabelAbove], () => this.words(isLabelAbove));
     this.drawLabels(labels, boxes[index], plan);
+    // Visible text must be the accessible name, so that speech input can refer to it.
+    const [hasText, description] = [Boolean(this.element.textContent), this.describe().join(", ")];
+    put(this.element, { "aria-label": hasText ? "" : description, "aria-description": hasText ? description : "" });
   }
 
   /** @param {boolean} isLabelAbove */

@@ -107,7 +107,7 @@ class View {
     this.chips = html("div", { class: "gs-chips" });
     this.status = learn(html("span", { class: "gs-status" }), "status");
     const button = (name, words, about, act) => {
-      const found = html("button", { class: `gs-button gs-${name}`, "aria-pressed": "false", "aria-label": about, title: about }, words);
+      const found = html("button", { class: `gs-button gs-${name}`, "aria-pressed": "false", ...(words === "×" ? { "aria-label": about } : {}), title: about }, words);
       found.addEventListener("click", act);
       return found;
     };

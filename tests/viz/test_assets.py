@@ -1,0 +1,32 @@
+"""Linking the front end's modules, and running a notebook with a view under nbval."""
+
+import subprocess
+import sys
+
+import nbformat
+import pytest
+
+from docs.pictures.notebooks import store_outputs
+from gostore.viz.assets import link_modules
+
+
+@pytest.mark.parametrize("line", ["export default 1;", 'import * as b from "./b.js";', 'import { a } from "./a.js";'])
+def test_a_module_that_cannot_be_linked_is_refused(tmp_path, line):
+    (tmp_path / "a.js").write_text(f"{line}\nexport const a = 1;\n", encoding="utf-8")
+    with pytest.raises(ValueError, match="cannot link"):
+        link_modules('import { a } from "./a.js";', tmp_path)
+
+
+@pytest.mark.slow
+def test_nbval_passes_a_view_and_still_compares_other_outputs(tmp_path):
+    cells = [
+        "import os, gostore as gs\nclass A:\n    def on_start(self):\n        self.x = 1",
+        "cluster = await gs.simulate(A, 3)\nview = cluster.view()\nview",
+        "await cluster.faults.kill('n1')\nview.step(1)",
+        "print(os.getpid())\ncluster.view()",
+    ]
+    nbformat.write(nbformat.v4.new_notebook(cells=list(map(nbformat.v4.new_code_cell, cells))), tmp_path / "a.ipynb")
+    store_outputs(tmp_path / "a.ipynb")
+    command = [sys.executable, "-m", "pytest", "-q", "--nbval", "--nbval-current-env", "a.ipynb"]
+    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert result.stdout.startswith("...F"), result.stdout
