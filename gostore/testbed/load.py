@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import math
+import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from random import Random
@@ -104,8 +105,9 @@ class LoadGenerator:
         self._timing, self._content, self._routing = (cluster._new_rng("load") for _ in range(3))
         self._rows: list[dict[str, Any]] = []
         self._started = 0
-        self._loop = asyncio.get_running_loop()
-        self._begin_s = self._loop.time()
+        # The clock of uvloop, which runs the clients of real processes, counts only whole milliseconds.
+        self._clock = asyncio.get_running_loop().time if cluster.backend == "simulation" else time.perf_counter
+        self._begin_s = self._clock()
 
     async def run(self) -> pd.DataFrame:
         """Send all requests, wait for their replies or timeouts, and return the table."""
@@ -123,7 +125,7 @@ class LoadGenerator:
         return self._table()
 
     def _now(self) -> float:
-        return self._loop.time() - self._begin_s
+        return self._clock() - self._begin_s
 
     async def _wait_until(self, due_s: float) -> bool:
         """Wait until ``due_s`` or the end of the load, and return whether another request may start."""
@@ -181,6 +183,7 @@ class LoadGenerator:
     async def _send_all(self, drawn: dict[str, Any], due_s: float) -> str:
         """Send a client's requests one after another until one fails, and return the last outcome."""
         outcome = "ok"
+        due_s = min(due_s, self._now())  # a real timer may expire a little early
         for request in drawn["requests"]:
             row = {name: drawn.get(name) for name in COLUMNS} | {"time_s": due_s, "kind": request[0]}
             self._rows.append(row)

@@ -95,6 +95,14 @@ def test_a_replicated_log_saturates_at_its_leaders_bandwidth(channels):
     assert table.attrs["throughput"] == pytest.approx(2.5e6 / (4 * 4000), rel=0.05)
 
 
+@pytest.mark.slow
+def test_a_replicated_log_also_saturates_in_synchronous_rounds():
+    """Replies come in batches, one for each round, so the measurement takes longer."""
+    with gs.simulate(Log, 5, latency=LATENCY, bandwidth=2.5e6, channels="synchronous") as cluster:
+        table = cluster.load_sync("n3", ("append", bytes(20_000)), clients=160, seconds=300, warmup_s=20, timeout_s=60)
+    assert table.attrs["throughput"] == pytest.approx(2.5e6 / (4 * 20_000), rel=0.05)
+
+
 def test_a_failed_request_has_an_outcome_but_no_latency_and_ends_its_sequence():
     with gs.simulate(Store, 1) as cluster:
         for kind, outcome in (("refuse", "refused"), ("ignore", "timeout")):
