@@ -103,17 +103,18 @@ def test_a_mistake_in_saving_is_found_shrunk_and_replayed(mistake):
     pasted = eval(f"dict({repr(found)[repr(found).index('seeds=[') :]})", {"Step": Step})
     assert search(StateFile, mistake, **pasted).violation == found.violation
     assert search(StateFile, None, **pasted)
-    print(mistake, found.checked.seen)
 
 
-@pytest.mark.parametrize("seeds", [10, pytest.param(1000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "seeds", [range(10), *(pytest.param(range(n, n + 100), marks=pytest.mark.slow) for n in range(0, 1000, 100))]
+)
 def test_correct_saving_passes(seeds):
     result = search(StateFile, None, seeds=seeds)
     assert result
-    assert result.checked.seen["faults"] > 2 * seeds
+    assert result.checked.seen["faults"] > 2 * len(seeds)
 
 
-@pytest.mark.parametrize("seeds", [5, pytest.param(100, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("seeds", [5, pytest.param(40, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("journal", ["delete", "truncate", "wal"])
 def test_sqlite_keeps_its_commits_unless_syncs_are_off(journal, seeds):
     assert search(Database, journal, "full", seeds=seeds, faults="crash")

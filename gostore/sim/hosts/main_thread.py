@@ -39,7 +39,7 @@ def isolate(process: HostProcess, host: Host) -> None:
     process.is_isolated = True
     environ: Any = os.environ
     own = {environ.encodekey(name): environ.encodevalue(value) for name, value in host.env.items()}
-    environment = environ._data | own
+    environment = vars(environ)["_data"] | own
     process.set_global(environ, "_data", environment)
     if hasattr(os, "environb"):
         process.set_global(os.environb, "_data", environment)

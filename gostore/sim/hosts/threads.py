@@ -195,8 +195,8 @@ class _ThreadPools:
     def copy_of(self, executor: ThreadPoolExecutor) -> Any:
         if executor not in self.copies:
             own: Any = copy.copy(executor)
-            own._work_queue, own._threads = queue.SimpleQueue(), InsertionOrderedSet()
-            own._idle_semaphore, own._shutdown_lock = threading.Semaphore(0), threading.Lock()
+            vars(own).update(_work_queue=queue.SimpleQueue(), _threads=InsertionOrderedSet())
+            vars(own).update(_idle_semaphore=threading.Semaphore(0), _shutdown_lock=threading.Lock())
             if own._thread_name_prefix.startswith("ThreadPoolExecutor-"):
                 own._thread_name_prefix = f"ThreadPoolExecutor-{next(self.pool_numbers)}"
             self.copies[executor] = own
@@ -207,7 +207,7 @@ def _submit(process: HostProcess, executor: ThreadPoolExecutor, /, *args: Any, *
     own = process.part(_ThreadPools).copy_of(executor)
     future = _SUBMIT(own, *args, **options)
     joined_at_exit: Any = executor_module._threads_queues
-    for worker in own._threads:
+    for worker in vars(own)["_threads"]:
         joined_at_exit.pop(worker, None)
     return future
 
