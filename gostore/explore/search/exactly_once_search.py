@@ -3,7 +3,7 @@
 A request may wait for ever precisely because a message is absent, so finding deadlocks needs the states that the other
 searches skip as subsumed. A global state is one integer, with the bit set of in-flight messages above the packed node
 and client states, so a step is an addition. It is sound because it skips only another order of two steps at different
-nodes that no client observes, and both orders lead to the same state.
+nodes, of which clients observe at most one. Both orders lead to the same state.
 """
 
 from __future__ import annotations
