@@ -6,10 +6,11 @@ import dataclasses
 from collections.abc import Sequence
 from typing import Any, Final
 
+from gostore.core.durations import sampler_of
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.core.link_fault import check_probability
 from gostore.protocol.topology import Attributes, Topology
-from gostore.sim.latency import ARGUMENTS, sampler_of
+from gostore.sim.latency import ARGUMENTS
 from gostore.sim.links import Link, Links
 from gostore.sim.placement import checked_bandwidth
 

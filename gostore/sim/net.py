@@ -33,7 +33,7 @@ from gostore.sim.sockets import SimSocket, SocketAddress
 from gostore.sim.tie_breaking import TieBreaker
 
 if TYPE_CHECKING:
-    from gostore.sim.latency import Draw
+    from gostore.core.durations import Draw
     from gostore.sim.loop import SimLoop
 
 CLIENT = "client"

@@ -135,7 +135,7 @@ class InputRecorder:
                 self._states[f"variable:{name}"] = _hash_of(initial.get(name))
             return original(environment, name)
 
-        type(os.environ).__getitem__ = observed  # type: ignore[method-assign,assignment]
+        type(os.environ).__getitem__ = observed  # type: ignore[method-assign]
 
 
 def unknown(reason: str) -> Inputs:

@@ -152,7 +152,7 @@ def _describe(value: Any) -> str:
         if value.name:
             return str(value.name)
         summary = str(value)
-    elif isinstance(value, getattr(sys.modules.get("pandas"), "DataFrame", ())):
+    elif "pandas" in sys.modules and isinstance(value, sys.modules["pandas"].DataFrame):
         summary += f" with {len(value)} rows"
     elif type(value) is set and value:
         return "{" + ", ".join(sorted(map(repr, value))) + "}"

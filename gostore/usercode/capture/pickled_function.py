@@ -273,8 +273,8 @@ def _global_random_function(value: Any) -> tuple[types.ModuleType, str] | None:
     """Return the module and name of a method of a global random generator, as after ``from random import choice``."""
     if isinstance(value, types.MethodType | types.BuiltinMethodType):
         for module in filter(None, map(sys.modules.get, ("random", "numpy.random"))):
-            if vars(module).get(getattr(value, "__name__", "")) is value:
-                return module, value.__name__
+            if vars(module).get(name := getattr(value, "__name__", "")) is value:
+                return module, name
     return None
 
 
