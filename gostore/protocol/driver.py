@@ -320,29 +320,31 @@ class Driver:
         for action in actions:
             if type(action) is Send:  # fast paths for the most frequent actions: sends, then timers
                 self._send(action)
-                continue
-            if type(action) is SetTimer:
+            elif type(action) is SetTimer:
                 self._set_timer(action)
-                continue
-            match action:
-                case Reply():
-                    self._reply(action)
-                case CancelTimer(name):
-                    self._cancel(name)
-                case Deliver(data):
-                    self._deliver(data)
-                case Write(data):
-                    self.saves = True
-                    self._env.tasks.start(self.write(data), name="save", loop=self._loop)
-                case Note(text):
-                    self._note(text)
-                case Failed():
-                    self._fail(action)
+            else:
+                self._do_other(action)
         self._actions_left = left = self._actions_left - len(actions)
         if left < 0:
             self._check_flood()
         if self.after_callback is not None:
             self.after_callback()
+
+    def _do_other(self, action: Action) -> None:
+        match action:
+            case Reply():
+                self._reply(action)
+            case CancelTimer(name):
+                self._cancel(name)
+            case Deliver(data):
+                self._deliver(data)
+            case Write(data):
+                self.saves = True
+                self._env.tasks.start(self.write(data), name="save", loop=self._loop)
+            case Note(text):
+                self._note(text)
+            case Failed():
+                self._fail(action)
 
     def _flood_limit(self) -> float:
         return self._actions_per_s_max or max(CIRCLE_MAX, CIRCLE_PER_NODE_MAX * len(self._names or ()))

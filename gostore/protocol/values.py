@@ -80,13 +80,12 @@ def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
             if (encoder := classes.encoders.get(type(value))) is None:
                 data: bytes = _packer.pack(value)
             else:  # a typed message, which msgpack would only hand back through its hook
-                _has_converted[0] = True
                 code, parts = encoder(value)
-                data = _packers[1].pack(parts)
-                if code == DATACLASS and len(data) < 256:
-                    data = _DATACLASS_HEADS[len(data)] + data
-                else:
-                    data = _packer.pack(_new_tuple(msgpack.ExtType, (code, _limited(data))))
+                data = _pack_fields(parts)
+                if code == DATACLASS and (size := len(data)) < 256:
+                    return _DATACLASS_HEADS[size] + data
+                _has_converted[0] = True
+                data = _packer.pack(_new_tuple(msgpack.ExtType, (code, _limited(data))))
         except RecursionError:
             _reset_packers()
             data = bytes(_bytes_of(fold(value, _expand_value)))
@@ -340,6 +339,7 @@ _BUFFER_BYTES: Final = 4096
 _packers: Final = [_new_packer(depth) for depth in range(_RECURSION_MAX + 2)]
 """One msgpack packer for each nesting depth of extensions, because a packer is not reentrant."""
 _packer: Final = _packers[0]
+_pack_fields: Final = _packers[1].pack
 _symbols: Final[dict[type, Callable[[Any], list[Any]]]] = {}
 _sender: Final = [NO_CLASSES]
 """Holds the classes of the running call of :func:`pack`."""

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from itertools import islice
-from typing import Any, Final
+from itertools import groupby, islice
+from typing import Any, Final, get_args
 
 import msgpack
 
+from gostore.protocol.node import Action
 from gostore.recordings.input_log import InputLogFile
 from gostore.recordings.recorder import (
-    ACTIONS,
     BEGUN,
     DID,
     ENDED,
@@ -24,7 +24,7 @@ from gostore.recordings.recorder import (
     timeouts_of,
 )
 
-_LENGTHS: Final = {
+_LENGTHS: Final[dict[Any, int]] = {
     BEGUN: 7,
     MESSAGE: 5,
     TIMER: 3,
@@ -34,7 +34,7 @@ _LENGTHS: Final = {
     REFUSED: 3,
     DID: 4,
     ENDED: 3,
-    ACTIONS: 2,
+    **{kind: 1 + len(kind._fields) for kind in get_args(Action)},
 }
 """Maps each kind of entry to its number of fields, including the kind itself."""
 
@@ -45,13 +45,15 @@ class MemoryInputLog:
 
     ``active`` enables recording. All entries share one flat list. One object per entry would be slow, because Python's
     garbage collector would scan them all, and a simulation adds one or two entries for each callback.
+
+    A ``DID`` entry may be logged as the class and the fields of each action. It is computed if the log is ever read.
     """
 
     def __init__(self, life: int, *, active: bool = True) -> None:
         self.life = life
         self.active = active
-        self._values: list[Any] = []
-        self.add = self.event = self._values.extend
+        self.values: list[Any] = []
+        self.add = self.event = self.values.extend
         """Both functions append an entry. They differ only in the file-based log, where an event may start a new file.
         """
         self.stopped: Callable[[], None] = lambda: None
@@ -60,20 +62,21 @@ class MemoryInputLog:
     def stop(self, *, keep: bool = False) -> None:
         """Stop recording, and discard the log unless ``keep`` is true."""
         if not keep:
-            self._values.clear()
+            self.values.clear()
         if self.active:
             self.active = False
             self.stopped()
 
     def entries(self) -> Iterator[tuple[Any, ...]]:
         """Return the entries that have been logged so far, in order."""
-        values = iter(tuple(self._values))
-        for kind in values:
-            fields = tuple(islice(values, _LENGTHS[kind] - 1))
-            if kind == ACTIONS:
-                yield DID, checksum_actions(fields[0]), (), timeouts_of(fields[0])
+        values = iter(tuple(self.values))
+        logged = ((kind, *islice(values, _LENGTHS[kind] - 1)) for kind in values)
+        for are_actions, group in groupby(logged, lambda entry: isinstance(entry[0], type)):
+            if are_actions:
+                actions = [kind(*fields) for kind, *fields in group]
+                yield DID, checksum_actions(actions), (), timeouts_of(actions)
             else:
-                yield kind, *fields
+                yield from group
 
     def file(self, node: str) -> InputLogFile:
         pack = msgpack.Packer(autoreset=True, use_bin_type=True).pack

@@ -54,8 +54,6 @@ REFUSED: Final = 6
 DID: Final = 7
 COPY: Final = 8
 ENDED: Final = 9
-ACTIONS: Final = -1
-"""In memory only: a callback's actions, which become a ``DID`` entry if the log is ever read."""
 
 EVENTS: Final = ("start", "message", "timer", "request", "written", "meet", "refuse")
 """The methods of a core whose calls are recorded. A stand-in that a check runs instead of a class may lack some."""
@@ -182,8 +180,9 @@ class RecordingProtocol:
             actions = message(sender, data)
             if is_eager or reads or core.is_writing or core.failed:
                 did(actions)
-            elif actions:
-                add((ACTIONS, actions))
+            else:
+                for action in actions:
+                    add((type(action),) + action)  # noqa: RUF005  # twice as fast as unpacking
             return actions
 
         def on_timer(name: Hashable) -> list[Action]:
@@ -191,8 +190,9 @@ class RecordingProtocol:
             actions = timer(name)
             if is_eager or reads or core.is_writing or core.failed:
                 did(actions)
-            elif actions:
-                add((ACTIONS, actions))
+            else:
+                for action in actions:
+                    add((type(action),) + action)  # noqa: RUF005  # twice as fast as unpacking
             return actions
 
         def on_request(number: int, kind: str, args: tuple[Any, ...]) -> list[Action]:

@@ -66,15 +66,13 @@ class SimStamps(NodeHybridClock):
 
     def sent(self) -> int:
         clock = self._clock
-        wall_s = clock._base + (clock._scheduler.now - clock._since) * clock._rate
-        physical = floor(wall_s * 1000.0) << LOGICAL_BITS
+        physical = floor((clock._base + (clock._scheduler.now - clock._since) * clock._rate) * 1000.0) << LOGICAL_BITS
         self.last = last = physical if physical > self.last else self.last + 1
         return last
 
     def received(self, remote: int) -> int:
         clock, last = self._clock, self.last
-        wall_s = clock._base + (clock._scheduler.now - clock._since) * clock._rate
-        physical = floor(wall_s * 1000.0) << LOGICAL_BITS
+        physical = floor((clock._base + (clock._scheduler.now - clock._since) * clock._rate) * 1000.0) << LOGICAL_BITS
         if last < remote < physical + _AHEAD:
             last = remote
         self.last = last = physical if physical > last else last + 1

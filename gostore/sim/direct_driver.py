@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from gostore.protocol.driver import Driver, fields_received, fields_sent
 from gostore.protocol.message_labels import LARGE_BYTES
-from gostore.protocol.node import Send, SetTimer
+from gostore.protocol.node import Action, Send, SetTimer
 from gostore.sim.handles import PlainTimer, SimTimer
 from gostore.sim.links import Link
 from gostore.sim.net import Host, Network
@@ -36,33 +36,51 @@ class DirectDriver(Driver):
     _wire: NodeWire
     _postmark: _Events
 
-    def _send(self, action: Send) -> None:
-        to, label, data = action
-        wire, size = self._wire, len(data)
-        net, source = wire._net, wire._host
-        target, links = net.hosts.get(to, source), net.links
-        link = links.default if links.is_uniform else links.get(source.name, to)
-        if target is source or size > LARGE_BYTES or not link.only_loses or wire._mail.carrier is not None:
-            Driver._send(self, action)
-            return
-        self.sent = number = self.sent + 1
-        row = self.figures.messages[label]
-        row[0] += 1
-        row[2] += size
-        if self._is_on_graph:
-            self.figures.sent_to[to] = self.figures.sent_to.get(to, 0) + 1
-        scheduler, bus = net.scheduler, self._postmark
-        now, stamp, record = scheduler.now, bus._clock.sent(), bus._journal.append_message
-        bus._seq = event = bus._seq + 1
-        record((source.name, event, "send", stamp, now, fields_sent, to, number, label, size, data))
-        parts = number, stamp, now, label, data
-        packet = pack_parts(parts)
-        if link.loss and net.loses(link, source, target, packet):
-            net.dropped("loss", source.index, target.index, packet_of(parts))
-            return
-        departs, latency_s = net.transit(link, source, target, packet)
-        scheduler.seq = seq = scheduler.seq + 1
-        heappush(scheduler.heap, (departs + latency_s, seq, _arrive, (source, target, link, packet, parts)))
+    def _do(self, actions: list[Action]) -> None:
+        figures, wire = self.figures, self._wire
+        scheduler = wire._scheduler
+        figures.callbacks += 1
+        for action in actions:
+            if type(action) is Send:
+                to, label, data = action
+                net, source, size = wire._net, wire._host, len(data)
+                target, links = net.hosts.get(to, source), net.links
+                link = links.default if links.is_uniform else links.get(source.name, to)
+                if target is source or size > LARGE_BYTES or not link.only_loses or wire._mail.carrier is not None:
+                    self._send(action)
+                    continue
+                self.sent = number = self.sent + 1
+                row = figures.messages[label]
+                row[0] += 1
+                row[2] += size
+                if self._is_on_graph:
+                    figures.sent_to[to] = figures.sent_to.get(to, 0) + 1
+                bus, now = self._postmark, scheduler.now
+                stamp, record = bus._clock.sent(), bus._journal.append_message
+                bus._seq = event = bus._seq + 1
+                record((source.name, event, "send", stamp, now, fields_sent, to, number, label, size, data))
+                packet = pack_parts(parts := (number, stamp, now, label, data))
+                if link.loss and net.loses(link, source, target, packet):
+                    net.dropped("loss", source.index, target.index, packet_of(parts))
+                    continue
+                departs, latency_s = net.transit(link, source, target, packet)
+                scheduler.seq = seq = scheduler.seq + 1
+                heappush(scheduler.heap, (departs + latency_s, seq, _arrive, (source, target, link, packet, parts)))
+            elif type(action) is SetTimer:
+                name, seconds = action
+                if name in self._timers:
+                    self._cancel(name)
+                when = scheduler.now + seconds
+                self._timers[name] = timer = PlainTimer(when, (_expire, self, name), wire._context, scheduler)
+                scheduler.seq = seq = scheduler.seq + 1
+                heappush(scheduler.heap, (when, seq, _fire, timer))
+            else:
+                self._do_other(action)
+        self._actions_left = left = self._actions_left - len(actions)
+        if left < 0:
+            self._check_flood()
+        if self.after_callback is not None:
+            self.after_callback()
 
     def _receive(self, message: _InFlight) -> None:
         source, target, _, _, (number, stamp, sent_s, label, data) = message
@@ -80,17 +98,6 @@ class DirectDriver(Driver):
             self._do(actions)
         else:
             self.figures.callbacks += 1
-
-    def _set_timer(self, action: SetTimer) -> None:
-        name, seconds = action
-        if name in self._timers:
-            self._cancel(name)
-        wire = self._wire
-        scheduler = wire._scheduler
-        when = scheduler.now + seconds
-        self._timers[name] = timer = PlainTimer(when, (_expire, self, name), wire._context, scheduler)
-        scheduler.seq = seq = scheduler.seq + 1
-        heappush(scheduler.heap, (when, seq, _fire, timer))
 
 
 def _fire(timer: SimTimer) -> None:
