@@ -757,7 +757,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         for watcher, stride in tuple(self._watchers.items()):
             if count < stride.due:
                 continue
-            stride.due, apps = count + stride.callbacks, self.running_instances()
+            stride.due, apps = count + stride.callbacks, self._instances.for_invariant()
             try:
                 if violation := watcher.violation(apps, self.messages_in_flight() if watcher.reads_messages else None):
                     raise violation.assertion or BrokenInvariant(violation)

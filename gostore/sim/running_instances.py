@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from gostore.protocol.peer_names import SHARED_FROM
 from gostore.sim.protocol_process import ProtocolNodeRecord
 
 
@@ -14,11 +15,13 @@ class RunningInstances:
     def __init__(self, records: Mapping[str, ProtocolNodeRecord]) -> None:
         self._records = records
         self._instances: dict[str, Any] = {}
+        self._lent: dict[str, Any] = {}
         self._started: dict[str, ProtocolNodeRecord] = {}
         """The nodes that have started since the last look. A node creates its instance during its start."""
 
     def note_start(self, record: ProtocolNodeRecord) -> None:
         self._started[record.name] = record
+        self._lent = {}
 
     def note_end(self, name: str) -> None:
         self._instances.pop(name, None)
@@ -35,3 +38,9 @@ class RunningInstances:
             self._instances = {name: found[name] for name in self._records if name in found}
             self._started = {name: record for name, record in self._started.items() if name not in found}
         return self._instances.copy()
+
+    def for_invariant(self) -> dict[str, Any]:
+        """Return :meth:`by_name`. A large cluster reuses the dictionary until it or the cluster changes its size."""
+        if len(self._lent) < SHARED_FROM or len(self._lent) != len(self._instances) or self._started:
+            self._lent = self.by_name()
+        return self._lent

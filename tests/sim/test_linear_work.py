@@ -80,11 +80,11 @@ def calls_on(cluster, *, draws):
     if cluster.channels == "synchronous":
         yield "wait_rounds", (1,), {}
     yield "perform", ([(0.1, "loss", 0.1)],), {}
-    yield "random_faults", (3, "network"), {}
-    yield "churn", (10, 1), {"fault": "replace" if cluster.topology is None else "kill"}
-    yield "run", (cluster.sleep(1),), {}
+    yield "random_faults", (5, "network"), {}
     yield "always", (lambda nodes: None,), {}
     yield "sleep", (1,), {}
+    yield "churn", (1, 0.1), {"fault": "replace" if cluster.topology is None else "kill"}
+    yield "run", (cluster.sleep(2),), {}
     yield "stop", (), {}
 
 
