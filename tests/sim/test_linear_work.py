@@ -29,7 +29,9 @@ NOT_MEASURED = {
 
 class Gossip:
     def on_start(self):
-        self.cycles, self.first = 0, self.me.nodes("n")[0]
+        self.cycles = 0
+        if self.me.now() < 0.1:  # after each join, this result would be a new tuple of all names
+            self.first = self.me.nodes("n")[0]
         self.me.timer("cycle", self.me.random.random())
 
     def on_timer(self, name):
