@@ -24,7 +24,7 @@ ATTRIBUTES_MAX: Final = 40
 PARTS_MAX: Final = 30
 """The number of items of each list and dictionary that are considered when a large message is described."""
 
-_LABELLED_BY_CONTENT: Final = (dict, tuple, list, str)
+_LABELLED_BY_CONTENT: Final[tuple[type, ...]] = (dict, tuple, list, str)
 _QUOTED: Final = re.compile(r"""'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)\"""")
 
 

@@ -94,6 +94,8 @@ def work_of_calls(count, channels, *, has_graph=False, draws=False):
     if has_graph:
         ring = nx.cycle_graph(range(1, count + 1))
         nx.set_node_attributes(ring, "n", "role")
+        # The automatic layout compares all pairs in a graph as small as this one.
+        nx.set_node_attributes(ring, {node: (node % 8, node // 8) for node in ring}, "pos")
         cluster = gs.simulate({"n": Gossip}, ring, channels=channels)
     else:
         cluster = gs.simulate({"n": gs.role(Gossip, count)}, channels=channels)
