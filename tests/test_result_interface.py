@@ -71,6 +71,14 @@ def determinism(outcome):
     return check_determinism(run)
 
 
+def fault_search(outcome):
+    async def requests(cluster):
+        for request in () if outcome == "inconclusive" else REQUESTS[outcome]:
+            await cluster.ask(*request)
+
+    return gs.search_faults(Register, requests, "register", nodes=2, seeds=1, faults="none")
+
+
 def store_run():
     return run_seed(1, nodes=1, seconds=0.5, profile="none", db={"shards": 1})
 
@@ -93,6 +101,7 @@ ENGINES = {
     "workload": (workload, ALL, "echo"),
     "lab": (graded, ("holds", "violated"), ""),
     "determinism": (determinism, ALL, "determinism"),
+    "fault search": (fault_search, ALL, ""),
 }
 
 
@@ -130,6 +139,7 @@ def test_every_kind_of_result_is_listed_above():
         "CheckResult",
         "DeterminismResult",
         "Exploration",
+        "FaultSearchResult",
         "GradedCheck",
         "ReplayResult",
         "Result",
