@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from random import Random
 from typing import Any
 
+from gostore.core.env_interfaces import Rng
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar
 
-Draw = Callable[[Random, str, str, Callable[[], Any]], float]
+Draw = Callable[[Rng, str, str, Callable[[], Any]], float]
 """A function ``draw(rng, sender, receiver, message)`` that samples the latency of one message, in seconds.
 
 Calling ``message()`` returns the message's value.
@@ -44,7 +44,7 @@ def sampler_of(given: Any, where: str, arguments: tuple[str, ...], expected: str
         raise ConfigError(error.message) from None
     function: Callable[..., Any] = given
 
-    def draw(rng: Random, sender: str, receiver: str, message: Callable[[], Any]) -> float:
+    def draw(rng: Rng, sender: str, receiver: str, message: Callable[[], Any]) -> float:
         offered = dict(zip(arguments, (rng, sender, receiver, message() if "message" in names else None), strict=False))
         place = f"{where} from {sender} to {receiver}" if "receiver" in arguments else f"{where} of {sender}"
         return _checked(function(**{name: offered[name] for name in names}), place, expected)
@@ -62,7 +62,7 @@ def _checked(value: Any, where: str, expected: str) -> float:
     return seconds
 
 
-def waiting_time_of(given: Any, where: str, subject: str) -> Callable[[Random, str], float]:
+def waiting_time_of(given: Any, where: str, subject: str) -> Callable[[Rng, str], float]:
     """Like :func:`sampler_of`, but a number is the mean of an exponential distribution.
 
     The result takes a generator and a name, for which the user's function can ask as ``rng`` and ``subject``.
@@ -73,6 +73,6 @@ def waiting_time_of(given: Any, where: str, subject: str) -> Callable[[Random, s
     )
     if isinstance(from_numpy_scalar(given), int | float) and not isinstance(given, bool):
         mean_s = _checked(given, where, expected)
-        return lambda rng, name: mean_s * rng.expovariate(1)
+        return lambda rng, name: mean_s * -math.log(1.0 - rng.random())
     draw = sampler_of(given, where, ("rng", subject), expected)
     return lambda rng, name: draw(rng, name, "", lambda: None)

@@ -7,10 +7,10 @@ message takes the latency of its :class:`~gostore.sim.links.Link`.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from random import Random
 from typing import Any, Final
 
 from gostore.core.durations import Draw, sampler_of
+from gostore.core.env_interfaces import Rng
 from gostore.core.errors import ConfigError
 
 ARGUMENTS: Final = ("rng", "sender", "receiver", "message")
@@ -43,7 +43,7 @@ class RegionLatencies:
         self.between = _samplers_of_table(table)
         self._regions = regions
 
-    def __call__(self, rng: Random, sender: str, receiver: str, message: Callable[[], Any]) -> float:
+    def __call__(self, rng: Rng, sender: str, receiver: str, message: Callable[[], Any]) -> float:
         return self.between[self._regions[sender], self._regions[receiver]](rng, sender, receiver, message)
 
 

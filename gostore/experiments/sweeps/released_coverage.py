@@ -15,7 +15,7 @@ import types
 from collections.abc import Iterable
 from typing import Any, Final
 
-from gostore.usercode.capture.fingerprint import is_written
+from gostore.usercode.capture.fingerprint import has_hashed_attributes, is_written
 from gostore.usercode.capture.source_lookup import module_text
 from gostore.usercode.capture.source_match import CACHED
 from gostore.usercode.capture.value_identity import (
@@ -116,9 +116,11 @@ class ReleasedCoverage(ValueIdentity):
                 return value.func, value.args, value.keywords
             if kind is CACHED:
                 return (value.__wrapped__,)
-            if isinstance(value, enum.Enum) and is_user_code(kind):
+            if isinstance(value, enum.Enum) and has_hashed_attributes(kind):
                 return kind, value.value
-            if kind is types.SimpleNamespace or (kind is not object and all(map(is_user_code, kind.__mro__[:-1]))):
+            if kind is types.SimpleNamespace or (
+                kind is not object and all(map(has_hashed_attributes, kind.__mro__[:-1]))
+            ):
                 return kind, object.__getstate__(value)
         self.unknown.append(f"the value of a {kind.__name__}")
         return ()

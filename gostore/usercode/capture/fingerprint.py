@@ -191,7 +191,7 @@ class _BytecodeHasher:
     def _constant(self, value: object, depth: int) -> None:
         kind = type(value)
         self._update(released_name(kind.__module__, kind.__name__)[1])
-        if self._whole and isinstance(value, list | tuple | dict | set | frozenset) and _is_own(kind):
+        if self._whole and isinstance(value, list | tuple | dict | set | frozenset) and has_hashed_attributes(kind):
             self.add(kind, depth + 1)
         if kind in (bool, int, float, complex, str, bytes, type(None), type(Ellipsis)):
             self._update(value)
@@ -212,7 +212,7 @@ class _BytecodeHasher:
             self.add(wrapped, depth + 1)  # wrapped by functools.cache, for example
         else:
             self.add(kind, depth + 1)
-            if self._whole and (_is_own(kind) or kind is types.SimpleNamespace):
+            if self._whole and (has_hashed_attributes(kind) or kind is types.SimpleNamespace):
                 self._held(value, depth)
 
     def _held(self, value: object, depth: int) -> None:
@@ -297,7 +297,8 @@ def _is_installed(module: str) -> bool:
     return file is not None and any(Path(file).resolve().is_relative_to(folder) for folder in INSTALLED)
 
 
-def _is_own(kind: type) -> bool:
+def has_hashed_attributes(kind: type) -> bool:
+    """Return whether the fingerprint covers the attributes of this class's instances."""
     return not _is_installed(kind.__module__) and not _is_in_site(kind.__module__)
 
 
