@@ -489,7 +489,7 @@ def rests(post, rng, loss, hint="", texts=10):
                 await letters.send("n3", "n2", f"text {number} of n3")
             await cluster.sleep(QUIET_S)
             await cluster.faults.heal()
-            await cluster.sleep(5.0)
+            await cluster.sleep(QUIET_S if loss else 5.0)  # a sender may back off for as long as the text allows
             begin = cluster.sim.now
             await cluster.sleep(LONG_S)
             return cluster.events.of_kind("send", where=lambda event: event.time_s > begin)

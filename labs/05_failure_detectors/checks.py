@@ -59,6 +59,8 @@ async def stay(cluster, seconds, nodes, what, hint="", every_s=0.5):
     while cluster.sim.now < end:
         for node, found in (await lists(cluster, nodes)).items():
             if missing := sorted(set(nodes) - found):
+                if cluster.sim.now < 0.01:
+                    hint = "The nodes have only just started. Does the initial list contain all of them?"
                 raise Wrong(f"{what}: {missing[0]} is running, but {node} has declared it dead", time_s=cluster.sim.now,
                             hint=hint, about=heard(cluster, node, missing[0]))  # fmt: skip
         await cluster.sleep(every_s)
