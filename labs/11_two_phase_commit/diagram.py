@@ -3,7 +3,7 @@
 import gostore as gs
 from gostore.lab.diagrams import outline
 
-NAMES = {"can you": "prepare", "vote": "vote yes", "end": "commit"}
+NAMES = {"Prepare": "prepare", "Vote": "vote yes", "Decision": "commit"}
 
 
 def draw(solution):

@@ -4,75 +4,107 @@ Gray: "Notes on Data Base Operating Systems" (1978); Mohan, Lindsay and Obermarc
 Distributed Database Management System" (TODS 11(4), 1986).
 """
 
-PATIENCE_S = 2.0
-AGAIN_S = 0.5
+from typing import NamedTuple
+
+VOTE_TIMEOUT_S = 2.0
+RETRY_S = 0.5
+
+
+class Prepare(NamedTuple):
+    id: str
+    change: int
+
+
+class Vote(NamedTuple):
+    id: str
+    yes: bool
+
+
+class Decision(NamedTuple):
+    id: str
+    commit: bool
+
+
+class DecisionRequest(NamedTuple):
+    id: str
 
 
 class Bank:
     def __init__(self, me):
         self.me = me
-        # held: I said yes and don't know the end; done: I have applied it; agreed: asked of me, and all said yes
-        self.book = me.saved or {"balance": 1000, "held": {}, "done": [], "agreed": []}
-        self.open = {}  # my own, undecided: id -> request, changes, who said yes
+        # Stable storage. A participant keeps the changes on which it is in doubt and the IDs that it has applied.
+        # A coordinator keeps the IDs that it has committed.
+        self.balance, self.prepared, self.applied, self.committed = me.saved or (1000, {}, [], [])
+        self.undecided = {}  # coordinator: ID -> the request, its changes, and the nodes that have voted
         self.count = 0
 
-    def on_start(self):
-        self.me.timer("ask", AGAIN_S)
+    def save(self):
+        self.me.save((self.balance, self.prepared, self.applied, self.committed))
 
-    def on_request(self, request):
-        if request.kind == "balance":
-            request.reply(self.book["balance"])
-            return
-        self.count += 1
-        id = f"{self.me.name}.{self.me.life}.{self.count}"
-        self.open[id] = (request, request.args[0], set())
-        for node, change in request.args[0].items():
-            self.me.send(node, {"type": "can you", "id": id, "change": change})
-        self.me.timer(id, PATIENCE_S)
+    def on_start(self):
+        self.me.timer("in doubt", RETRY_S)
 
     def on_timer(self, name):
-        if name == "ask":
-            for id in self.book["held"]:
-                self.me.send(id.split(".")[0], {"type": "what became of", "id": id})
-            self.on_start()
-        elif name in self.open:
+        if name == "in doubt":  # the termination protocol
+            for id in self.prepared:
+                coordinator = id.split(".")[0]
+                self.me.send(coordinator, DecisionRequest(id))
+            self.me.timer("in doubt", RETRY_S)
+        elif name in self.undecided:
             self.decide(name, False)
 
     def on_message(self, sender, message):
-        kind, id = message["type"], message["id"]
-        if kind == "can you":
-            if id not in self.book["done"]:
-                self.me.send(sender, {"type": "vote", "id": id, "yes": self.promise(id, message["change"])})
-        elif kind == "vote" and id in self.open:
-            _, changes, yes = self.open[id]
-            yes.add(sender)
-            if not message["yes"] or len(yes) == len(changes):
-                self.decide(id, message["yes"])
-        elif kind == "what became of" and id not in self.open:
-            self.me.send(sender, {"type": "end", "id": id, "yes": id in self.book["agreed"]})
-        elif kind == "end" and id in self.book["held"]:
-            change = self.book["held"].pop(id)
-            if message["yes"]:
-                self.book["balance"] += change
-                self.book["done"].append(id)
-            self.me.save(self.book)
+        match message:
+            case Prepare(id, change) if id not in self.applied:
+                self.me.send(sender, Vote(id, self.prepare(id, change)))
+            case Vote(id, yes) if id in self.undecided:
+                _, changes, voters = self.undecided[id]
+                voters.add(sender)
+                if not yes or len(voters) == len(changes):
+                    self.decide(id, yes)
+            case DecisionRequest(id) if id not in self.undecided:  # an unknown transfer is presumed aborted
+                self.me.send(sender, Decision(id, id in self.committed))
+            case Decision(id, commit) if id in self.prepared:
+                self.finish(id, commit)
 
-    def promise(self, id, change):
-        """Say yes only if it can be kept, whatever becomes of the other transfers."""
-        held = self.book["held"]
-        if id not in held:
-            left = self.book["balance"] + sum(other for other in held.values() if other < 0)
-            if left + min(change, 0) < 0:
+    # Coordinator
+
+    def on_request(self, request):
+        if request.kind == "balance":
+            request.reply(self.balance)
+            return
+        changes = request.args[0]
+        self.count += 1
+        id = f"{self.me.name}.{self.me.life}.{self.count}"
+        self.undecided[id] = (request, changes, set())
+        for node, change in changes.items():
+            self.me.send(node, Prepare(id, change))
+        self.me.timer(id, VOTE_TIMEOUT_S)
+
+    def decide(self, id, commit):
+        request, changes, _ = self.undecided.pop(id)
+        if commit:
+            self.committed.append(id)
+            self.save()
+        for node in changes:
+            self.me.send(node, Decision(id, commit))
+        request.reply(commit)
+
+    # Participant
+
+    def prepare(self, id, change):
+        """Vote yes only if the change can be applied, however the other prepared transfers end."""
+        if id not in self.prepared:
+            available = self.balance + sum(other for other in self.prepared.values() if other < 0)
+            if available + min(change, 0) < 0:
                 return False
-            held[id] = change
-            self.me.save(self.book)
+            self.prepared[id] = change
+            self.save()
         return True
 
-    def decide(self, id, yes):
-        request, changes, _ = self.open.pop(id)
-        if yes:
-            self.book["agreed"].append(id)
-            self.me.save(self.book)
-        for node in changes:
-            self.me.send(node, {"type": "end", "id": id, "yes": yes})
-        request.reply(yes)
+    def finish(self, id, commit):
+        change = self.prepared.pop(id)
+        if commit:
+            self.balance += change
+            self.applied.append(id)
+        self.save()

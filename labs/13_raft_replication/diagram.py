@@ -3,7 +3,7 @@
 import gostore as gs
 from gostore.lab.diagrams import outline
 
-NAMES = {"entries": "append entries", "have": "ack"}
+NAMES = {"AppendEntries": "append entries", "AppendAccepted": "ack"}
 
 
 def draw(solution):

@@ -3,7 +3,7 @@
 import gostore as gs
 from gostore.lab.diagrams import outline
 
-NAMES = {"snapshot": "snapshot", "have": "ack"}
+NAMES = {"InstallSnapshot": "snapshot", "AppendAccepted": "ack"}
 
 
 def draw(solution):

@@ -1,215 +1,312 @@
-"""The reference solution of lab 15: Raft with log compaction and client sessions.
+"""The reference solution of lab 15: the Raft of lab 13, with log compaction and client sessions.
 
 Ongaro and Ousterhout: "In Search of an Understandable Consensus Algorithm", extended version (2014), sections 7 and 8.
+The names are those of its figures 2 and 13.
 """
 
-KEPT = 20  # entries that stay although the state has them, for nodes that lack a few
+from typing import NamedTuple
+
+ELECTION_TIMEOUT_S = 0.5  # the least one; the greatest is twice as long
+HEARTBEAT_S = 0.15
+KEPT = 20  # applied entries that stay in the log, for followers that lack only a few
+
+
+class PreVote(NamedTuple):
+    term: int
+    last_log: tuple  # the term and the index of the last entry, so that a greater one is more up to date
+
+
+class PreVoteGranted(NamedTuple):
+    term: int
+
+
+class RequestVote(NamedTuple):
+    term: int
+    last_log: tuple
+
+
+class VoteGranted(NamedTuple):
+    term: int
+
+
+class StaleTerm(NamedTuple):
+    term: int
+
+
+class AppendEntries(NamedTuple):
+    term: int
+    prev_log_index: int
+    prev_log_term: int
+    entries: list
+    leader_commit: int
+
+
+class AppendAccepted(NamedTuple):
+    term: int
+    match_index: int
+
+
+class AppendRejected(NamedTuple):
+    term: int
+    next_index: int
+
+
+class InstallSnapshot(NamedTuple):
+    term: int
+    last_included_index: int
+    last_included_term: int
+    state: list
 
 
 class Store:
     def __init__(self, me):
         self.me = me
-        # The log: [term, command] each. The first one has the number `first`, and is only there for its term.
-        # The state, which is the snapshot: all up to number `upto`, as totals and each client's last [number, answer].
-        fresh = [0, None, 0, [[0, None]], 0, {}, {}]
-        self.term, self.voted, self.first, self.log, self.upto, self.totals, self.last = me.saved or fresh
-        self.known = self.upto  # up to this number all is decided
-        self.leader = None
-        self.calm = False
-        self.question, self.yes = None, set()
-        self.have, self.next = {}, {}  # leader: what each node surely has of my log, and what I think it has
-        self.waiting = []  # leader: requests
+        self.majority = len(me.nodes()) // 2 + 1
+        # Persistent state. An entry of the log is [term, command]. The first one has the index `first_index`, and is
+        # kept only for its term. The state machine is saved with the log, so it is also the snapshot.
+        saved = me.saved or [0, None, 0, [[0, None]], 0, [{}, {}]]
+        self.current_term, self.voted_for, self.first_index, self.log, self.last_applied, state = saved
+        self.restore(state)
+        # Volatile state
+        self.commit_index = self.last_applied
+        self.leader = None  # of the current term, if it is known
+        self.has_live_leader = False
+        self.election, self.votes = None, set()  # ("pre-vote" or "vote", term), and who has granted it
+        # Volatile state of a leader
+        self.next_index, self.match_index = {}, {}
+        self.waiting = []  # requests
 
     def save(self):
-        self.me.save([self.term, self.voted, self.first, self.log, self.upto, self.totals, self.last])
+        self.me.save([self.current_term, self.voted_for, self.first_index, self.log, self.last_applied, self.state()])
 
-    # what clients want
+    def term_at(self, index):
+        return self.log[index - self.first_index][0]
+
+    def last_index(self):
+        return self.first_index + len(self.log) - 1
+
+    # Clients (section 8)
 
     def on_request(self, request):
         if request.kind == "totals":
             request.reply(self.totals)
             return
-        if self.leader != self.me.name:
+        if not self.is_leader():
             request.fail(f"ask {self.leader}")
             return
         self.waiting.append(request)
-        command = list(request.args)
-        if command[1] > self.done(command[0]) and all(entry[1] != command for entry in self.log):
+        client, number, *_ = command = list(request.args)
+        if number > self.last_number(client) and all(entry[1] != command for entry in self.log):
             self.append(command)
-        self.answer()
+        self.reply_to_clients()
 
-    def done(self, client):
-        return self.last.get(client, [0])[0]
-
-    def append(self, command):
-        self.log.append([self.term, command])
-        self.save()
-        for peer in self.me.peers:
-            if self.next[peer] >= self.first:  # else it gets the snapshot with the next sign of life
-                self.send_news(peer)
-
-    def answer(self):
+    def reply_to_clients(self):
         for request in self.waiting[:]:
             client, number, *_ = request.args
-            if self.done(client) >= number:
+            if self.last_number(client) >= number:
                 self.waiting.remove(request)
-                if self.done(client) == number:
-                    request.reply(self.last[client][1])
+                if self.last_number(client) == number:
+                    request.reply(self.sessions[client][1])
                 else:
-                    request.fail("this client has gone on")
+                    request.fail("this client has sent a later request")
 
-    # the state
+    # The state machine: key -> total, and client -> [the number of its latest request, the reply]
+
+    def state(self):
+        return [self.totals, self.sessions]
+
+    def restore(self, state):
+        self.totals, self.sessions = state
+
+    def last_number(self, client):
+        return self.sessions.get(client, [0])[0]
+
+    def execute(self, client, number, key, amount):
+        if number > self.last_number(client):
+            self.totals[key] = self.totals.get(key, 0) + amount
+            self.sessions[client] = [number, self.totals[key]]
 
     def apply(self):
-        while self.upto < self.known:
-            self.upto += 1
-            command = self.log[self.upto - self.first][1]
+        while self.last_applied < self.commit_index:
+            self.last_applied += 1
+            _, command = self.log[self.last_applied - self.first_index]
             if command is not None:
-                self.count(*command)
-        if self.upto - self.first > 2 * KEPT:
-            del self.log[: self.upto - KEPT - self.first]
-            self.first = self.upto - KEPT
-        self.answer()
+                self.execute(*command)
+        if self.last_applied - self.first_index > 2 * KEPT:  # log compaction (section 7)
+            del self.log[: self.last_applied - KEPT - self.first_index]
+            self.first_index = self.last_applied - KEPT
+        self.reply_to_clients()
 
-    def count(self, client, number, key, amount):
-        if number > self.done(client):
-            self.totals[key] = self.totals.get(key, 0) + amount
-            self.last[client] = [number, self.totals[key]]
-
-    # elections
-
-    def on_start(self):
-        self.me.timer("patience", 0.5 + 0.5 * self.me.random.random())
-
-    def on_timer(self, name):
-        if name == "doubt":
-            self.calm = False
-        elif name == "patience":
-            self.leader = None
-            self.ask("would you", self.term + 1)
-            self.on_start()
-        elif self.leader == self.me.name:
-            self.beat()
-
-    def newest(self):
-        return [self.log[-1][0], self.first + len(self.log) - 1]
-
-    def ask(self, question, term):
-        self.question, self.yes = [question, term], {self.me.name}
-        for peer in self.me.peers:
-            self.me.send(peer, {"type": question, "term": term, "newest": self.newest()})
-
-    def hear_yes(self, sender, question):
-        if question != self.question:
-            return
-        self.yes.add(sender)
-        if len(self.yes) > (len(self.me.peers) + 1) // 2:
-            asked, term = question
-            self.question = None
-            if asked == "vote for me":
-                self.lead()
-            elif term > self.term:
-                self.enter(term, self.me.name)
-                self.ask("vote for me", term)
-
-    def lead(self):
-        self.leader, self.calm = self.me.name, True
-        self.me.cancel("patience")
-        self.me.cancel("doubt")
-        self.have = dict.fromkeys(self.me.peers, 0)
-        self.next = dict.fromkeys(self.me.peers, self.newest()[1])
-        self.append(None)  # an entry of my own term: with it, those before are decided
-        self.me.timer("beat", 0.15)
-
-    def enter(self, term, voted):
-        if self.leader == self.me.name:
-            self.calm = False
-            self.on_start()
-        if term > self.term:
-            self.leader, self.waiting = None, []
-            self.question = None  # a late answer to it is no vote for this term
-        self.term, self.voted = term, voted
-        self.save()
-
-    # the log
-
-    def beat(self):
-        for peer in self.me.peers:
-            self.send_news(peer)
-        self.me.timer("beat", 0.15)
-
-    def send_news(self, peer):
-        after = self.next[peer]
-        if after < self.first:
-            self.me.send(peer, {
-                "type": "snapshot", "term": self.term, "upto": self.upto, "of": self.log[self.upto - self.first][0],
-                "totals": self.totals, "last": self.last,
-            })  # fmt: skip
-        else:
-            self.me.send(peer, {
-                "type": "entries", "term": self.term, "after": after, "of": self.log[after - self.first][0],
-                "new": self.log[after - self.first + 1 :], "known": self.known,
-            })  # fmt: skip
+    # Rules for all servers
 
     def on_message(self, sender, message):
-        kind, term = message["type"], message["term"]
-        if kind == "would you":
-            if term <= self.term:
-                self.me.send(sender, {"type": "news", "term": self.term})
-            elif not self.calm and message["newest"] >= self.newest():
-                self.me.send(sender, {"type": "yes", "to": kind, "term": term})
-            return
-        if kind == "yes":
-            self.hear_yes(sender, [message["to"], term])
-            return
-        if term > self.term:
-            self.enter(term, None)
-        if term < self.term:
-            self.me.send(sender, {"type": "news", "term": self.term})
-        elif kind == "vote for me" and self.voted in (None, sender) and message["newest"] >= self.newest():
-            self.enter(term, sender)
-            self.me.send(sender, {"type": "yes", "to": kind, "term": term})
-            self.on_start()
-        elif kind in ("entries", "snapshot"):
-            self.leader, self.calm = sender, True
-            self.me.timer("doubt", 0.5)
-            self.on_start()
-            if kind == "entries":
-                self.take(sender, message)
-            else:
-                self.restore(sender, message)
-            self.apply()
-        elif kind == "have" and self.leader == self.me.name:
-            self.have[sender] = max(self.have[sender], message["upto"])
-            self.next[sender] = max(self.next[sender], message["upto"])
-            reached = sorted([self.newest()[1], *self.have.values()])[len(self.me.peers) // 2]
-            if reached > self.known and self.log[reached - self.first][0] == self.term:
-                self.known = reached
+        match message:
+            case PreVote():  # it names a future term, which nobody adopts yet
+                self.on_pre_vote(sender, message)
+            case PreVoteGranted(term):
+                self.count_vote(sender, "pre-vote", term)
+            case VoteGranted(term):
+                self.count_vote(sender, "vote", term)
+            case _:
+                if message.term > self.current_term:
+                    self.set_term(message.term, None)
+                if message.term < self.current_term:
+                    self.me.send(sender, StaleTerm(self.current_term))
+                else:
+                    self.on_current_message(sender, message)
+
+    def on_current_message(self, sender, message):
+        match message:
+            case RequestVote():
+                self.on_request_vote(sender, message)
+            case AppendEntries():
+                self.follow(sender)
+                self.on_append_entries(sender, message)
                 self.apply()
-        elif kind == "missing" and self.leader == self.me.name:
-            self.next[sender] = message["upto"]
-            self.send_news(sender)
+            case InstallSnapshot():
+                self.follow(sender)
+                self.on_install_snapshot(sender, message)
+                self.apply()
+            case AppendAccepted(_, match_index) if self.is_leader():
+                self.match_index[sender] = max(self.match_index[sender], match_index)
+                self.next_index[sender] = max(self.next_index[sender], match_index + 1)
+                self.advance_commit_index()
+            case AppendRejected(_, next_index) if self.is_leader():
+                self.next_index[sender] = next_index
+                self.replicate(sender)
 
-    def take(self, leader, message):
-        cut = max(0, self.first - message["after"])  # the state has these
-        new, after = message["new"][cut:], message["after"] + cut
-        at = after - self.first
-        if at >= len(self.log) or (not cut and self.log[at][0] != message["of"]):
-            self.me.send(leader, {"type": "missing", "term": self.term, "upto": self.upto})
+    def set_term(self, term, voted_for):
+        if self.is_leader():
+            self.has_live_leader = False
+            self.reset_election_timer()
+        if term > self.current_term:
+            self.leader, self.waiting = None, []
+            self.election = None  # a late reply must not count in this term
+        self.current_term, self.voted_for = term, voted_for
+        self.save()
+
+    def is_leader(self):
+        return self.leader == self.me.name
+
+    def last_log(self):
+        return self.term_at(self.last_index()), self.last_index()
+
+    # Leader election (section 5.2), with pre-vote
+
+    def on_start(self):
+        self.reset_election_timer()
+
+    def reset_election_timer(self):
+        self.me.timer("election", ELECTION_TIMEOUT_S * (1 + self.me.random.random()))
+
+    def on_timer(self, name):
+        if name == "leader silent":
+            self.has_live_leader = False
+        elif name == "election":
+            self.leader = None
+            self.start_election("pre-vote", PreVote(self.current_term + 1, self.last_log()))
+            self.reset_election_timer()
+        elif self.is_leader():
+            self.send_heartbeats()
+
+    def start_election(self, phase, message):
+        self.election, self.votes = (phase, message.term), {self.me.name}
+        for peer in self.me.peers:
+            self.me.send(peer, message)
+
+    def on_pre_vote(self, candidate, message):
+        if message.term <= self.current_term:
+            self.me.send(candidate, StaleTerm(self.current_term))
+        elif not self.has_live_leader and message.last_log >= self.last_log():
+            self.me.send(candidate, PreVoteGranted(message.term))
+
+    def on_request_vote(self, candidate, message):
+        """Grant one vote per term, and only to a log that is at least as up to date (section 5.4.1)."""
+        if self.voted_for in (None, candidate) and message.last_log >= self.last_log():
+            self.set_term(message.term, candidate)
+            self.me.send(candidate, VoteGranted(message.term))
+            self.reset_election_timer()
+
+    def count_vote(self, voter, phase, term):
+        if (phase, term) != self.election:
             return
-        if self.log[at + 1 : at + 1 + len(new)] != new:  # else what I have beyond it stays: the message may be old
-            self.log[at + 1 :] = new
-            self.save()
-        self.me.send(leader, {"type": "have", "term": self.term, "upto": after + len(new)})
-        self.known = max(self.known, min(message["known"], after + len(new)))
+        self.votes.add(voter)
+        if len(self.votes) >= self.majority:
+            self.election = None
+            if phase == "vote":
+                self.become_leader()
+            elif term > self.current_term:
+                self.set_term(term, self.me.name)
+                self.start_election("vote", RequestVote(term, self.last_log()))
 
-    def restore(self, leader, message):
-        upto, at = message["upto"], message["upto"] - self.first
-        if upto > self.upto:  # else the message is old
-            same = at < len(self.log) and self.log[at][0] == message["of"]
-            self.log = self.log[at:] if same else [[message["of"], None]]
-            self.first = self.upto = upto
-            self.known = max(self.known, upto)
-            self.totals, self.last = message["totals"], message["last"]
+    def follow(self, leader):
+        self.leader, self.has_live_leader = leader, True
+        self.me.timer("leader silent", ELECTION_TIMEOUT_S)
+        self.reset_election_timer()
+
+    # Rules for leaders (section 5.3)
+
+    def become_leader(self):
+        self.leader, self.has_live_leader = self.me.name, True
+        self.me.cancel("election")
+        self.me.cancel("leader silent")
+        self.match_index = dict.fromkeys(self.me.peers, 0)
+        self.next_index = dict.fromkeys(self.me.peers, self.last_index() + 1)
+        self.append(None)  # a no-op entry, whose commit also commits those of earlier terms
+        self.me.timer("heartbeat", HEARTBEAT_S)
+
+    def send_heartbeats(self):
+        for peer in self.me.peers:
+            self.replicate(peer)
+        self.me.timer("heartbeat", HEARTBEAT_S)
+
+    def advance_commit_index(self):
+        """Commit what a majority has, but count replicas only for an entry of the current term (section 5.4.2)."""
+        index = sorted([self.last_index(), *self.match_index.values()])[-self.majority]
+        if index > self.commit_index and self.term_at(index) == self.current_term:
+            self.commit_index = index
+            self.apply()
+
+    def append(self, command):
+        self.log.append([self.current_term, command])
+        self.save()
+        for peer in self.me.peers:
+            if self.next_index[peer] > self.first_index:  # otherwise the next heartbeat brings it the snapshot
+                self.replicate(peer)
+
+    def replicate(self, peer):
+        term, index = self.current_term, self.next_index[peer] - 1
+        if index < self.first_index:
+            self.me.send(peer, InstallSnapshot(term, self.last_applied, self.term_at(self.last_applied), self.state()))
+        else:
+            entries = self.log[index - self.first_index + 1 :]
+            self.me.send(peer, AppendEntries(term, index, self.term_at(index), entries, self.commit_index))
+
+    # Rules for followers (sections 5.3 and 7)
+
+    def on_append_entries(self, leader, message):
+        compacted = max(0, self.first_index - message.prev_log_index)  # these entries are committed, so they match
+        index, entries = message.prev_log_index + compacted, message.entries[compacted:]
+        if index > self.last_index() or (not compacted and self.term_at(index) != message.prev_log_term):
+            self.me.send(leader, AppendRejected(self.current_term, self.last_applied + 1))
+            return
+        start, last_new_index = index + 1 - self.first_index, index + len(entries)
+        # Without a conflict, later entries stay, because this message may be an old one.
+        if self.log[start : start + len(entries)] != entries:
+            self.log[start:] = entries
             self.save()
-        self.me.send(leader, {"type": "have", "term": self.term, "upto": upto})
+        self.me.send(leader, AppendAccepted(self.current_term, last_new_index))
+        self.commit_index = max(self.commit_index, min(message.leader_commit, last_new_index))
+
+    def on_install_snapshot(self, leader, message):
+        index, term = message.last_included_index, message.last_included_term
+        if index > self.last_applied:  # otherwise the snapshot is stale
+            if index <= self.last_index() and self.term_at(index) == term:
+                del self.log[: index - self.first_index]  # later entries stay: they may have been acknowledged
+            else:
+                self.log = [[term, None]]
+            self.first_index = self.last_applied = index
+            self.commit_index = max(self.commit_index, index)
+            self.restore(message.state)
+            self.save()
+        self.me.send(leader, AppendAccepted(self.current_term, index))

@@ -161,20 +161,20 @@ class Accounts:
 
 
 def keeps_promises(nodes):
-    """Of transfers that change n2 and n3. For the book of the reference solution."""
-    books = {name: app.book for name, app in nodes.items() if hasattr(app, "book")}
-    for name, book in books.items():
-        if book["balance"] < 0:
-            return f"{name} has {book['balance']}"
-        if len(set(book["done"])) < len(book["done"]):
+    """Of transfers that change n2 and n3. For the state of the reference solution."""
+    banks = {name: app for name, app in nodes.items() if {"prepared", "applied", "committed"} <= vars(app).keys()}
+    for name, bank in banks.items():
+        if bank.balance < 0:
+            return f"{name} has {bank.balance}"
+        if len(set(bank.applied)) < len(bank.applied):
             return f"{name} has done a transfer twice"
-        for transfer in book["done"]:
-            asked = books.get(transfer.split(".")[0])
-            if asked is not None and transfer not in asked["agreed"]:
+        for transfer in bank.applied:
+            asked = banks.get(transfer.split(".")[0])
+            if asked is not None and transfer not in asked.committed:
                 return f"{name} has done {transfer}, which was not agreed"
-        for transfer in book["agreed"]:
-            for other in {"n2", "n3"} & set(books):
-                if transfer not in books[other]["done"] and transfer not in books[other]["held"]:
+        for transfer in bank.committed:
+            for other in {"n2", "n3"} & set(banks):
+                if transfer not in banks[other].applied and transfer not in banks[other].prepared:
                     return f"{other} has forgotten {transfer}, to which it said yes"
     return None
 
@@ -198,7 +198,7 @@ NODES = ["n1", "n2", "n3"]
 
 def entries_of(app):
     """Up to which number a node knows them as decided, and all commands of its log. For all three solutions."""
-    upto = app.known if hasattr(app, "known") else app.decided
+    upto = next(getattr(app, name) for name in ("commit_index", "known", "decided") if hasattr(app, name))
     return upto, [entry if isinstance(entry, str) else entry[1] for entry in app.log]
 
 

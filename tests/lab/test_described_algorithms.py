@@ -60,9 +60,9 @@ RULES = {
         "descend only where the digests differ": "if other != self.digests.get(place)",
     },
     "11": {
-        "reserves the money and saves that": "held[id] = change self.me.save(self.book)",
-        "it saves its decision to commit": 'self.book["agreed"].append(id) self.me.save(self.book)',
-        "If one votes no": 'if not message["yes"] or',
+        "reserves the money and saves that": "self.prepared[id] = change self.save()",
+        "it saves its decision to commit": "self.committed.append(id) self.save()",
+        "If one votes no": "if not yes or",
         "or does not answer, it aborts": "self.decide(name, False)",
     },
     "12": {
@@ -73,10 +73,10 @@ RULES = {
         "a node first asks whether it could win": 'self.ask("PreVote", self.term + 1)',
     },
     "13": {
-        "appends each command to its log": "self.log.append([self.term, command])",
-        "An entry of the leader's own term is *committed*": "self.log[reached - 1][0] == self.term",
-        "at least as up to date as its own": 'message["last"] >= self.last()',
-        "may be overwritten by a later leader": "self.log = self.log[:after] + new",
+        "appends each command to its log": "self.log.append([self.current_term, command])",
+        "An entry of the leader's own term is *committed*": "self.term_at(index) == self.current_term",
+        "at least as up to date as its own": "message.last_log >= self.last_log()",
+        "may be overwritten by a later leader": "self.log[index:] = entries",
     },
     "14": {
         "*Echo*:": 'if kind == "say": self.vote("echo", sender, text)',
@@ -86,18 +86,18 @@ RULES = {
         "at most once for each speaker": "if (kind, speaker) not in self.done:",
     },
     "15": {
-        "saves the state as a *snapshot*": "self.upto, self.totals, self.last])",
-        "discards these entries": "del self.log[: self.upto - KEPT - self.first]",
-        "the leader sends it the snapshot instead": "if after < self.first:",
-        "the latest request number of each client, and the reply": "self.last[client] = [number, self.totals[key]]",
-        "they belong in the snapshot": '"totals": self.totals, "last": self.last',
+        "saves the state as a *snapshot*": "self.last_applied, self.state()])",
+        "discards these entries": "del self.log[: self.last_applied - KEPT - self.first_index]",
+        "the leader sends it the snapshot instead": "if index < self.first_index:",
+        "the latest request number of each client, and the reply": "self.sessions[client] = [number, self.totals[key]]",
+        "they belong in the snapshot": "return [self.totals, self.sessions]",
     },
     "16": {
         "an entry in its log by which it gives up the shard": "content = self.shards.pop(shard, [{}, {}])",
-        "Requests that follow this entry are not applied there": "if self.has(key[0]):",
-        "sends the shard's content until": "for shard, (number, group, content) in self.given.items():",
-        "in its own log, that it takes the shard": 'self.propose(["take", number, shard, content])',
-        "each move has a number": "if number > self.moved.get(shard, 0):",
+        "Requests that follow this entry are not applied there": "if self.owns(key[0]):",
+        "sends the shard's content until": "for shard, (number, group, content) in self.outgoing.items():",
+        "in its own log, that it takes the shard": 'self.propose(["install", number, shard, content])',
+        "each move has a number": "if number > self.last_move.get(shard, 0):",
     },
     "17": {
         "a pair of a counter and the node's name": "self.ballot = (self.round, self.me.name)",
@@ -137,6 +137,19 @@ RULES = {
         "asks the view service again and retries": 'self.me.send("view", GetView()) self.send()',
         "record which IDs they have executed, with the results": "self.latest[operation.client] = Result(",
         "by its name and its *incarnation number*": "Member(sender, message.life)",
+    },
+    "21": {
+        "Its distance to itself is 0": "distances = {self.me.name: 0}",
+        "keeps the latest vector of each neighbour": "self.vectors[sender] = message.distances",
+        "the least sum of a link's cost and that neighbour's distance": "cost + distance < best",
+        "Whenever its table changes": "if routes != self.routes:",
+        "does not offer a route to that route's next hop": "if next_hop != peer:",
+        "A distance of 16 or more means unreachable": "routes.get(destination, (INFINITY, None))",
+    },
+    "22": {
+        "It is enough to send only the least value": "min(self.estimate, message.value)",
+        "After f + 1 rounds": "self.round == self.last_round",
+        "hears from the same nodes as in the round before": "if len(inbox) == self.senders:",
     },
 }
 

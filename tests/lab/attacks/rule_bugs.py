@@ -17,27 +17,17 @@ from gostore.usercode.runtime.error_reports import quiet
 LABS = Path(__file__).parents[3] / "labs"
 
 TWO_PHASE_COMMIT = {
-    "a yes vote is not saved": [("held[id] = change\n            self.me.save(self.book)", "held[id] = change")],
-    "the decision is not saved": [
-        ('["agreed"].append(id)\n            self.me.save(self.book)', '["agreed"].append(id)')
-    ],
-    "commits after the first yes": [("len(yes) == len(changes)", "yes")],
-    "ignores a no vote": [
-        ('not message["yes"] or len', "len"),
-        ('self.decide(id, message["yes"])', "self.decide(id, True)"),
-    ],
+    "a yes vote is not saved": [("[id] = change\n            self.save()", "[id] = change")],
+    "the decision is not saved": [("committed.append(id)\n            self.save()", "committed.append(id)")],
+    "commits after the first yes": [("len(voters) == len(changes)", "voters")],
+    "ignores a no vote": [("not yes or len", "len"), ("self.decide(id, yes)", "self.decide(id, True)")],
     "commits after a timeout": [("self.decide(name, False)", "self.decide(name, True)")],
-    "presumes commit": [('"yes": id in self.book["agreed"]', '"yes": True')],
-    "answers abort while undecided": [(" and id not in self.open", "")],
-    "a participant aborts on its own": [
-        (
-            'self.me.send(id.split(".")[0], {"type": "what became of", "id": id})',
-            'self.me.send(self.me.name, {"type": "end", "id": id, "yes": False})',
-        ),
-    ],
-    "votes again after the commit": [('if id not in self.book["done"]:', "if True:")],
+    "presumes commit": [("id in self.committed", "True")],
+    "answers abort while undecided": [(" if id not in self.undecided", "")],
+    "a participant aborts on its own": [("coordinator, DecisionRequest(id)", "self.me.name, Decision(id, False)")],
+    "votes again after the commit": [(" if id not in self.applied", "")],
     "reuses identifiers after a restart": [(".{self.me.life}.", ".")],
-    "reserves no money": [(" + sum(other for other in held.values() if other < 0)", "")],
+    "reserves no money": [(" + sum(other for other in self.prepared.values() if other < 0)", "")],
 }
 
 ELECTION = {
@@ -56,67 +46,54 @@ ELECTION = {
     ],
 }
 
+NEWER = " and message.last_log >= self.last_log()"
 
-def raft(last, peers):
-    """Figure 2 of the paper. ``last`` is the reference's name for the last entry, and ``peers`` that of its group."""
-    newer = f' and message["{last}"] >= self.{last}()'
-    return {
-        "the vote is not saved": [("self.me.save([self.term, self.voted,", "self.me.save([self.term, None,")],
-        "the term is not saved": [("self.me.save([self.term, self.voted,", "self.me.save([0, self.voted,")],
-        "a follower does not save entries": [("new\n            self.save()\n", "new\n")],
-        "a leader does not save entries": [("command])\n        self.save()\n", "command])\n")],
-        "votes twice in a term": [(" and self.voted in (None, sender)", "")],
-        "votes without comparing logs": [(newer, "")],
-        "compares only the last indexes": [(newer, f' and message["{last}"][1] >= self.{last}()[1]')],
-        "compares only the last terms": [(newer, f' and message["{last}"][0] >= self.{last}()[0]')],
-        "a minority elects": [(f"len(self.yes) > (len({peers})", f"len(self.yes) >= (len({peers})")],
-        "accepts entries of old terms": [
-            ("        if term < self.term:", '        if term < self.term and kind != "entries":')
-        ],
-        "a leader ignores a higher term": [
-            (
-                "        if term > self.term:\n            self.enter(term, None)",
-                "        if term > self.term and self.leader != self.me.name:\n            self.enter(term, None)",
-            )
-        ],
-        "a follower commits all that it has": [('min(message["known"], after + len(new))', "after + len(new)")],
-    }
+RAFT = {
+    "the vote is not saved": [("save([self.current_term, self.voted_for,", "save([self.current_term, None,")],
+    "the term is not saved": [("save([self.current_term,", "save([0,")],
+    "a follower does not save entries": [("entries\n            self.save()\n", "entries\n")],
+    "a leader does not save entries": [("command])\n        self.save()\n", "command])\n")],
+    "votes twice in a term": [("self.voted_for in (None, candidate) and ", "")],
+    "votes without comparing logs": [(NEWER, "")],
+    "compares only the last indexes": [(NEWER, " and message.last_log[1] >= self.last_log()[1]")],
+    "compares only the last terms": [(NEWER, " and message.last_log[0] >= self.last_log()[0]")],
+    "a minority elects": [(">= self.majority:", ">= self.majority - 1:")],
+    "accepts entries of old terms": [
+        ("< self.current_term:", "< self.current_term and type(message) is not AppendEntries:")
+    ],
+    "a leader ignores a higher term": [
+        ("message.term > self.current_term:", "message.term > self.current_term and not self.is_leader():")
+    ],
+    "a follower commits all that it has": [("min(message.leader_commit, last_new_index)", "last_new_index")],
+}
+"""Figure 2 of the paper."""
 
+MINORITY_COMMITS = [("[-self.majority]", "[1 - self.majority]")]
 
-REPLICATION = raft("last", "self.me.peers") | {
-    "a minority commits": [("len(self.have) // 2 + len(self.have) % 2", "len(self.have) // 2 - 1")],
-    "keeps conflicting entries": [("self.log = self.log[:after] + new", "self.log += new[len(mine) :]")],
-    "truncates without a conflict": [("if mine != new:", "if self.log[after:] != new:")],
-    "an acknowledgement covers the whole log": [('max(self.have[sender], message["upto"])', "len(self.log)")],
+REPLICATION = RAFT | {
+    "a minority commits": MINORITY_COMMITS,
+    "keeps conflicting entries": [("self.log[index:] = entries", "self.log += entries[len(self.log) - index :]")],
+    "truncates without a conflict": [("self.log[index:last_new_index] !=", "self.log[index:] !=")],
+    "an acknowledgement covers the whole log": [("max(self.match_index[sender], match_index)", "len(self.log)")],
     "appends a retried command again": [("if not any(entry[1] == command for entry in self.log):", "if True:")],
 }
 
-SNAPSHOTS = {
-    "omits the consistency check": [(' or (not cut and self.log[at][0] != message["of"])', "")],
-    "truncates without a conflict": [("self.log[at + 1 : at + 1 + len(new)] != new", "self.log[at + 1 :] != new")],
-    "a snapshot keeps a conflicting suffix": [(' and self.log[at][0] == message["of"]', "")],
+SNAPSHOTS = RAFT | {
+    "omits the consistency check": [(" or (not compacted and self.term_at(index) != message.prev_log_term)", "")],
+    "truncates without a conflict": [("self.log[start : start + len(entries)] !=", "self.log[start:] !=")],
+    "a snapshot keeps a conflicting suffix": [(" and self.term_at(index) == term", "")],
 }
 
-COMPACTION = (
-    raft("newest", "self.me.peers")
-    | SNAPSHOTS
-    | {
-        "a minority commits": [("[len(self.me.peers) // 2]", "[len(self.me.peers) // 2 + 1]")],
-        "sessions are not saved": [("self.totals, self.last])", "self.totals, {}])")],
-        "totals are not saved": [("self.totals, self.last])", "{}, self.last])")],
-    }
-)
+COMPACTION = SNAPSHOTS | {
+    "a minority commits": MINORITY_COMMITS,
+    "sessions are not saved": [("self.state()])", "[self.totals, {}]])")],
+    "totals are not saved": [("self.state()])", "[{}, self.sessions]])")],
+}
 
-SHARDS = (
-    raft("newest", "self.peers")
-    | SNAPSHOTS
-    | {
-        "sessions do not move": [("[number, group, content]\n", "[number, group, [content[0], {}]]\n")],
-        "the old owner keeps the shard": [
-            ("self.shards.pop(shard, [{}, {}])", "self.shards.setdefault(shard, [{}, {}])")
-        ],
-    }
-)
+SHARDS = SNAPSHOTS | {
+    "sessions do not move": [("[number, group, content]\n", "[number, group, [content[0], {}]]\n")],
+    "the old owner keeps the shard": [("self.shards.pop(shard, [{}, {}])", "self.shards.setdefault(shard, [{}, {}])")],
+}
 del SHARDS["a minority elects"]  # in a group of three, the first vote from another node makes a majority
 
 PAXOS = {
