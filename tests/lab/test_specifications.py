@@ -39,6 +39,8 @@ EXPECTED = {
     "18": (3, "request: broadcast a", "keeps only FIFO order"),
     "19": (4, "request: run word count", "reuses the numbers of finished jobs"),
     "20": (6, "request: append k a", "has no duplicate table"),
+    "21": (3, "request: routes", "counts hops"),
+    "22": (4, "crash", "relays nothing"),
 }
 """For each lab: its number of nodes, the main move of its game, and a planted bug that violates its property."""
 
@@ -61,7 +63,8 @@ def test_the_game_has_the_nodes_and_the_main_request_of_its_lab(number: str) -> 
         if (number, file.suffix) == ("12", ".ipynb"):  # every node of the starting class names itself as the leader
             assert player.view["wrong"].startswith("for term")
             continue
-        options = [option for option in player.game.options() if option.kind in ("request", "timer")]
+        kinds = ("request", "timer") if lab.specification.channels != "synchronous" else ("message", "crash")
+        options = [option for option in player.game.options() if option.kind in kinds]
         assert any(option.words.startswith(move) for option in options), file.name
         for option in options:
             player.game.go(0)

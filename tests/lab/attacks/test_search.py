@@ -5,7 +5,7 @@ from contextlib import suppress
 
 import pytest
 
-from gostore.core.errors import GoStoreError
+from gostore.core.errors import GoStoreError, NotSupported
 from gostore.lab import Wrong, find_labs, load_lab
 from gostore.lab.adversary import FaultModel, Target, attack
 from gostore.lab.attacks import search
@@ -190,12 +190,19 @@ PLANTED = {
     "09": "answers the client first, then tells the others",
     "14": "never joins those who are ready",
     "19": "never re-executes a task",
+    "21": "remembers the first cost of a link",
 }
 """One bug from ``wrong.py`` for each protocol lab that has none in ``rule_bugs.py``."""
 
 
 def test_every_protocol_lab_has_bugs_for_the_adversary():
-    assert {lab.number for lab in find_labs(LABS) if lab.kind == "protocol"} == {*PLANTED, *BUGS}
+    labs = [lab for lab in find_labs(LABS) if lab.kind == "protocol"]
+    assert {lab.number for lab in labs if lab.specification.channels != "synchronous"} == {*PLANTED, *BUGS}
+
+
+def test_the_adversary_refuses_synchronous_channels():
+    with pytest.raises(NotSupported, match="crash_in_round"):
+        attacked(VOTERS, channels="synchronous")
 
 
 @pytest.mark.parametrize("number", PLANTED)

@@ -18,6 +18,9 @@ from tests.lab.test_labs import LABS
 def test_a_solution_calls_its_peers(lab: Lab) -> None:
     """``gostore lab prove`` grades these solutions."""
     texts = [solution[0].text for solution in solutions_of(lab).values()]
+    if lab.specification.channels == "synchronous":  # a call takes two rounds, which the lab's deadline does not allow
+        assert any("await me.round()" in text for text in texts)
+        return
     assert any(re.search(r"await (self\.)?me\.(call|quorum)\(", text) and "def on_call" in text for text in texts)
 
 
