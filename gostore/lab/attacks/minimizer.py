@@ -7,7 +7,7 @@ counts only if it fails in the same way as the original, at the same place of th
 from __future__ import annotations
 
 import traceback
-from collections.abc import Callable, Hashable
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
@@ -34,7 +34,7 @@ class JudgedRun(NamedTuple):
     wrong: Wrong | None
 
     @property
-    def symptom(self) -> Hashable:
+    def symptom(self) -> tuple[object, ...] | None:
         """Identifies the way in which the run has failed. It is None for a run that has passed."""
         if self.cluster.failures:
             return self.cluster.failures[0].callback, self.cluster.failures[0].line

@@ -8,6 +8,7 @@ something, calls one of :data:`ENGINES`, or uses a name whose value comes from a
 from __future__ import annotations
 
 import ast
+from copy import copy
 from typing import Final
 
 from gostore.usercode.free_names import bound_in, global_names
@@ -87,8 +88,10 @@ class ExperimentFilter:
                 case ast.For(iter=header) | ast.If(test=header) if not self._depends_on_experiment(header):
                     if isinstance(node, ast.For):
                         self._results.difference_update(_names_in(node.target))
-                    blocks = {"body": self._filter(node.body) or [ast.Pass()], "orelse": self._filter(node.orelse)}
-                    kept.append(type(node)(**(vars(node) | blocks)))
+                    block = copy(node)
+                    block.body = self._filter(node.body) or [ast.Pass()]
+                    block.orelse = self._filter(node.orelse)
+                    kept.append(block)
                 # A `while` loop is dropped as a whole, because it may never end without its experiment.
                 case _ if not self._track(node):
                     kept.append(node)
