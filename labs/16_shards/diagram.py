@@ -3,7 +3,7 @@
 import gostore as gs
 from gostore.lab.diagrams import outline
 
-NAMES = {"InstallShard": "shard a", "ShardInstalled": "ack"}
+NAMES = {"shard": "shard a", "there": "ack"}
 
 
 def draw(solution):

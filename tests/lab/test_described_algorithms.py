@@ -94,10 +94,10 @@ RULES = {
     },
     "16": {
         "an entry in its log by which it gives up the shard": "content = self.shards.pop(shard, [{}, {}])",
-        "Requests that follow this entry are not applied there": "if self.owns(key[0]):",
-        "sends the shard's content until": "for shard, (number, group, content) in self.outgoing.items():",
-        "in its own log, that it takes the shard": 'self.propose(["install", number, shard, content])',
-        "each move has a number": "if number > self.last_move.get(shard, 0):",
+        "Requests that follow this entry are not applied there": "if self.has(key[0]):",
+        "sends the shard's content until": "for shard, (number, group, content) in self.given.items():",
+        "in its own log, that it takes the shard": 'self.propose(["take", number, shard, content])',
+        "each move has a number": "if number > self.moved.get(shard, 0):",
     },
     "17": {
         "a pair of a counter and the node's name": "self.ballot = (self.round, self.me.name)",
