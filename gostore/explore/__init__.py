@@ -1,4 +1,4 @@
-"""An explicit-state model checker for protocol classes. See ``docs/explore.md``.
+"""An explicit-state model checker for protocol classes. See ``docs/protocols/explore.md``.
 
 It tries every interleaving of message deliveries, timers, crashes and message losses within given bounds, and reports
 the shortest counterexample. :mod:`gostore.explore.model.global_state` defines the model,
@@ -92,7 +92,7 @@ def explore(
     ``sometimes`` and ``eventually`` are predicates: they receive the same argument as ``always``, but return True if
     their condition holds. ``sometimes`` must be true in some reachable state, and the result's ``witness`` leads there.
     ``eventually`` must become true in every fair execution once faults stop; a counterexample is a stuck state or a
-    cycle. ``docs/liveness.md`` states the fairness assumption. Each of ``always``, ``sometimes`` and ``eventually`` may
+    cycle. The manual states the fairness assumption. Each of ``always``, ``sometimes`` and ``eventually`` may
     be a list of functions. An invariant with a second parameter also receives the messages in flight, as a list of
     ``(sender, receiver, value)``; so do ``sometimes`` and ``prune``.
 
