@@ -216,7 +216,7 @@ def test_21_majority_quorums_give_up_availability_and_an_available_store_gives_u
 def test_21_a_chain_that_ignores_versions_goes_back_in_time(notebook):
     chain = notebook("21", ("if update.version > self.version:", "if True:")).Chain
     ask = {"alice": [("n1", "write", 1)], "bob": [("n1", "write", 2)], "carol": [("n3", "read"), ("n3", "read")]}
-    result = gs.explore(chain, 3, ask=ask, check="register")
+    result = gs.explore(chain, 3, ask=ask, check="register", limit_s=500)  # independent of the load
     assert "carol read 2 after write(1) had completed" in result.violation
 
 

@@ -36,7 +36,7 @@ from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.value_walk import is_plain_value
 from gostore.protocol.values import map_scalars, pack, short, unpack
 from gostore.usercode.runtime.error_reports import failure_facts
-from gostore.usercode.runtime.output_capture import NOTE_CHARACTERS
+from gostore.usercode.runtime.output_capture import NOTE_CHARACTERS, attributed_to
 from gostore.usercode.runtime.resource_limits import lift
 from gostore.usercode.runtime.virtual_time import Clock
 
@@ -427,7 +427,8 @@ class Driver:
 
     def _note(self, text: str) -> None:
         """Publish text that the protocol printed as a ``note`` event. This may happen while the class is loading."""
-        self._env.events.publish("note", text=text[:NOTE_CHARACTERS])
+        with attributed_to(None):  # a subscriber prints the note, which must not become another one
+            self._env.events.publish("note", text=text[:NOTE_CHARACTERS])
 
     def _fail(self, failed: Failed) -> None:
         if isinstance(failed.error, MemoryError):

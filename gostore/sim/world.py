@@ -107,6 +107,10 @@ class SimNode:
             self._disk = SimDisk(deferred(self._rng, "disk"), sync_s=self._sync_s)
         return self._disk
 
+    @disk.setter
+    def disk(self, disk: SimDisk) -> None:
+        self._disk = disk
+
     @property
     def has_disk(self) -> bool:
         """Whether anything has used this machine's disk."""

@@ -70,6 +70,7 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Any]:
 
 
 @pytest.mark.parametrize(("does", "told"), seeds.a_third_of(TABLE.items()), ids=list(TABLE))
+@pytest.mark.filterwarnings("ignore:the receive buffer of n2 was full")  # one of the classes floods n2
 def test_a_careless_class_ends_its_node_alone(cluster: Any, does: str, told: str) -> None:
     try:
         with pytest.raises(Unavailable, match=f"n1 failed in on_request .*({told})") as caught:
