@@ -147,14 +147,18 @@ def _labels(picture: Picture, points: Mapping[str, complex], radius: float) -> t
     """Return the most detailed labels that do not overlap, and a remark for the key on what they leave out."""
     labels = {node["id"]: node["labels"] for node in picture["nodes"]}
     if any(not _fits(name, radius) and not name[1:].replace("_", "").isdecimal() for name in labels):
-        labels = {name: [["", name], *own] for name, own in labels.items()}
+        labels = {name: [["", "" if _fits(name, radius) else name], *own] for name, own in labels.items()}
     names = list(dict.fromkeys(name for own in labels.values() for name, _ in own))
     plans = [(names[:count], False) for count in range(len(names), 0, -1)] + [(names[:1], True)]
     if len(labels) > NAMED_LABELS_MAX and len(names) == 1:
         del plans[0]
     for shown, is_bare in plans if len(labels) <= LABELLED_MAX else ():
         texts = {
-            node: [short(value if is_bare else f"{name} {value}".strip(), 26) for name, value in own if name in shown]
+            node: [
+                short(value if is_bare else f"{name} {value}".strip(), 26)
+                for name, value in own
+                if name in shown and value
+            ]
             for node, own in labels.items()
         }
         parts, missing = _place_labels(texts, points, radius, is_round=picture["shape"] in ("circle", "ring"))
