@@ -136,7 +136,7 @@ class StepIndex:
         self._interventions = list(cluster.interventions.entries)
         self._times: dict[int, float] = {}
         repeated = self.repeat()
-        has_objects = cluster._running
+        has_objects = not cluster.sim.scheduler.dead
         is_same = _outcome(repeated, has_objects) == _outcome(cluster, has_objects)
         discard(repeated)
         if not is_same:

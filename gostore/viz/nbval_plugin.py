@@ -1,7 +1,7 @@
 """A pytest plugin that keeps nbval from comparing the saved picture of a live view.
 
 That picture has a random id, and is rewritten while later cells run, which nbval does not follow. The cell's other
-outputs are still compared.
+outputs are still compared. Enable it with ``pytest --nbval -p gostore.viz.nbval_plugin``.
 """
 
 from __future__ import annotations

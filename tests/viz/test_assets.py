@@ -28,5 +28,6 @@ def test_nbval_passes_a_view_and_still_compares_other_outputs(tmp_path):
     nbformat.write(nbformat.v4.new_notebook(cells=list(map(nbformat.v4.new_code_cell, cells))), tmp_path / "a.ipynb")
     store_outputs(tmp_path / "a.ipynb")
     command = [sys.executable, "-m", "pytest", "-q", "--nbval", "--nbval-current-env", "a.ipynb"]
+    command += ["-p", "gostore.viz.nbval_plugin"]
     result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert result.stdout.startswith("...F"), result.stdout
