@@ -1,0 +1,49 @@
+"""Every notebook with a live view keeps it in sight on a laptop's screen, while Shift+Enter moves on."""
+
+from __future__ import annotations
+
+import os
+import re
+from pathlib import Path
+
+import nbformat
+import pytest
+
+from tests.browser.controls import set_window
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+
+OPENS_VIEW = re.compile(r"\.view\(")
+NOTEBOOKS = {
+    path.name: nbformat.read(path, 4).cells for path in (Path(__file__).parents[2] / "notebooks").glob("*.ipynb")
+}
+VIEW_CELLS = {
+    name: [index for index, cell in enumerate(cells) if cell.cell_type == "code" and OPENS_VIEW.search(cell.source)]
+    for name, cells in sorted(NOTEBOOKS.items())
+}
+
+NEW_STAGE_IN_SIGHT = """
+const stage = document.querySelector(".gs-view[data-mode=cluster]:not([data-checked]) .gs-stage:has(.gs-node)");
+if (!stage) return false;
+const { left, right, top, bottom } = stage.getBoundingClientRect();
+const corners = [[left + 9, top + 9], [right - 9, bottom - 9]];
+const isInSight = bottom - top > 200 && corners.every((corner) => stage.contains(document.elementFromPoint(...corner)));
+if (isInSight) stage.closest(".gs-view").dataset.checked = true;
+return isInSight;
+"""
+
+
+@pytest.mark.parametrize("name", [name for name, indexes in VIEW_CELLS.items() if indexes])
+def test_the_view_is_in_sight_when_it_plays(tools, lab, chromium, name):
+    set_window(chromium, 1366, 768)
+    page = tools.Page(chromium, lab, name)
+    try:
+        for index in range(VIEW_CELLS[name][-1] + 1):
+            page.command("notebook:run-cell-and-select-next")
+            if index in VIEW_CELLS[name]:
+                tools.wait_for(f"the view of cell {index}", lambda: page.script(NEW_STAGE_IN_SIGHT), 120)
+        assert page.errors() == []
+        if folder := os.environ.get("SCREENSHOTS"):
+            chromium.save_screenshot(str(Path(folder, f"{name}.png")))
+    finally:
+        lab.end_kernel(lab.kernel_of(name))
