@@ -77,8 +77,8 @@ class BroadcastRun:
         """Return why the property ``check`` cannot be evaluated on all deliveries, or ""."""
         if check == BYZANTINE_BROADCAST:
             counts = Counter(sent.node for sent in self.submissions if sent.node not in self.byzantine)
-            for node, count in counts.most_common(1):
-                if count > 1:
+            for node, most in counts.most_common(1):
+                if most > 1:
                     return f"{check!r} allows one broadcast per node, but {node} has more; use {RELIABLE_BROADCAST!r}"
         if check not in (FIFO, CAUSAL_ORDER, RELIABLE_BROADCAST):
             return ""

@@ -8,7 +8,7 @@ import os
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from types import TracebackType
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self, TypeVar, cast, overload
 
 from gostore.client import backup
 from gostore.client.connection import TIMEOUT_S, Connection
@@ -284,6 +284,14 @@ class DbHandle(ObjectReader):
         """Begin a transaction, for ``async with`` or ``with``. It is not retried; see :meth:`transact` for retries."""
         return TransactionHandle(self._runner, Transaction(self._store(via)), via)
 
+    @overload
+    async def transact(
+        self, body: Callable[[TransactionHandle], Awaitable[T]], *, attempts_max: int = ..., via: str | None = ...
+    ) -> T: ...
+    @overload
+    async def transact(
+        self, body: Callable[[TransactionHandle], T], *, attempts_max: int = ..., via: str | None = ...
+    ) -> T: ...
     async def transact(
         self,
         body: Callable[[TransactionHandle], Awaitable[T]] | Callable[[TransactionHandle], T],
@@ -312,7 +320,7 @@ class DbHandle(ObjectReader):
         """Block until :meth:`transact` is done. A plain function runs in this thread, and reads with ``t.get_sync``."""
         run = self._runner.run_sync
         if inspect.iscoroutinefunction(body) or attempts_max < 1:
-            return run(self.transact(body, attempts_max=attempts_max, via=via))
+            return cast("T", run(self.transact(body, attempts_max=attempts_max, via=via)))
 
         def attempt() -> T:
             with self.transaction(via=via) as t:

@@ -942,7 +942,6 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.usercode.moments:moment_of": "gostore.usercode.capture.clock_readings:find_clock_reading",
     "gostore.usercode.names:used_at_once": "gostore.usercode.free_names:definition_time_names",
     "gostore.usercode.parcel:Parcel": "gostore.usercode.capture.pickled_function:PickledFunction",
-    "gostore.usercode.parcel:packed": "gostore.usercode.capture.pickled_function:pack_function",
     "gostore.usercode.parcel:pickled": "gostore.usercode.capture.pickled_function:pickle_by_value",
     "gostore.usercode.places:Places": "gostore.usercode.capture.shared_references:AliasTable",
     "gostore.usercode.plain:written": "gostore.usercode.literals:format_literal",

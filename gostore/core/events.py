@@ -526,8 +526,17 @@ class Events:
     """
 
     __slots__ = (
-        "_by_category", "_seq", "_stamp", "_subscribers", "_time_s", "_wanted", "active", "messages", "node", "writes",
-    )  # fmt: skip
+        "_by_category",
+        "_seq",
+        "_stamp",
+        "_subscribers",
+        "_wanted",
+        "active",
+        "messages",
+        "node",
+        "time_s",
+        "writes",
+    )
 
     def __init__(self, node: str, *, stamp: Callable[[], int], time_s: Callable[[], float]) -> None:
         self.node = node
@@ -535,7 +544,7 @@ class Events:
         self.messages = False
         self.writes = False
         self._stamp = stamp
-        self._time_s = time_s
+        self.time_s = time_s
         self._seq = 0
         self._subscribers: dict[int, tuple[Subscriber, frozenset[str]]] = {}
         self._wanted: frozenset[str] = frozenset()
@@ -591,7 +600,7 @@ class Events:
             return 0
         self._seq += 1
         cause = cause or current_cause.get()
-        event = Event(self.node, self._seq, kind, stamp or self._stamp(), self._time_s(), cause, data)
+        event = Event(self.node, self._seq, kind, stamp or self._stamp(), self.time_s(), cause, data)
         for subscriber in self._by_category[category]:
             subscriber(event)
         return self._seq
@@ -604,6 +613,6 @@ class Events:
         ``fields(*parts)`` must return all fields of the event. A bus may call it later, so ``parts`` must not change.
         """
         self._seq = seq = self._seq + 1
-        event = Event(self.node, seq, kind, stamp, self._time_s(), cause or current_cause.get(), fields(*parts))
+        event = Event(self.node, seq, kind, stamp, self.time_s(), cause or current_cause.get(), fields(*parts))
         for subscriber in self._by_category["message"]:
             subscriber(event)

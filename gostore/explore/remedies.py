@@ -74,4 +74,4 @@ def _is_accepted(spec: Specification, options: SearchOptions, changes: dict[str,
         replace(options, **own).validate(spec.replace(**changes))
     except ConfigError:
         return False
-    return all(getattr(spec, name) != value for name, value in changes.items())
+    return bool(own) or any(getattr(spec, name) != value for name, value in changes.items())

@@ -30,7 +30,7 @@ _QUOTED: Final = re.compile(r"""'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)\"""")
 
 def label_of(message: Any) -> str:
     """Return the label of a message for diagrams and statistics: its ``type`` field, leading string or class name."""
-    if not isinstance(message, _LABELLED_BY_CONTENT):
+    if not issubclass(message.__class__, _LABELLED_BY_CONTENT):
         return type(message).__name__
     if isinstance(message, dict):
         label = message.get("type")

@@ -41,7 +41,8 @@ class _FirstDraws:
 
     def _generator(self) -> Random:
         host = self._host
-        if isinstance(host.rng, _FirstDraws):
+        present: object = host.rng
+        if isinstance(present, _FirstDraws):
             host.rng = host.new_rng()
             for _ in range(FIRST_DRAWS - len(self._left)):
                 host.rng.random()

@@ -97,7 +97,7 @@ class _Events(Events, MessageStamper):
     __slots__ = ("_clock", "_env", "_journal", "_scheduler")
 
     def __init__(self, env: Env, scheduler: Scheduler, journal: Journal, model: Events) -> None:
-        Events.__init__(self, env.name, stamp=env.hlc.now, time_s=model._time_s)
+        Events.__init__(self, env.name, stamp=env.hlc.now, time_s=model.time_s)
         MessageStamper.__init__(self, env)
         self._scheduler = scheduler
         self._clock = env.hlc

@@ -16,7 +16,7 @@ import math
 import time
 import weakref
 from collections import deque
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine
 from contextvars import Context
 from random import Random
 from typing import Any, ClassVar, Self, TypeVar
@@ -76,8 +76,7 @@ class SimNode:
         """The CPU contention fault: the mean time, in seconds, that the process waits for each time slice."""
         self.main = main
         self.incarnation = 0
-        self.log_lines: Sequence[str] = ()
-        """The node's most recent log lines, timestamped with its own wall clock. They are kept across restarts."""
+        self._log_lines: deque[str] | None = None
         self.task: SimTask | None = None
         self.loop: SimLoop
         self.env: Env
@@ -85,11 +84,17 @@ class SimNode:
         self._rngs: dict[str, Random] = {}
         self._log = self._new_log()
 
+    @property
+    def log_lines(self) -> deque[str]:
+        """The node's most recent log lines, timestamped with its own wall clock. They are kept across restarts."""
+        if self._log_lines is None:
+            self._log_lines = deque(maxlen=LOG_LINES_MAX)
+        return self._log_lines
+
     def _new_log(self) -> logging.Logger:
-        self.log_lines = lines = deque[str](maxlen=LOG_LINES_MAX)
         # Avoid logging.getLogger: its loggers would be shared by all simulations, and are never freed.
         log = logging.Logger(f"gostore.{self.name}", logging.INFO)
-        log.addHandler(_LogLineHandler(lines))
+        log.addHandler(_LogLineHandler(self.log_lines))
         return log
 
     def _rng(self, purpose: str) -> Random:

@@ -230,7 +230,7 @@ class Testbed(Cluster):
             keywords["data"] = data
         return await self._service_client.request(service, function, args, keywords, client)(node, timeout_s)
 
-    call_sync = sync_twin(call)
+    call_sync = sync_twin(call)  # type: ignore[arg-type]  # the override accepts more arguments
 
     async def call_owner(
         self, /, key: str, service: str, function: str, *args: Any, timeout_s: float | None = None, **keywords: Any

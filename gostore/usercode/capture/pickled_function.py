@@ -82,11 +82,6 @@ def _compile_bundle(modules: str) -> types.CodeType:
     return compile(modules, "<string>", "exec")
 
 
-def pack_function(function: Callable[..., Any], used: Collection[Any], cells: dict[str, list[str]]) -> PickledFunction:
-    """Serialize a function without arguments; see :func:`pack_calls`."""
-    return pack_calls(function, used, cells, ())[0]
-
-
 def pack_calls(
     function: Callable[..., Any],
     used: Collection[Any],

@@ -17,7 +17,7 @@ from xml.sax.saxutils import quoteattr
 from gostore.check.history import Operation
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
-from gostore.viz.cluster.svg import text_at
+from gostore.viz.cluster.svg_text import text_at
 from gostore.viz.palette import DROP, INK, LINE, MUTED, PAPER
 from gostore.viz.svg_colors import printable
 

@@ -15,6 +15,8 @@ def value_of(field: str) -> object:
     """Something a node might publish in a field of this name."""
     if field in ("path", "member", "error", "reason", "slot", "name", "task", "what", "source", "chunk", "key"):
         return f"some {field}"
+    if field in ("text", "file"):
+        return "words"
     if field in ("args", "keys", "online", "replicas", "lost", "voters"):
         return ["'milk'", "2"]
     if field == "arguments":
