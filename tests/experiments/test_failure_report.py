@@ -139,4 +139,4 @@ def test_options_that_do_not_fit() -> None:
     assert "damaged" in output
     status, _, output = gostore("bench", "sim", "--vs", "dask")
     assert status == 1
-    assert "no other system to compare with" in output
+    assert "--vs dask: unknown peer" in output

@@ -16,6 +16,7 @@ EXPECTED_SKIPS = (
     "network namespaces are not allowed here",
     "only root can become somebody else",
     "in this container, root may not move the process of another user",
+    "each node imports its own code",  # a test of the zygote, with nodes that are spawned
     "this file system has no generations",
     "the recorded histories are not beside the project",
 )

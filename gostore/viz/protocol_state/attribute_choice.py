@@ -219,7 +219,9 @@ class AttributeChooser:
         if holds_lock and not self._is_explicit:
             return HOLDS_LOCK, None
         for one in self._flags(fields):
-            if one.text not in _UNSET:
+            words = words_in(one.path)
+            is_about_another_node = "has" in words and not words.isdisjoint(OFFICES)  # such as has_live_leader
+            if one.text not in _UNSET and not is_about_another_node:
                 return label_of(one.path).strip("_").removeprefix("is_").replace("_", " "), one
         classes = (one for one in fields if one.kind == "class" and self._evidence[one.path].varies)
         return next(((one.text, one) for one in classes), ("", None))

@@ -61,7 +61,11 @@ def start(*names: str) -> Step:
         ),
         (kill("n1", "n2", "n3"), "the cluster has no master: start n1 and n2 and n3 again", start("n1", "n2", "n3")),
         (kill(*ALL), "no node answers: check that the nodes are running", start(*ALL)),
-        (kill("n1", "n2", "n3"), "shards? .* no leader: start n1 and n2 and n3 again", start("n1", "n2", "n3")),
+        (
+            kill("n1", "n2", "n3"),
+            "shards? .* no leader, .*majority.*: start n1 and n2 and n3 again",
+            start("n1", "n2", "n3"),
+        ),
         (
             lambda c: c.faults.full_disk_sync("n3", 0),
             "n3 rejects new files, as the disk of n3 is full: .*give it more space",

@@ -227,6 +227,10 @@ class _Client:
     def __init__(self, cluster: SimCluster) -> None:
         self._cluster = cluster
         self.fs = cluster.fs
+        self.admin = self
+
+    async def version(self, node):
+        return "1.0"
 
     async def attach(self) -> Any:
         return self

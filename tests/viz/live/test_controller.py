@@ -115,7 +115,7 @@ def test_a_users_protocol_has_a_clock_but_no_writes() -> None:
     with gs.simulate(2, protocol=Quiet) as cluster:
         view = cluster.view()
         view.step(3)
-        assert view.picture["uptime"] == "00:03.00"
+        assert view.picture["uptime"] == "00:03.000"
         with pytest.raises(NotSupported, match="space_time"):
             view.follow_write()
         view.close()
