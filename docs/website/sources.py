@@ -142,8 +142,9 @@ def relink_page(_app: Any, docname: str, source: list[str]) -> None:
         source[0] = relink(source[0], DOCS / f"{docname}.md", DOCS / f"{docname}.md")
 
 
-def relink_included(_app: Any, path: Path, docname: str, source: list[str]) -> None:
-    source[0] = relink(source[0], (DOCS / path).resolve(), DOCS / f"{docname}.md")
+def relink_included(app: Any, path: Path, _docname: str, source: list[str]) -> None:
+    # MyST passes the including page's name without its folder.
+    source[0] = relink(source[0], (DOCS / path).resolve(), DOCS / f"{app.env.docname}.md")
 
 
 def setup(app: Any) -> None:

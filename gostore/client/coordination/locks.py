@@ -70,7 +70,7 @@ class _Contender(SyncTwins):
         try:
             await lease.grant(keep_alive=True)
             await self._create_container()
-            token = await self._db.transact(lambda t: self._join(t, value), attempts_max=JOIN_ATTEMPTS_MAX)
+            token: int = await self._db.transact(lambda t: self._join(t, value), attempts_max=JOIN_ATTEMPTS_MAX)
             await self._wait_turn(token, deadline_s)
             await lease.keep_alive()  # The holder starts with a full time to live.
         except (Exception, asyncio.CancelledError):
