@@ -65,7 +65,7 @@ LOOKUPS = {
     "lease": "protocols/time",
     "fault injection": "protocols/faults",
     "pytest": "protocols/pytest",
-    "state explosion": "protocols/explore",
+    "state explosion": "copies/notebooks/12_",
     "persist state across crash": "protocols/protocols",
     "count messages": "protocols/protocols",
     "fault profiles": "protocols/faults",
