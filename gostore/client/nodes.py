@@ -179,6 +179,10 @@ class Nodes(Mapping[str, NodeHandle]):
                 f"node {name!r} does not exist; existing nodes: {', '.join(self._nodes)}{self.where()}"
             ) from None
 
+    def __contains__(self, name: object) -> bool:
+        # The inherited method would build the error message, which lists all nodes.
+        return (name if self.topology is None else self.topology.name_of(name)) in self._nodes
+
     def __iter__(self) -> Iterator[str]:
         return iter(self._nodes)
 

@@ -333,7 +333,8 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
 
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
         added = await super()._add_node(self._new_name(name, settings, self._known), {})
-        self._update_graph_nodes()
+        for node in self.nodes:  # others may be joining at the same time
+            self._update_graph_node(node)
         await self._meet(but=added)
         await self._begin([added])
         return added
@@ -342,7 +343,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         if self._processes[name].life.alive:
             await self._kill_node(name)
         self._forget(name)
-        self._update_graph_nodes()
+        self._update_graph_node(name)
         await self._meet()
 
     # requests

@@ -10,6 +10,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from typing import Any, Final, cast
 
+from gostore.protocol.peer_names import NodeTable
+
 NO_ATTRIBUTES: Final = b"\x80"
 """An empty dictionary, serialized."""
 
@@ -27,7 +29,7 @@ class Neighbourhood(Sequence[str]):
     label: bytes | None = None
     predecessors: tuple[str, ...] = ()
     unreachable: tuple[str, ...] = ()
-    nodes: tuple[str, ...] = ()
+    nodes: tuple[str, ...] | NodeTable = ()
     data: bytes = NO_ATTRIBUTES
     edges: Mapping[str, bytes] = field(default_factory=dict)
 
@@ -39,6 +41,10 @@ class Neighbourhood(Sequence[str]):
 
     def __iter__(self) -> Iterator[str]:
         return iter(self.peers)
+
+    def all_nodes(self) -> tuple[str, ...]:
+        """Return the names of all nodes. A large simulation shares its table instead of announcing each change."""
+        return self.nodes.present() if isinstance(self.nodes, NodeTable) else self.nodes
 
     def changes_since(self, before: Neighbourhood) -> list[tuple[str, bool]]:
         """Return (neighbour, whether the link works) for each link that has failed, appeared or changed."""

@@ -199,7 +199,8 @@ class Me:
         core = self._core
         if (graph := on_graph(core.given_peers)) is None:
             return nodes_of(role, core.roles, core.name, self.peers)
-        return graph.nodes if role is None else nodes_of(role, core.roles, None, graph.nodes)
+        names = graph.all_nodes()
+        return names if role is None else nodes_of(role, core.roles, None, names)
 
     @property
     def life(self) -> int:

@@ -26,16 +26,27 @@ class NodeTable:
         self.known = set(self.names)
         """The valid destinations of messages, which all nodes share. A message to a node that has left is lost."""
         self.roster = Roster(self, array("i"))
+        self._present: tuple[str, ...] = ()
         self._taken = range(0)
         """Numbers whose default names are known to be taken."""
 
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.present())
+
+    def present(self) -> tuple[str, ...]:
+        """Return the names of the nodes that have not left: the same tuple until the next change."""
+        self._present = self._present or tuple(self.roster)
+        return self._present
+
     def join(self, name: str) -> None:
+        self._present = ()
         self.rows[name] = len(self.names)
         self.names.append(name)
         self.known.add(name)
         self.roster = Roster(self, self.roster.left)
 
     def leave(self, name: str) -> None:
+        self._present = ()
         left = self.roster.left[:]
         insort(left, self.rows[name])
         self.roster = Roster(self, left)

@@ -8,7 +8,6 @@ token and recording in the place of a list of nodes.
 from __future__ import annotations
 
 import contextlib
-import copy
 import dataclasses
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
@@ -109,7 +108,17 @@ class Topology(tuple[str, ...]):
 
     @cached_property
     def _places(self) -> dict[str, int]:
+        """A number for each node that grows in their order."""
         return {name: place for place, name in enumerate(self)}
+
+    @cached_property
+    def _failed_at(self) -> dict[str, list[tuple[str, str]]]:
+        """The keys of :attr:`failed` by each of their ends."""
+        links: dict[str, list[tuple[str, str]]] = {}
+        for link in self.failed:
+            for end in link:
+                links.setdefault(end, []).append(link)
+        return links
 
     @cached_property
     def _names(self) -> tuple[str, ...]:
@@ -153,28 +162,79 @@ class Topology(tuple[str, ...]):
             is_synchronous,
             label=pack(self.labels[name]),
             predecessors=tuple(sorted(incoming, key=self._places.__getitem__)) if self.is_directed else peers,
-            unreachable=tuple(target for source, target in self.failed if source == name),
+            unreachable=tuple(target for source, target in self._failed_at.get(name, ()) if source == name),
             nodes=self._names,
             data=_packed(self.data[name]),
             edges={peer: _packed(data) for peer, data in (incoming | outgoing).items() if data},
         )
 
+    def neighbours(self, name: str) -> list[str]:
+        """Return the nodes that have a working link to or from ``name``, in their order."""
+        return sorted(self.successors[name] | self.predecessors[name], key=self._places.__getitem__)
+
     # changes
+
+    def _shallow_copy(self, names: Iterable[str]) -> Topology:
+        """Return a topology with its own tables of links, whose rows are shared and must be replaced, not changed."""
+        changed = Topology(names)
+        vars(changed).update(vars(self))
+        changed.successors, changed.failed = self.successors.copy(), self.failed.copy()
+        changed.predecessors = self.predecessors.copy() if self.is_directed else changed.successors
+        changed._failed_at = self._failed_at.copy()
+        return changed
+
+    def _copy_for_nodes(self, names: tuple[str, ...]) -> Topology:
+        changed = self._shallow_copy(names)
+        changed.labels, changed.data = self.labels.copy(), self.data.copy()
+        changed._names = names
+        changed._places, changed._names_by_label = self._places.copy(), self._names_by_label.copy()
+        return changed
+
+    def _remove_link(self, source: str, target: str) -> None:
+        for table, node, peer in ((self.successors, source, target), (self.predecessors, target, source)):
+            table[node] = table[node].copy()
+            table[node].pop(peer, None)
+        directions = self.directions(source, target)
+        for direction in directions:
+            self.failed.pop(direction, None)
+        for end in self._failed_at.keys() & {source, target}:
+            self._failed_at[end] = [link for link in self._failed_at[end] if link not in directions]
 
     def with_link(self, source: str, target: str, attributes: Attributes, *, is_up: bool = True) -> Topology:
         """Return this topology with a working or a failed link, which replaces any link between these nodes."""
-        changed = copy.copy(self)
-        vars(changed).update(vars(self))  # the caches depend on the nodes alone
-        changed.successors, changed.failed = dict(self.successors), dict(self.failed)
-        changed.predecessors = dict(self.predecessors) if self.is_directed else changed.successors
-        for table, node, peer in ((changed.successors, source, target), (changed.predecessors, target, source)):
-            table[node] = {**table[node], peer: attributes}
-            if not is_up:
-                del table[node][peer]
-        for direction in self.directions(source, target):
-            changed.failed[direction] = attributes
-            if is_up:
-                del changed.failed[direction]
+        changed = self._shallow_copy(self._names)
+        changed._remove_link(source, target)
+        if is_up:
+            changed.successors[source][target] = changed.predecessors[target][source] = attributes
+        else:
+            directions = self.directions(source, target)
+            changed.failed |= dict.fromkeys(directions, attributes)
+            for end in (source, target):
+                changed._failed_at[end] = changed._failed_at.get(end, []) + directions
+        return changed
+
+    def with_node(self, name: str) -> Topology:
+        """Return :meth:`with_nodes` for one more node, without visiting the others."""
+        changed = self._copy_for_nodes((*self._names, name))
+        changed.labels[name], changed.data[name] = name, {}
+        changed.successors[name], changed.predecessors[name] = {}, {}
+        changed._places[name] = self._places[self[-1]] + 1
+        changed._names_by_label[name] = name
+        return changed
+
+    def without_node(self, name: str) -> Topology:
+        """Return :meth:`with_nodes` for all nodes but one, visiting only its neighbours."""
+        index = self.index(name)
+        changed = self._copy_for_nodes(self[:index] + self[index + 1 :])
+        for table, peers in ((changed.successors, self.predecessors), (changed.predecessors, self.successors)):
+            for peer in peers[name]:
+                table[peer] = table[peer].copy()
+                table[peer].pop(name, None)
+        for link in self._failed_at.get(name, ()):
+            changed._remove_link(*link)
+        changed._names_by_label.pop(changed.labels.pop(name), None)
+        del changed.data[name], changed._places[name], changed.successors[name]
+        changed.predecessors.pop(name, None)
         return changed
 
     def with_nodes(self, names: Iterable[str]) -> Topology:

@@ -362,7 +362,7 @@ class RecordedCluster(SimProtocolCluster):
         """Add a node at its first step, and remove the nodes that are missing among the peers that a step lists."""
         if step.node in self._outside:
             self._add_place(step.node, self._outside.pop(step.node))
-            self._update_graph_nodes()
+            self._update_graph_node(step.node)
         for name in self.membership.follow(step, self.taken):
             self._leave(name)
 
@@ -370,7 +370,7 @@ class RecordedCluster(SimProtocolCluster):
         self._terminate(name, ProcessState.KILLED)
         self._outside[name] = self._places.pop(name).program
         self.nodes.remove(name)
-        self._update_graph_nodes()
+        self._update_graph_node(name)
 
     # inputs of the nodes
 

@@ -30,6 +30,7 @@ from gostore.protocol import auxiliary_programs, names_of, open_programs
 from gostore.protocol.class_loading import Program, Runnable
 from gostore.protocol.driver import Driver, NodeCounters
 from gostore.protocol.message_labels import attributes_of
+from gostore.protocol.neighbourhood import on_graph
 from gostore.protocol.node import Reply, Send
 from gostore.protocol.peer_names import SHARED_FROM, NodeTable
 from gostore.protocol.role_programs import RolePrograms
@@ -317,17 +318,23 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     # nodes
 
-    def _meet(self) -> None:
-        if self.topology is not None:
-            self._update_graph_nodes()
-            self._post_neighbourhoods(self._places)
-            return
-        is_large = len(self._places) > NOTED_NODES_MAX and not self._noting
-        if is_large and self._peers_are_pulled:
-            return
-        # An input log, a sandbox and an external program must be told of each change.
+    def _meet(self, changed: str) -> None:
+        """Tell the nodes that ``changed`` has joined or left. In a large cluster, they read the shared table."""
         was_pulled = self._peers_are_pulled
-        self._peers_are_pulled = is_large and all(isinstance(program, Program) for program in self.programs().values())
+        is_large = len(self._places) > NOTED_NODES_MAX and not self._noting
+        # An input log, a sandbox and an external program must be told of each change.
+        self._peers_are_pulled = is_large and (
+            was_pulled or all(isinstance(program, Program) for program in self.programs().values())
+        )
+        stays_pulled = was_pulled and is_large
+        if (before := self.topology) is not None:
+            neighbours = before.neighbours(changed) if changed in before else []
+            self._update_graph_node(changed)
+            self._post_neighbourhoods(neighbours if stays_pulled else self._places)
+        elif not stays_pulled:
+            self._announce_membership(was_pulled=was_pulled)
+
+    def _announce_membership(self, *, was_pulled: bool) -> None:
         for record in self._places.values():
             if record.driver is None or record.wire is None:
                 continue
@@ -341,12 +348,15 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     def _first_peers(self, record: ProtocolNodeRecord) -> tuple[str, ...]:
         """Return the peers of a starting node, with the departed nodes unless it finds them in the shared table."""
         shares_table = isinstance(record.program, Program) and not self._noting and self.topology is None
-        return self._peers_of(record.name, () if shares_table else self._table.departed())
+        has_had_no_link = self.topology is not None and record.wire is None
+        return self._peers_of(record.name, () if shares_table or has_had_no_link else self._table.departed())
 
     def _peers_of(self, name: str, departed: tuple[str, ...] = ()) -> tuple[str, ...]:
-        return peers_for(
-            name, () if self.topology else self._table.besides(name), self.topology, self.channels, departed
-        )
+        others = () if self.topology else self._table.besides(name)
+        peers = peers_for(name, others, self.topology, self.channels, departed)
+        if self._peers_are_pulled and (graph := on_graph(peers)) is not None:
+            return cast(tuple[str, ...], replace(graph, nodes=self._table))
+        return peers
 
     def _post_neighbourhoods(self, names: Iterable[str]) -> None:
         for name in names:
@@ -357,17 +367,17 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         before, works_since_s = self.topology, self.mail.works_since_s
         if topology is not None and (ends or before is None):
             set_edge_links(self.sim.net.links, topology, ends)
+            for link in topology.directions(*ends) if ends else topology.failed:
+                if link in topology.failed:
+                    works_since_s[link] = math.inf
+                elif works_since_s.get(link) == math.inf:
+                    works_since_s[link] = self.sim.now
         super()._set_topology(topology, ends)
-        if topology is None:
-            return
-        for link in topology.directions(*ends) if ends else topology.failed:
-            if link in topology.failed:
-                works_since_s[link] = math.inf
-            elif works_since_s.get(link) == math.inf:
-                works_since_s[link] = self.sim.now
-        for name in before if before and not ends else ():
-            if before and name not in topology:  # the links of a removed node fail
-                works_since_s |= {(name, peer): math.inf for peer in before.successors[name]}
+
+    def _update_graph_node(self, name: str) -> None:
+        if self.topology is not None and name in self.topology and name not in self.nodes:
+            self.mail.works_since_s |= {(name, peer): math.inf for peer in self.topology.successors[name]}
+        super()._update_graph_node(name)
 
     async def _tell_link_ends(self, ends: Sequence[str]) -> None:
         self._post_neighbourhoods(ends)
@@ -393,7 +403,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         await cover_new_nodes(self.faults, name)
         self._table.join(name)
         self._power_on(record)
-        self._meet()
+        self._meet(name)
         await self._wait_started([record])
         return name
 
@@ -409,7 +419,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._removed[name] = self._places.pop(name).program
         self.nodes.remove(name)
         self._table.leave(name)
-        self._meet()
+        self._meet(name)
 
     def _kill_node(self, name: str, *, power: bool = False) -> None:
         driver = self._places[name].driver

@@ -91,10 +91,10 @@ class GraphCluster(Cluster):
         if topology is not None:
             self.faults.name_of = topology.name_of
 
-    def _update_graph_nodes(self) -> None:
-        """Give the graph, if there is one, the cluster's present nodes."""
-        if self.topology is not None:
-            self._set_topology(self.topology.with_nodes(self.nodes))
+    def _update_graph_node(self, name: str) -> None:
+        """Add a node that has joined to the graph, if there is one, or remove a node that has left."""
+        if (graph := self.topology) is not None and (name in graph) != (name in self.nodes):
+            self._set_topology(graph.without_node(name) if name in graph else graph.with_node(name))
 
     @abstractmethod
     async def _tell_link_ends(self, ends: Sequence[str]) -> None:
