@@ -124,6 +124,9 @@ class Failed(NamedTuple):
 Action = Send | Reply | Deliver | SetTimer | CancelTimer | Write | Note | Failed
 
 
+ABSENT: Final = object()
+"""Stands for an argument that a callback does not take."""
+
 _IGNORED: Final = cast(list[Action], deque(maxlen=0))
 """Discards the actions that are issued outside any callback."""
 
@@ -275,8 +278,9 @@ class Me:
         """Call ``on_timer(name)`` once after ``seconds``. Setting a pending timer again restarts it."""
         if not (0 <= seconds < _FOREVER if type(seconds) in _NUMBERS else is_duration(seconds)):
             raise ValueError(f"timer({name!r}, {seconds!r}): {EXPECTED_SECONDS}")
-        hash(name)
-        self._core.do(new_action(SetTimer, (name, float(seconds))))
+        if type(name) is not str:
+            hash(name)
+        self._core.do(new_action(SetTimer, (name, seconds if type(seconds) is float else float(seconds))))
 
     def cancel(self, name: Hashable) -> None:
         """Cancel the timer ``name``. Cancelling a timer that is not set has no effect."""
@@ -645,8 +649,11 @@ class Core:
                 self.tasks.run()
         return None
 
-    def _run(self, name: str, call: Callable[..., object], *args: Any) -> list[Action]:
-        """Run a callback and return its actions. Any exception but ``KeyboardInterrupt`` becomes a :class:`Failed`."""
+    def _run(self, name: str, call: Callable[..., object], first: Any = ABSENT, second: Any = ABSENT) -> list[Action]:
+        """Run a callback and return its actions. Any exception but ``KeyboardInterrupt`` becomes a :class:`Failed`.
+
+        The arguments are spelled out, because calls with ``*`` are slower.
+        """
         if self.failed:
             return []
         actions: list[Action] = []
@@ -654,11 +661,12 @@ class Core:
         self.steps.allow()
         try:
             if self.capture is not None:
+                args = [argument for argument in (first, second) if argument is not ABSENT]
                 result = self._call_within(self.capture(), name, call, args)
-            elif len(args) == 2:  # spelled out for messages and timers, because `*` makes the interpreter recurse
-                result = call(args[0], args[1])
+            elif second is not ABSENT:
+                result = call(first, second)
             else:
-                result = call(args[0]) if len(args) == 1 else call(*args)
+                result = call() if first is ABSENT else call(first)
             if result is not None and isinstance(result, AWAITABLE_TYPES):
                 self.scheduler().spawn(name, result, None)
             if self.tasks is not None:

@@ -17,7 +17,7 @@ from dataclasses import replace
 from types import CoroutineType
 from typing import Any, Final
 
-from gostore.protocol.node import Action, Core
+from gostore.protocol.node import ABSENT, Action, Core
 from gostore.protocol.values import pack
 from gostore.usercode import module_bundle
 from gostore.usercode.runtime.virtual_time import Clock
@@ -151,14 +151,14 @@ class SuspendingCore(Core):
         self.history.drop()
         super().resume(restored, writing, waiting)
 
-    def _run(self, name: str, call: Callable[..., object], *args: Any) -> list[Action]:
+    def _run(self, name: str, call: Callable[..., object], first: Any = ABSENT, second: Any = ABSENT) -> list[Action]:
         hooks = vars(warnings)
         warn = hooks.get(_WARNING_HOOK)
         if warn is None:
-            return super()._run(name, call, *args)
+            return super()._run(name, call, first, second)
         hooks[_WARNING_HOOK] = functools.partial(self._note_unawaited, warn)
         try:
-            return super()._run(name, call, *args)
+            return super()._run(name, call, first, second)
         finally:
             hooks[_WARNING_HOOK] = warn
 

@@ -65,6 +65,17 @@ READS_MAX: Final = 10_000
 """The maximum number of clock reads recorded for one callback. A busy-wait loop can make millions."""
 
 
+InlineLog = tuple[
+    Callable[[tuple[Any, ...]], None],
+    Callable[[str, bytes], list[Action]],
+    Callable[[Hashable], list[Action]],
+    Callable[[list[Action]], list[Action]],
+]
+"""Lets the simulator's fast path log messages and timers itself, which saves two calls for each: the function that
+logs an input, the core's ``message`` and ``timer`` without their wrappers, and the function that logs their actions.
+"""
+
+
 class RecordingProtocol:
     """Wraps a protocol so that its node records every input in the log ``notes``, for replay.
 
@@ -80,6 +91,7 @@ class RecordingProtocol:
         self.driver: Driver | None = None
         """The driver that runs the node. A checkpoint needs it for the timers and the unanswered requests."""
         self._facts: dict[str, Any] = {}
+        self.inline: InlineLog | None = None
         self.number = 0
         self.asked: tuple[int, bytes] = (-1, b"")
 
@@ -171,29 +183,20 @@ class RecordingProtocol:
             if reads:
                 add((DID, checksum_actions(actions, core), tuple(reads[: READS_MAX + 1]), timeouts_of(actions)))
                 reads.clear()
+            elif not (is_eager or core.is_writing or core.failed):
+                for action in actions:
+                    add((type(action),) + action)  # noqa: RUF005  # twice as fast as unpacking
             elif actions:
                 add((DID, checksum_actions(actions, core), (), timeouts_of(actions)))
             return actions
 
         def on_message(sender: str, data: bytes) -> list[Action]:
             event((MESSAGE, now(), sender, self.number, data))
-            actions = message(sender, data)
-            if is_eager or reads or core.is_writing or core.failed:
-                did(actions)
-            else:
-                for action in actions:
-                    add((type(action),) + action)  # noqa: RUF005  # twice as fast as unpacking
-            return actions
+            return did(message(sender, data))
 
         def on_timer(name: Hashable) -> list[Action]:
             event((TIMER, now(), name if type(name) is str else key_of_timer(name)))
-            actions = timer(name)
-            if is_eager or reads or core.is_writing or core.failed:
-                did(actions)
-            else:
-                for action in actions:
-                    add((type(action),) + action)  # noqa: RUF005  # twice as fast as unpacking
-            return actions
+            return did(timer(name))
 
         def on_request(number: int, kind: str, args: tuple[Any, ...]) -> list[Action]:
             event((REQUEST, now(), number, self.asked[0], kind, self.asked[1]))
@@ -225,7 +228,10 @@ class RecordingProtocol:
         for name, function in wrappers.items():
             setattr(core, name, function)
 
+        self.inline = None if is_eager else (add, message, timer, did)
+
         def unfollow() -> None:
+            self.inline = None
             for name in wrappers:
                 delattr(core, name)
 

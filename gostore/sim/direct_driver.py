@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 from gostore.protocol.driver import Driver, fields_received, fields_sent
 from gostore.protocol.message_labels import LARGE_BYTES
 from gostore.protocol.node import Action, Send, SetTimer
+from gostore.recordings.recorder import MESSAGE, TIMER, RecordingProtocol
 from gostore.sim.handles import PlainTimer, SimTimer
 from gostore.sim.links import Link
 from gostore.sim.net import Host, Network
@@ -35,8 +36,10 @@ class DirectDriver(Driver):
 
     _wire: NodeWire
     _postmark: _Events
+    _program: RecordingProtocol
 
-    def _do(self, actions: list[Action]) -> None:
+    def _do(self, actions: list[Action], is_stamped: bool = False) -> None:
+        """Perform the actions. ``is_stamped`` says that the logical clock already has the present time."""
         figures, wire = self.figures, self._wire
         scheduler = wire._scheduler
         figures.callbacks += 1
@@ -56,7 +59,11 @@ class DirectDriver(Driver):
                 if self._is_on_graph:
                     figures.sent_to[to] = figures.sent_to.get(to, 0) + 1
                 bus, now = self._postmark, scheduler.now
-                stamp, record = bus._clock.sent(), bus._journal.append_message
+                if is_stamped:
+                    bus._clock.last = stamp = bus._clock.last + 1
+                else:
+                    stamp, is_stamped = bus._clock.sent(), True
+                record = bus._journal.append_message
                 bus._seq = event = bus._seq + 1
                 record((source.name, event, "send", stamp, now, fields_sent, to, number, label, size, data))
                 packet = pack_parts(parts := (number, stamp, now, label, data))
@@ -83,19 +90,24 @@ class DirectDriver(Driver):
             self.after_callback()
 
     def _receive(self, message: _InFlight) -> None:
-        source, target, _, _, (number, stamp, sent_s, label, data) = message
-        core, bus, sender = self.core, self._postmark, source.name
+        number, stamp, sent_s, label, data = message[4]
+        bus, sender = self._postmark, message[0].name
         now, record = bus._scheduler.now, bus._journal.append_message
         row = self.figures.messages[label]
         row[1] += 1
         row[3] += now - sent_s
         stamp = bus._clock.received(stamp)
         bus._seq = event = bus._seq + 1
-        record((target.name, event, "recv", stamp, now, fields_received, sender, number, label, len(data), None))
-        self._wire._noted.number = number
-        actions = core.message(sender, data)
+        record((bus.node, event, "recv", stamp, now, fields_received, sender, number, label, len(data), None))
+        if (log := self._program.inline) is None:
+            self._program.number = number
+            actions = self.core.message(sender, data)
+        else:
+            add, handle, _, did = log
+            add((MESSAGE, now, sender, number, data))
+            actions = did(handle(sender, data))
         if actions or self.after_callback is not None:
-            self._do(actions)
+            self._do(actions, True)
         else:
             self.figures.callbacks += 1
 
@@ -113,7 +125,12 @@ def _fire(timer: SimTimer) -> None:
 
 def _expire(driver: DirectDriver, name: Hashable) -> None:
     driver._timers.pop(name, None)
-    driver._do(driver.core.timer(name))
+    if (log := driver._program.inline) is None or type(name) is not str:
+        driver._do(driver.core.timer(name))
+    else:
+        add, _, handle, did = log
+        add((TIMER, driver._wire._scheduler.now, name))
+        driver._do(did(handle(name)))
 
 
 def _arrive(message: _InFlight) -> None:

@@ -47,6 +47,7 @@ class Code:
         """The cache of compiled user modules that all nodes of this class share as ``IsolatedModules.known``."""
         self.latest: dict[str, Any] = {}
         """The global names of the copy that :meth:`load` has made last."""
+        self._loads = 0
         self._first: dict[int, tuple[Any, bytes]] = {}
         """Maps the index of a top-level assignment to the value that the first node computed, and its marshalled bytes.
         """
@@ -73,7 +74,8 @@ class Code:
         # `dataclass` looks up the module by name while it processes a class.
         sys.modules[module.__name__] = module
         code = _compiled(self.source.source, self.source.filename, has_hooks=True) if COMPARED in around else self._code
-        exec(code, vars(module))
+        self._loads += 1
+        exec(_copy_code(code) if self._loads <= OWN_CODE_LOADS else code, vars(module))
         cls = vars(module).get(self.source.name)
         if isinstance(cls, type):
             self._share_tables(cls)
@@ -109,6 +111,14 @@ class Code:
             return value
         return value if same_value(known[0], value) else copy.deepcopy(known[0])
 
+
+def _copy_code(code: types.CodeType) -> types.CodeType:
+    constants = [_copy_code(value) if isinstance(value, types.CodeType) else value for value in code.co_consts]
+    return code.replace(co_consts=tuple(constants))
+
+
+OWN_CODE_LOADS: Final = 20
+"""How many copies of a class get their own bytecode, which Python can specialize for only one class and module."""
 
 _SAME: Final = "__same__"
 
