@@ -97,8 +97,8 @@ def _plain_label(label: Any) -> Hashable:
     plain: Hashable = from_numpy_scalar(label)
     if type(plain) not in (int, str, float, bool) or not is_sendable(plain):
         raise ConfigError(
-            f"the graph has the node label {label!r:.60}, but a label must be a number, a string or a tuple of them; "
-            "use nx.convert_node_labels_to_integers(graph)"
+            f"the graph has the node label {label!r:.60}, but a label must be a number of at most 64 bits, a string "
+            "or a tuple of them; use nx.convert_node_labels_to_integers(graph)"
         )
     return plain
 

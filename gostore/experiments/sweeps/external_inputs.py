@@ -2,7 +2,8 @@
 
 An input has a name such as ``file:data.csv``, and a state, which is a hash of its content. Python's audit events (PEP
 578) report files, folders, processes and connections; tests for existence and ``os.environ`` are wrapped. Only a worker
-process is observed, because neither can be undone. A file that a C library opens by itself is not seen.
+process is observed, because neither can be undone. A file that a compiled library opens by itself is not seen, so a row
+also lists the loaded libraries that may do so.
 """
 
 from __future__ import annotations
@@ -12,11 +13,13 @@ import hashlib
 import os
 import sys
 from collections.abc import Callable, Iterable, Iterator
+from importlib.machinery import EXTENSION_SUFFIXES
 from os import getcwd, stat  # the originals, because a simulated host replaces the attributes of `os`
 from pathlib import Path
 from stat import S_IFMT, S_ISREG
-from types import FrameType
+from types import FrameType, ModuleType
 from typing import Any, Final
+from urllib.parse import unquote, urlsplit
 
 from gostore.usercode.capture.fingerprint import INSTALLED
 from gostore.usercode.module_origin import is_library
@@ -30,9 +33,27 @@ INPUTS_MAX: Final = 1_000
 UNKNOWN: Final = "unknown"
 """The kind of an input whose state cannot be determined. The rest of its name is the reason."""
 
+LIBRARY: Final = "library:"
+"""The prefix of a compiled library that may have read files unseen. A sweep names it when it reuses the row."""
+
+_FILE_READERS: Final = (
+    *("h5py", "tables", "netCDF4", "polars", "duckdb", "lxml.etree", "cv2"),
+    *("pyarrow.csv", "pyarrow.json", "pyarrow.feather", "pyarrow.parquet", "pyarrow.dataset"),
+)
+"""The modules that exist to read files, and do so unseen. A row that has loaded one is never reused."""
+
+_UNDERSTOOD: Final = frozenset(
+    {
+        *("numpy", "pandas", "pyarrow", "scipy", "matplotlib", "contourpy", "kiwisolver", "PIL"),
+        *("msgpack", "uvloop", "greenlet", "psutil", "cryptography", "google_crc32c", "xxhash"),
+        *("aiohttp", "frozenlist", "multidict", "propcache", "pycares", "yarl", "tornado", "yaml", "markupsafe"),
+    }
+)
+"""The compiled packages that open a user's files through Python, if at all, apart from :data:`_FILE_READERS`."""
+
 _MISSING: Final = "missing"
 
-_READS: Final = {"open": "file", "sqlite3.connect": "file", "os.listdir": "folder", "os.scandir": "folder"}
+_READS: Final = {"open": "file", "os.listdir": "folder", "os.scandir": "folder"}
 _OPAQUE: Final = {
     **dict.fromkeys(("subprocess.Popen", "os.system", "os.posix_spawn", "os.spawn", "os.fork"), "starts a process"),
     **dict.fromkeys(("socket.connect", "socket.sendto"), "uses the network"),
@@ -58,8 +79,10 @@ class InputRecorder:
         self._paths: dict[tuple[str, str], _Signature] = {}
         self._written: set[str] = set()
         self.has_set_variable = False
+        self._module_count = 0
+        self._libraries: Inputs = {}
         self._hash_once = functools.lru_cache(INPUTS_MAX)(lambda name, signature: state_of(name))
-        events = {*_READS, *_OPAQUE, "os.putenv", "os.unsetenv"}
+        events = {*_READS, *_OPAQUE, "sqlite3.connect", "os.putenv", "os.unsetenv"}
 
         def hook(event: str, arguments: tuple[Any, ...]) -> None:
             if event in events:  # Python also reports frequent calls, such as id()
@@ -90,7 +113,9 @@ class InputRecorder:
                 states |= unknown(f"{path} changed while the function was running")
         if len(states) > INPUTS_MAX:
             return unknown(f"the function reads more than {INPUTS_MAX:,} files")
-        return states
+        if self._module_count != len(sys.modules):
+            self._module_count, self._libraries = len(sys.modules), _unobserved_libraries()
+        return states | self._libraries
 
     def add_path(self, kind: str, given: Any, flags: int = os.O_RDONLY) -> None:
         """Record an access to a path. It is hashed later, because a simulation may be running now."""
@@ -112,6 +137,12 @@ class InputRecorder:
             return
         if event in _OPAQUE:
             self._states |= unknown(f"the function {_OPAQUE[event]}")
+        elif event == "sqlite3.connect":
+            path = os.fsdecode(arguments[0])
+            if path.startswith("file:"):
+                path = unquote(urlsplit(path).path)
+            self.add_path("file", path)
+            self.add_path("file", f"{path}-wal")  # a commit reaches the main file only at a checkpoint
         else:
             self.add_path(_READS[event], "." if arguments[0] is None else arguments[0], *arguments[2:3])
 
@@ -143,6 +174,18 @@ def unknown(reason: str) -> Inputs:
     return {f"{UNKNOWN}:{reason}": ""}
 
 
+def _unobserved_libraries() -> Inputs:
+    if reader := next((name for name in _FILE_READERS if name in sys.modules), None):
+        return unknown(f"{reader} reads files unseen; read the data before the sweep, and pass it as a setting")
+    packages = {
+        name.partition(".")[0]
+        for name, module in list(sys.modules.items())
+        if type(module) is ModuleType and str(vars(module).get("__file__")).endswith(tuple(EXTENSION_SUFFIXES))
+    }
+    public = (name for name in packages - _UNDERSTOOD - sys.stdlib_module_names if not name.startswith("_"))
+    return {LIBRARY + name: "" for name in sorted(public)}
+
+
 def state_of(name: str) -> str:
     """Return the present state of an input."""
     kind, _, subject = name.partition(":")
@@ -171,7 +214,7 @@ def find_change(recorded: Inputs, present: Inputs) -> str:
         kind, _, subject = name.partition(":")
         if kind == UNKNOWN:
             return subject
-        if present.get(name) != state:
+        if not name.startswith(LIBRARY) and present.get(name) != state:
             return f"the {kind} {subject} has changed"
     return ""
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Final
 
 from gostore.experiments.resumable import Row
-from gostore.experiments.sweeps.external_inputs import Inputs, find_change
+from gostore.experiments.sweeps.external_inputs import LIBRARY, Inputs, find_change
 from gostore.experiments.sweeps.fingerprint import ReleasedFingerprints
 from gostore.experiments.sweeps.plan import Plan, PlannedRow
 from gostore.experiments.sweeps.results_file import VERSION, key_of
@@ -55,6 +55,9 @@ class Reuse:
         parts += [f"{count:,} computed again because {reason}" for reason, count in shown.items()]
         if others := self.reasons.total() - sum(shown.values()):
             parts.append(f"{others:,} for other reasons")
+        inputs = {name for row in self.rows.values() for name in row.get("inputs", ())}
+        if libraries := sorted(name.removeprefix(LIBRARY) for name in inputs if name.startswith(LIBRARY)):
+            parts.append(f"files that {', '.join(libraries)} may have opened were not checked")
         return "; ".join(parts)
 
     def _objection(self, planned: PlannedRow, row: Row) -> str:

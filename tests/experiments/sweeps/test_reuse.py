@@ -1,10 +1,12 @@
 """A sweep's row is what the code computes: its identity, its starting state, and its repetition."""
 
 import asyncio
+import contextlib
 import itertools
 import json
 import linecache
 import os
+import sqlite3
 import subprocess
 import sys
 from pathlib import Path
@@ -320,3 +322,41 @@ def test_named_results_become_columns(result, columns):
 def test_an_oversized_grid_is_refused_before_it_is_built(grid):
     with pytest.raises((BadRequest, ConfigError), match="10,000,000"):
         gs.sweep(lambda seed, a=0: a, **grid)
+
+
+@pytest.mark.slow
+def test_rows_follow_a_file_that_a_compiled_library_reads(tmp_path):
+    def total(seed, path):
+        import pyarrow.csv
+
+        return pyarrow.csv.read_csv(path)["x"][0].as_py()
+
+    for value in (1, 2):
+        (data := tmp_path / "data.csv").write_text(f"x\n{value}\n")
+        assert gs.sweep(total, path=str(data), seeds=1, file=tmp_path / "rows.jsonl").value[0] == value
+
+
+@pytest.mark.slow
+def test_rows_follow_the_write_ahead_log_of_a_database(tmp_path):
+    def version(seed, uri):
+        return sqlite3.connect(uri, uri=True).execute("pragma user_version").fetchone()[0]
+
+    uri = (tmp_path / "my data.db").as_uri()
+    with contextlib.closing(sqlite3.connect(uri, uri=True)) as writer:
+        writer.execute("pragma journal_mode=wal")
+        for value in (1, 2):
+            writer.execute(f"pragma user_version={value}")
+            assert gs.sweep(version, uri=uri, seeds=1, file=tmp_path / "rows.jsonl").value[0] == value
+
+
+@pytest.mark.slow
+def test_a_resumed_sweep_names_only_the_unknown_compiled_libraries(tmp_path, capsys):
+    def measure(seed):
+        import zmq
+
+        with gs.simulate(1, seed=seed):
+            return pd.Series(zmq.zmq_version_info()).size
+
+    for _ in range(2):
+        gs.sweep(measure, seeds=1, file=tmp_path / "rows.jsonl")
+    assert "reused 1 of 1 rows; files that zmq may have" in "".join(capsys.readouterr())
