@@ -36,7 +36,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stages: [quick tests slow, commands website pythons, labs]
+        stages: [quick tests slow, commands pythons website, labs]
     runs-on: ubuntu-latest
     timeout-minutes: 360
     env:
