@@ -1,9 +1,12 @@
 """What a user's pytest run shows: counterexamples line by line, their seed or token, and nodes that have failed."""
 
 import re
+import shutil
 import subprocess
 import sys
 from importlib.metadata import distribution
+
+from gostore.viz import nbval_plugin
 
 TESTS = """
 import gostore as gs
@@ -49,5 +52,28 @@ def test_the_output_of_a_users_pytest_run(tmp_path, monkeypatch):
     assert re.search(r"^E .*NodeFailureWarning: n2 failed in on_message .* poisoned", output, re.M)
 
 
-def test_gostore_loads_nothing_into_other_projects_test_runs():
-    assert not distribution("gostore").entry_points.select(group="pytest11")
+OTHER_PROJECT = """
+import sys
+
+def test_it(pytestconfig):
+    assert pytestconfig.pluginmanager.has_plugin("gostore_nbval")
+    assert "gostore" not in sys.modules
+    import gostore
+    assert "@pytest_ar" not in vars(gostore), "its assertions were rewritten"
+"""
+
+
+def test_other_projects_test_runs_neither_import_nor_rewrite_gostore(tmp_path):
+    # Unlike an editable installation, a wheel lists the package's files, from which pytest takes those to rewrite.
+    (metadata := tmp_path / "gostore-0.dist-info").mkdir()
+    (metadata / "METADATA").write_text("Name: gostore\nVersion: 0\n")
+    (metadata / "RECORD").write_text("gostore/__init__.py,,\n")
+    (metadata / "entry_points.txt").write_text("[pytest11]\ngostore_nbval = gostore_nbval\n")
+    shutil.copy(nbval_plugin.__file__, tmp_path / "gostore_nbval.py")
+    (tmp_path / "test_other.py").write_text(OTHER_PROJECT)
+    command = [sys.executable, "-m", "pytest", "-q", "-p", "no:nbval"]
+    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert {plugin.value for plugin in distribution("gostore").entry_points.select(group="pytest11")} <= {
+        "gostore_nbval"
+    }

@@ -50,7 +50,7 @@ def write_student_wheel(labs: Iterable[Lab], directory: Path) -> Path:
         raise NotFound(f"GoStore is not installed as a package; {how_to_install()}") from None
     verify_public_files(labs := list(labs))
     startup = (PACKAGE_ROOT / "system" / "ipython_startup.ipy").read_bytes()
-    entries = [*_package(), *_materials(labs)]
+    entries = [*_package(), *_pytest_plugins(installed), *_materials(labs)]
     _, listing = _record("", [*entries, ("", startup), *_metadata(installed, "")])
     # The letter keeps pip from reading the hash as a number, and dropping its leading zeros.
     digest = f"h{hashlib.sha256(listing).hexdigest()[:HASH_DIGITS]}"
@@ -78,6 +78,13 @@ def _package() -> Iterator[Entry]:
         relative = file.relative_to(PACKAGE_ROOT)
         if file.is_file() and not {"__pycache__", "_materials"} & set(relative.parts):
             yield f"gostore/{relative.as_posix()}", file.read_bytes()
+
+
+def _pytest_plugins(installed: Distribution) -> Iterator[Entry]:
+    """Yield the top-level modules that the entry points name. pytest would not start without them."""
+    for plugin in installed.entry_points.select(group="pytest11"):
+        name = f"{plugin.module}.py"
+        yield name, Path(str(installed.locate_file(name))).read_bytes()
 
 
 def _materials(labs: Iterable[Lab]) -> Iterator[Entry]:

@@ -89,6 +89,7 @@ def test_the_wheel_for_students_installs_and_grades_without_solutions(tmp_path):
     built = run("wheel", "--to", tmp_path, "--labs", own.parent, "--json")
     wheel = json.loads(built.stdout.splitlines()[-1])["file"]
     with zipfile.ZipFile(wheel) as archive:
+        assert "gostore_nbval.py" in archive.namelist(), "pytest does not start if a plugin is missing"
         in_labs = {Path(name).name for name in archive.namelist() if "_materials/labs/" in name}
     assert {name for name in in_labs if not name.endswith(".ipynb")} == {
         "README.md", "diagram.svg", "lab.toml", "checks.py",

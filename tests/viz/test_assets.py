@@ -23,11 +23,13 @@ def test_nbval_passes_a_view_and_still_compares_other_outputs(tmp_path):
         "import os, gostore as gs\nclass A:\n    def on_start(self):\n        self.x = 1",
         "cluster = await gs.simulate(A, 3)\nview = cluster.view()\nview",
         "await cluster.faults.kill('n1')\nview.step(1)",
+        "display(cluster.view(), cluster.view(color='x'))",
         "print(os.getpid())\ncluster.view()",
+        "cluster.view() if get_ipython().execution_count > 1 else None  # nbval counts no cells",
+        "await cluster.stop()",
     ]
     nbformat.write(nbformat.v4.new_notebook(cells=list(map(nbformat.v4.new_code_cell, cells))), tmp_path / "a.ipynb")
     store_outputs(tmp_path / "a.ipynb")
     command = [sys.executable, "-m", "pytest", "-q", "--nbval", "--nbval-current-env", "a.ipynb"]
-    command += ["-p", "gostore.viz.nbval_plugin"]
     result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
-    assert result.stdout.startswith("...F"), result.stdout
+    assert result.stdout.startswith("....FF."), result.stdout
