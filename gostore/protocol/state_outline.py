@@ -239,6 +239,8 @@ def compact_text(value: Any, depth: int = DEPTH_MAX) -> str:
     if isinstance(value, str):
         return short(value, CHARACTERS_MAX) or '""'
     if isinstance(value, float):
+        if 100 <= abs(value) < 1e15:  # four digits would make different clock readings look equal
+            return f"{value:.3f}".rstrip("0").rstrip(".")
         return f"{value:.4g}"
     if value is None or (isinstance(value, int) and value.bit_length() < 64):
         return str(value)

@@ -73,8 +73,7 @@ class ProtocolControl:
         """A value that changes whenever the simulation advances or gets another invariant."""
         return self._scheduler.now, self._scheduler.count, len(self.cluster.invariants)
 
-    @contextlib.contextmanager
-    def observed(self, observer: Callable[[str, Any], None]) -> Iterator[None]:
+    def observed(self, observer: Callable[[str, Any], None]) -> contextlib.AbstractContextManager[None]:
         """Call ``observer(name, protocol object)`` after each callback of a node, within this block."""
 
         def notify(apps: Mapping[str, Any]) -> None:
@@ -82,9 +81,14 @@ class ProtocolControl:
             if loop is not None and loop.host.name in apps:
                 observer(loop.host.name, apps[loop.host.name])
 
+        return self.sampled(notify, stride=1)
+
+    @contextlib.contextmanager
+    def sampled(self, observer: Callable[[Mapping[str, Any]], None], stride: int) -> Iterator[None]:
+        """Pass all protocol objects to ``observer`` every ``stride`` callbacks, within this block."""
         with contextlib.ExitStack() as stack:
             with self.lock:
-                stack.enter_context(self.cluster._after_callbacks(notify))
+                stack.enter_context(self.cluster._after_callbacks(observer, stride))
             yield
             with self.lock:
                 stack.close()

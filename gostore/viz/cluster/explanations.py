@@ -54,6 +54,8 @@ def why(about: str, moment: DisplayState) -> Words:
 
 def _node(name: str, moment: DisplayState) -> Words:
     state, past = moment.states[name], moment.past
+    if moment.sides and state in ("online", "cut off") and moment.snapshot.get("kind") == "protocol":
+        return f"Which nodes can {name} reach?", _cut(name, moment)[0]
     match state:
         case "down" | "stopped":
             return _dead(name, moment)

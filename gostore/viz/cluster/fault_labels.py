@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 from gostore.faults.injector import CHANCES
 from gostore.viz.cluster.view_model import format_bytes
+
+GROUP_NAMES_MAX: Final = 12
 
 
 def fault_words(data: Mapping[str, Any]) -> str:
@@ -18,10 +20,16 @@ def fault_words(data: Mapping[str, Any]) -> str:
 
 
 def _partition(arguments: Mapping[str, Any]) -> str:
-    sides = [" ".join(map(str, group)) for group in arguments["groups"]]
+    sides = [_group_words(group) for group in arguments["groups"]]
     if arguments.get("one_way"):
         return f"no message gets from {sides[0]} to {' '.join(sides[1:])}"
     return f"network partition: {' | '.join(sides)}"
+
+
+def _group_words(group: Sequence[Any]) -> str:
+    if len(group) > GROUP_NAMES_MAX:
+        return f"{group[0]} and {len(group) - 1:,} more"
+    return " ".join(map(str, group))
 
 
 def _isolate(arguments: Mapping[str, Any]) -> str:

@@ -184,11 +184,18 @@ def _protocol(moment: DisplayState) -> tuple[str, str]:
     if failed := moment.named("failed"):
         head = f"{names_of(failed)} raised an exception. {head}".strip()
     if moment.sides:
-        head = f"Network partition: {' | '.join(names_of(side.nodes) for side in moment.sides)}. {head}".strip()
+        sides = [_side_words(side.nodes) for side in moment.sides[:NAMED_MAX]]
+        if len(moment.sides) > NAMED_MAX:
+            sides.append(_count(len(moment.sides) - NAMED_MAX, "more side").lower())
+        head = f"Network partition: {' | '.join(sides)}. {head}".strip()
     head = head or f"{number_of(len(moment.states)).capitalize()} nodes run {protocol}."
     if "messages" not in snapshot:  # a recorded run has no message counts
         return head, ""
     return head, f"{sum(int(row.get('sent', 0)) for row in snapshot['messages']):,} messages so far."
+
+
+def _side_words(names: Sequence[str]) -> str:
+    return names_of(names) if len(names) <= NAMED_MAX else f"{len(names):,} nodes"
 
 
 def _copies(count: int) -> str:
@@ -205,7 +212,7 @@ def names_of(names: Sequence[str], most: int = NAMED_MAX) -> str:
 
 def number_of(count: int) -> str:
     """Spell out a count of up to ten as a word. Larger counts are returned as digits."""
-    return NUMBERS[count] if count < len(NUMBERS) else str(count)
+    return NUMBERS[count] if count < len(NUMBERS) else f"{count:,}"
 
 
 def _count(count: int, word: str) -> str:

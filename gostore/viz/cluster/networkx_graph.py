@@ -24,6 +24,7 @@ The snapshot (``testbed.snapshot()``) is a dictionary of JSON values:
 ``replication``       the shards' replication policy: ``raft`` or a teaching mode; ``None`` until a node has reported it
 ``groups``            the consensus groups, ``masters`` first, then the shards by number; see below
 ``links``             the links with a fault: ``from``, ``to``, ``blocked``, ``drop``, ``delay_s``; also ``rates``
+``partition``         the nodes of each side, where ``links`` cannot tell: on a graph, or with too many links to list
 ``repair``            ``active``, ``missing`` (chunks with too few copies), ``copied`` (since this repair began)
 ====================  ==================================================================================================
 
@@ -45,6 +46,7 @@ if none is running). During a snapshot transfer, ``sent_bytes`` of about ``size_
 from __future__ import annotations
 
 import math
+import operator
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
@@ -58,6 +60,9 @@ if TYPE_CHECKING:
 
 TOKENS: Final = 1 << 64
 """Number of positions on the ring. Ring tokens are 64-bit integers."""
+
+ROTATIONS_MAX: Final = 64
+"""The number of arrangements of a partition's sides that are tried, to move the fewest nodes."""
 
 CLASSROOM: Final = "classroom"
 """The name of the cluster of ``gs.classroom``. Each notebook of a class has learned of its nodes in another order."""
@@ -151,18 +156,15 @@ def order_around_ring(names: Sequence[str], sides: Sequence[PartitionSide]) -> l
     boundaries = sum(group_of[a] != group_of[b] for a, b in zip(order, order[1:] + order[:1], strict=True))
     if boundaries <= len(sides):
         return list(names)
-    best: list[int] = []
-    unmoved_max = -1
-    for first in range(len(sides)):
-        turn = [*range(first, len(sides)), *range(first)]
-        layout = [side for side in turn for _ in sides[side].nodes]
-        for start in range(len(layout)):
-            rotated = layout[start:] + layout[:start]
-            unmoved = sum(side == group_of[name] for side, name in zip(rotated, order, strict=True))
-            if unmoved > unmoved_max:
-                best, unmoved_max = rotated, unmoved
-    waiting = [[name for side, name in zip(best, order, strict=True) if group_of[name] == i != side]
-               for i in range(len(sides))]  # fmt: skip
+    layout = [number for number, side in enumerate(sides) for _ in side.nodes]
+    starts = range(0, len(layout), math.ceil(len(layout) / ROTATIONS_MAX))
+    current = [group_of[name] for name in order]
+    rotations = (layout[start:] + layout[:start] for start in starts)
+    best = max(rotations, key=lambda rotated: sum(map(operator.eq, rotated, current)))
+    waiting: list[list[str]] = [[] for _ in sides]
+    for side, name in zip(best, order, strict=True):
+        if group_of[name] != side:
+            waiting[group_of[name]].append(name)
     moved = iter(
         [name if group_of[name] == side else waiting[side].pop(0) for side, name in zip(best, order, strict=True)]
     )

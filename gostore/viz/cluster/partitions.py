@@ -6,7 +6,8 @@ has the quorum of a Raft group if it holds a majority of the group's voters.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections import OrderedDict
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -26,24 +27,49 @@ class PartitionSide:
 
 def sides_of(snapshot: Mapping[str, Any]) -> tuple[PartitionSide, ...]:
     """Return the sides of a network partition, the quorum's side first; empty if all running nodes are connected."""
-    running = [node["name"] for node in snapshot["nodes"] if node.get("alive", True) and not node.get("paused")]
-    cut = {(link["from"], link["to"]) for link in snapshot.get("links", ()) if is_cut(link)}
-    if not cut:
-        return ()
-    unvisited, components = list(running), []
-    while unvisited:
-        side, frontier = [], [unvisited.pop(0)]
-        while frontier:
-            node = frontier.pop()
-            side.append(node)
-            neighbours = [other for other in unvisited if (node, other) not in cut and (other, node) not in cut]
-            unvisited = [other for other in unvisited if other not in neighbours]
-            frontier += neighbours
-        components.append([name for name in running if name in side])
+    components = snapshot.get("partition")
+    if components is None:
+        cut = {(link["from"], link["to"]) for link in snapshot.get("links", ()) if is_cut(link)}
+        if not cut:
+            return ()
+        components = mesh_components(running_nodes(snapshot), lambda a, b: (a, b) not in cut and (b, a) not in cut)
     if len(components) < 2:
         return ()
-    sides = [_side(nodes, snapshot) for nodes in components]
-    return tuple(sorted(sides, key=lambda side: (not side.decides, -len(side.nodes), running.index(side.nodes[0]))))
+    voters = set(voters_of(snapshot))
+    sides = [_side(nodes, voters, snapshot) for nodes in components]
+    return tuple(sorted(sides, key=lambda side: (not side.decides, -len(side.nodes))))
+
+
+def running_nodes(snapshot: Mapping[str, Any]) -> list[str]:
+    """Return the names of the nodes that are neither down nor paused."""
+    return [node["name"] for node in snapshot["nodes"] if node.get("alive", True) and not node.get("paused")]
+
+
+def connected_components(
+    names: Sequence[str], neighbours: Callable[[str, Collection[str]], Iterable[str]]
+) -> list[list[str]]:
+    """Return the components in the order of ``names``. ``neighbours`` gets a node and the unvisited nodes."""
+    unvisited = OrderedDict.fromkeys(names)  # iterating over a plain dictionary also passes its deleted entries
+    first_of: dict[str, str] = {}
+    while unvisited:
+        first, _ = unvisited.popitem(last=False)
+        frontier = [first]
+        while frontier:
+            node = frontier.pop()
+            first_of[node] = first
+            for other in neighbours(node, unvisited):
+                if other in unvisited:
+                    del unvisited[other]
+                    frontier.append(other)
+    components: dict[str, list[str]] = {}
+    for name in names:
+        components.setdefault(first_of[name], []).append(name)
+    return list(components.values())
+
+
+def mesh_components(names: Sequence[str], is_open: Callable[[str, str], bool]) -> list[list[str]]:
+    """Return the components of a complete graph with cut links. Each test visits a node or finds a cut link."""
+    return connected_components(names, lambda a, unvisited: [b for b in unvisited if is_open(a, b)])
 
 
 def is_cut(link: Mapping[str, Any]) -> bool:
@@ -65,13 +91,12 @@ def replica_shortfall(snapshot: Mapping[str, Any]) -> int:
     return max(min(snapshot.get("replicas") or 0, len(members)) - running, 0) if running else 0
 
 
-def _side(nodes: Sequence[str], snapshot: Mapping[str, Any]) -> PartitionSide:
+def _side(nodes: Sequence[str], voters: Collection[str], snapshot: Mapping[str, Any]) -> PartitionSide:
     groups = snapshot.get("groups") or ()
-    voters = voters_of(snapshot)
     shards = sum(majority(nodes, group["voters"]) for group in groups if group["name"] != "masters")
     return PartitionSide(tuple(nodes), majority(nodes, voters), shards)
 
 
-def majority(nodes: Sequence[str], voters: Sequence[str]) -> bool:
+def majority(nodes: Sequence[str], voters: Collection[str]) -> bool:
     """Return whether ``nodes`` includes more than half of ``voters``."""
-    return 2 * sum(voter in nodes for voter in voters) > len(voters)
+    return 2 * sum(node in voters for node in nodes) > len(voters)

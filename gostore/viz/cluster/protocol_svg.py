@@ -5,10 +5,12 @@ from __future__ import annotations
 import cmath
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import combinations
 from typing import Any, Final
 from xml.sax.saxutils import escape, quoteattr
 
+from gostore.core.plural import plural
 from gostore.protocol.values import short
 from gostore.viz.cluster.svg_text import text_at
 from gostore.viz.cluster.view_model import Picture
@@ -52,6 +54,8 @@ def _projection(picture: Picture) -> Callable[[complex], complex]:
     xs, ys = [node["x"] for node in nodes] or [0], [node["y"] for node in nodes] or [0]
     margin = 12 + 150 / math.sqrt(max(len(nodes), 5))
     scale_x = (WIDTH_PX - 2 * margin) / (max(xs) - min(xs) or 1e-12)
+    if len(nodes) <= MESH_MAX:  # a label that had to move aside would seem to belong to the neighbour
+        margin = max(margin, 26 + LINE_PX * max((len(node["labels"]) for node in nodes), default=0))
     scale_y = (HEIGHT_PX - 2 * margin) / (max(ys) - min(ys) or 1e-12)
     stretch = 2 if picture["shape"] == "free" else 1
     scale_x, scale_y = min(scale_x, stretch * scale_y), min(scale_y, stretch * scale_x)
@@ -161,21 +165,22 @@ def _labels(picture: Picture, points: Mapping[str, complex], radius: float) -> t
             ]
             for node, own in labels.items()
         }
-        parts, missing = _place_labels(texts, points, radius, is_round=picture["shape"] in ("circle", "ring"))
+        parts, missing = _place_labels(texts, points, radius, picture)
         if not missing or (is_bare and 3 * missing < len(labels)):
-            left_out = [*names[len(shown) :], *[f"{missing} of the labels"] * bool(missing)]
-            remark = f"label: {shown[0]}  " if is_bare and any(shown) else ""
-            return parts, remark + _no_room_for(left_out)
+            remarks = [f"label: {shown[0]}" if is_bare and any(shown) else "", _no_room_for(names[len(shown) :])]
+            if missing:
+                remarks.append(f"no room for {plural(missing, 'label')}")
+            return parts, "; ".join(filter(None, remarks))
     drawn = [picture["key"]["name"], *(arrows["name"] for arrows in picture["arrows"])]
     return [], _no_room_for([name for name in names if name and name not in drawn])
 
 
 def _no_room_for(names: Sequence[str]) -> str:
-    return f"no room for {', '.join(names)}" if names else ""
+    return "no room for " + ", ".join(f"“{name}”" for name in names) if names else ""
 
 
 def _place_labels(
-    texts: Mapping[str, Sequence[str]], points: Mapping[str, complex], radius: float, *, is_round: bool
+    texts: Mapping[str, Sequence[str]], points: Mapping[str, complex], radius: float, picture: Picture
 ) -> tuple[list[str], int]:
     """Return the labels that have a free place beside their node, and the number of the others."""
     taken = [(point, 0.9 * radius * (1 + 1j)) for point in points.values()]  # (centre, half of the diagonal)
@@ -186,6 +191,12 @@ def _place_labels(
         gaps = ((at - other, half + size) for other, size in taken)
         return is_inside and all(abs(gap.real) >= least.real or abs(gap.imag) >= least.imag for gap, least in gaps)
 
+    is_round = picture["shape"] in ("circle", "ring")
+    directions: dict[str, list[complex]] = {node: [] for node in points}
+    for arrows in picture["arrows"]:
+        for a, b in arrows["pairs"]:
+            directions[a].append(points[b] - points[a])
+            directions[b] += [points[a] - points[b]] * 2  # a hidden head is worse than a hidden shaft
     parts, missing = [], 0
     for node, lines in texts.items():
         if not lines:
@@ -193,7 +204,8 @@ def _place_labels(
         point, half = points[node], complex(max(map(len, lines)) * LETTER_PX + 4, len(lines) * LINE_PX) / 2
         down = (radius + 2 + half.imag) * (-1j if is_round and point.imag < TOP_PX + HEIGHT_PX / 2 else 1j)
         aside = math.copysign(radius + 2 + half.real, point.real - LEFT_PX - WIDTH_PX / 2)
-        at = next((point + offset for offset in (down, aside, -aside, -down) if is_free(point + offset, half)), None)
+        offsets = sorted((down, aside, -aside, -down), key=partial(_arrows_behind, directions[node]))
+        at = next((point + offset for offset in offsets if is_free(point + offset, half)), None)
         if at is None:
             missing += 1
             continue
@@ -202,6 +214,11 @@ def _place_labels(
             y = at.imag - half.imag + 10 + LINE_PX * row
             parts.append(_backed_text(at.real, y, line, INK))
     return parts, missing
+
+
+def _arrows_behind(directions: Sequence[complex], offset: complex) -> int:
+    """Count the arrows at a node that leave it towards a label at this offset."""
+    return sum(abs(cmath.phase(direction / offset)) < math.pi / 4 for direction in directions)
 
 
 def _key(picture: Picture, remark: str) -> Iterator[str]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any, Final
 
 from gostore.viz.cluster.partitions import PartitionSide, majority, sides_of
@@ -59,8 +60,11 @@ class DisplayState:
 
     def node(self, name: str) -> Mapping[str, Any]:
         """Return the entry for the node ``name`` in the cluster snapshot."""
-        entry: Mapping[str, Any] = next(node for node in self.snapshot["nodes"] if node["name"] == name)
-        return entry
+        return self._nodes[name]
+
+    @cached_property
+    def _nodes(self) -> dict[str, Mapping[str, Any]]:
+        return {node["name"]: node for node in self.snapshot["nodes"]}
 
 
 def moment_of(snapshot: Mapping[str, Any], past: RecentEvents | None = None) -> DisplayState:
@@ -76,8 +80,10 @@ def moment_of(snapshot: Mapping[str, Any], past: RecentEvents | None = None) -> 
     for node in snapshot["nodes"]:
         name = node["name"]
         side = side_of.get(name)
-        reachable = members if side is None else members.intersection(side.nodes)
-        doubts[name] = [other for other in node.get("suspect", ()) if other in reachable]
+        doubters = [other for other in node.get("suspect", ()) if other in members]
+        doubts[name] = [other for other in doubters if side is None or side_of.get(other) is side]
+        if sides and side is sides[0] and snapshot.get("kind") == "protocol":
+            side = None  # a user's protocol need not have quorums, so the others are cut off from the largest side
         states[name] = state_of(node, side, doubted=bool(doubts[name]))
         if states[name] == "down" and not node.get("life") and past.said_goodbye(name):
             states[name] = "stopped"

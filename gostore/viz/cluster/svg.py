@@ -1,7 +1,7 @@
 """Renders the view model of a cluster or graph as static SVG in pure Python, for files and pages without widgets.
 
 ``stable=True`` omits everything that would differ in another run of the same notebook (addresses, rates, times, the
-winner of an election). A saved notebook stores this version next to the widget, and nbval compares it.
+winner of an election). A saved notebook stores this version next to the widget.
 """
 
 from __future__ import annotations

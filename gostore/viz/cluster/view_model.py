@@ -151,17 +151,19 @@ def walls_of(moment: DisplayState, nodes: Sequence[Mapping[str, Any]]) -> list[l
     Each is [start, width] in clockwise turns, and ends between two neighbouring nodes on the circle. It may also
     enclose nodes that are down.
     """
+    if not moment.sides:
+        return []
     side_of = {name: i for i, side in enumerate(moment.sides) for name in side.nodes}
     count = len(nodes)
     slots = sorted((round(_turn(node) * count) % count, side_of.get(node["id"])) for node in nodes)
     row = [(slot, side) for slot, side in slots if side is not None]
     walls = []
-    for i in range(1, len(moment.sides)):
-        starts = [index for index, (_, side) in enumerate(row) if side == i and row[index - 1][1] != i]
-        for index in starts:
-            length = next(n for n in range(len(row)) if row[(index + n) % len(row)][1] != i)
-            first, last = row[index][0], row[(index + length - 1) % len(row)][0]
-            walls.append([round((first - 0.5) / count % 1, 5), round(((last - first) % count + 1) / count, 5)])
+    starts = [index for index, (_, side) in enumerate(row) if side and row[index - 1][1] != side]
+    for index in sorted(starts, key=lambda index: row[index][1]):
+        first, side = row[index]
+        length = next(n for n in range(len(row)) if row[(index + n) % len(row)][1] != side)
+        last = row[(index + length - 1) % len(row)][0]
+        walls.append([round((first - 0.5) / count % 1, 5), round(((last - first) % count + 1) / count, 5)])
     return walls
 
 
@@ -194,7 +196,7 @@ def _headline(about: Mapping[str, Any]) -> list[str]:
 
 def _chips(moment: DisplayState) -> list[list[str]]:
     about = moment.snapshot
-    chips = [[look, f"{len(names)} {word}"] for word, look in LOOKS.items() if (names := moment.named(word))]
+    chips = [[look, f"{len(names):,} {word}"] for word, look in LOOKS.items() if (names := moment.named(word))]
     if leaderless := count_leaderless(moment.groups):
         chips.append(["suspect", f"{plural(leaderless, 'group')} without a leader"])
     if alone := single_voter_groups(about, len(moment.states)):
@@ -234,11 +236,12 @@ def _node_facts(data: Mapping[str, Any], moment: DisplayState) -> list[list[str]
     facts = [["state", moment.states[name] + (" · master" if moment.master == name else "")]]
     if moment.doubts[name] and moment.states[name] == "suspected":
         facts.append(["suspected by", ", ".join(moment.doubts[name])])
-    facts += [
-        ["side", f"{', '.join(side.nodes)}: {'has the quorum' if side.decides else 'no quorum'}"]
-        for side in moment.sides
-        if name in side.nodes
-    ]
+    if moment.sides and about.get("kind") != "protocol":  # a user's protocol need not have quorums
+        facts += [
+            ["side", f"{', '.join(side.nodes)}: {'has the quorum' if side.decides else 'no quorum'}"]
+            for side in moment.sides
+            if name in side.nodes
+        ]
     facts += [[str(key), str(value)] for key, value in data.get("attributes", ())]
     if data.get("delivered"):
         facts.append(["delivered", ", ".join(str(value) for value in data["delivered"])])

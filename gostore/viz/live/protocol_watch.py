@@ -23,6 +23,7 @@ from typing import Any, Final
 from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
+from gostore.faults.link_rules import LinkRule
 from gostore.protocol.request_discovery import find_request_kinds
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.state_outline import Field, Outline, compact_text
@@ -31,16 +32,23 @@ from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_control import InFlight, ProtocolControl
 from gostore.testbed.node_outlines import copied_objects, reported_outlines
 from gostore.testbed.protocol_cluster import ProtocolCluster
+from gostore.viz.cluster.partitions import running_nodes
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.protocol_state.attribute_choice import matches
 from gostore.viz.protocol_state.encodings import LAYOUTS, SELECTORS_MAX, Encodings, Show, property_names
+from gostore.viz.protocol_state.network_sides import partition_of
 from gostore.viz.protocol_state.state_picture import Change, StatePicture
+from gostore.viz.protocol_state.time_series import Numbers, numbers_in
 from gostore.viz.spacetime.labels import state_after
 
 OBSERVED_NODES_MAX: Final = 40
 """A larger simulation is polled like real processes, because observing a callback takes time for each node."""
 OBSERVED_MAX: Final = 1_000
 """The number of callbacks that are observed between two reads. Later changes are merged into the next read."""
+SAMPLED_NODES_MAX: Final = 2_000
+"""Up to this many nodes, the chart also gets samples between two reads, for example while a cell sleeps."""
+SAMPLE_GROWTH: Final = 1.15
+"""The callbacks since the last read grow by this factor from one sample to the next, so a long run takes few."""
 FLIGHTS_MAX: Final = 120
 """The number of messages in flight that can be opened, the next to arrive first."""
 DOTS_MAX: Final = 3_000
@@ -73,6 +81,8 @@ class ProtocolWatch:
         self._links: tuple[Topology | None, dict[str, Any]] = None, {}
         self._lock = threading.Lock()
         self._observed: deque[tuple[str, tuple[Field, ...], float]] = deque()
+        self._samples: deque[tuple[float, Numbers]] = deque()
+        self._callbacks_at_read = self._callbacks_at_sample = 0
         self._client_events: deque[Event] = deque(maxlen=OBSERVED_MAX)
         self._changes: deque[Change] = deque(maxlen=OBSERVED_MAX)
         self._types: dict[str, int] = {}
@@ -106,6 +116,7 @@ class ProtocolWatch:
             self._progress = None
             self._errors.clear()
             self._observed.clear()
+            self._samples.clear()
 
     def adopt_style(self, other: ProtocolWatch) -> None:
         """Draw like ``other``, which watches another moment of the same simulation."""
@@ -125,6 +136,8 @@ class ProtocolWatch:
         self.catch_up()
         if self.control is not None and len(self.cluster.nodes) <= OBSERVED_NODES_MAX:
             self._observing.enter_context(self.control.observed(self._after_callback))
+        if self.control is not None and len(self.cluster.nodes) <= SAMPLED_NODES_MAX:
+            self._observing.enter_context(self.control.sampled(self._sample, stride=len(self.cluster.nodes)))
 
     def close(self) -> None:
         self._observing.close()
@@ -150,12 +163,13 @@ class ProtocolWatch:
                 )
 
     def errors(self) -> list[str]:
-        """Describe the first exception of each of the user's selectors."""
+        """Describe the first exception of each of the user's selectors, and the arrows that cannot be drawn."""
         found: dict[str, str] = {}
         for node, errors in list(self._errors.items()):
             for name, error in errors.items():
                 found.setdefault(name, f"{error} (on {node})")
-        return list(found.values())
+        with self._lock:
+            return [*found.values(), *self._state.missing_arrows()]
 
     def _attribute_names(self) -> list[str]:
         topology = self._topology
@@ -183,6 +197,16 @@ class ProtocolWatch:
         if self.control is not None and len(self._observed) < OBSERVED_MAX:
             self._observed.append((node, self._fields_of(node, app), self.control.now_s))
 
+    def _sample(self, apps: Mapping[str, Any]) -> None:
+        """Queue the numbers of all nodes. The chart would otherwise show them as constant until the next read."""
+        if self.control is None or 0 < len(self._observed) < OBSERVED_MAX:
+            return
+        time_s, callbacks, _ = self.control.progress
+        callbacks -= self._callbacks_at_read
+        if callbacks >= SAMPLE_GROWTH * self._callbacks_at_sample + len(apps):
+            self._callbacks_at_sample = callbacks
+            self._samples.append((time_s, numbers_in({node: self._fields_of(node, apps[node]) for node in apps})))
+
     def _fields_of(self, node: str, app: Any) -> tuple[Field, ...]:
         topology = self._topology
         graph_data = topology.data.get(node, {}) if topology else {}
@@ -206,7 +230,8 @@ class ProtocolWatch:
             else node
             for node in snapshot["nodes"]
         ]
-        return {**snapshot, "nodes": nodes}
+        rules = [fault.links for fault in self.cluster.faults.active if isinstance(fault.links, LinkRule)]
+        return {**snapshot, "nodes": nodes, "partition": partition_of(running_nodes(snapshot), rules, self._topology)}
 
     def _read_snapshot(self) -> dict[str, Any]:
         if self.control is not None:
@@ -240,6 +265,9 @@ class ProtocolWatch:
                 node, fields, time_s = self._observed.popleft()
                 self._changes += self._state.observe(node, Outline(fields), time_s)
                 self._state.sample(self._running, time_s)
+            while self._samples:
+                self._state.series.add(*self._samples.popleft())
+            self._callbacks_at_read, self._callbacks_at_sample = control.progress[1], 0
             self._take_in(control.outlines(self._fields_of), control.now_s)
             self._flights = control.in_flight()
             self._contents = {message: control.content_of(message) for message in self._flights[:FLIGHTS_MAX]}

@@ -64,9 +64,10 @@ HOLDS_LOCK: Final = "holds lock"
 
 _GENERIC: Final = frozenset({"number", "id", "name", "index", "count", "size"})
 _FILLERS: Final = frozenset({"current", "my", "id", "name", "node"})
+_IDENTIFIERS: Final = frozenset({"id", "name", "node", "peer", "member", "sender", "origin"})
 _INDEX_WORDS: Final = frozenset({"log", "last", "index"})
 _WORD: Final = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])")
-_UNSET: Final = frozenset({"None", "False", "[]", "{}"})
+UNSET: Final = frozenset({"None", "False", "[]", "{}"})
 
 
 @lru_cache(maxsize=PATHS_MAX)
@@ -185,7 +186,7 @@ class AttributeChooser:
             labels = labels[: LABELS_MAX + 1]
         watched = {one.path for one in (*labels, *logs, *filter(self._is_enumeration, fields), *self._flags(fields))}
         if not self._is_explicit:
-            informative = [one for one in labels if one.text not in _UNSET or _weight_of(one.path) >= ESSENTIAL]
+            informative = [one for one in labels if one.text not in UNSET or _weight_of(one.path) >= ESSENTIAL]
             chosen = (informative or labels[:1])[:LABELS_MAX]
             labels = sorted((one for one in fields if one in chosen), key=self._place_of)
         labels = given.get("label", list(dict.fromkeys([*given.get("color", ()), *labels])))
@@ -208,6 +209,9 @@ class AttributeChooser:
 
     def _role(self, node: str, fields: Sequence[Field], holds_lock: bool) -> tuple[str, Field | None]:
         """Return a node's role or "", and the field from which it comes."""
+        # A record that names another node, such as an entry of a membership list, is about that node.
+        foreign = {one.path.rpartition(".")[0] for one in fields if _identifies_another(one, node)} - {""}
+        fields = [one for one in fields if one.path.rpartition(".")[0] not in foreign]
         enumerations = [one for one in fields if self._is_enumeration(one) and one.kind != "none"]
         if enumerations:
             source = min(enumerations, key=lambda one: not words_in(one.path) & ROLE_WORDS)
@@ -221,17 +225,19 @@ class AttributeChooser:
         for one in self._flags(fields):
             words = words_in(one.path)
             is_about_another_node = "has" in words and not words.isdisjoint(OFFICES)  # such as has_live_leader
-            if one.text not in _UNSET and not is_about_another_node:
+            if one.text not in UNSET and not is_about_another_node:
                 return label_of(one.path).strip("_").removeprefix("is_").replace("_", " "), one
         classes = (one for one in fields if one.kind == "class" and self._evidence[one.path].varies)
         return next(((one.text, one) for one in classes), ("", None))
 
     def _is_enumeration(self, one: Field) -> bool:
-        evidence = self._evidence[one.path]
+        evidence, words = self._evidence[one.path], words_in(one.path) - _FILLERS
+        if len(words) > 1:  # such as peer_status, which describes another node
+            return False
         if "enum" in evidence.kinds:
             return True
         is_few_words = evidence.kinds - {"none"} == {"word"} and len(evidence.texts) <= VALUES_MAX
-        return is_few_words and bool(words_in(one.path) & ROLE_WORDS)
+        return is_few_words and bool(words & ROLE_WORDS)
 
     def _flags(self, fields: Sequence[Field]) -> list[Field]:
         """Return the attributes that give a node a role while they are set."""
@@ -267,6 +273,11 @@ class AttributeChooser:
         return weight + VARIES * evidence.varies + evidence.changed + 2 * evidence.shrank * (not weight) - 2 * is_minor
 
 
+def _identifies_another(one: Field, node: str) -> bool:
+    return one.node not in ("", node) and one.path.rpartition(".")[2] in _IDENTIFIERS
+
+
+@lru_cache(maxsize=PATHS_MAX)
 def _weight_of(path: str) -> int:
     weights = [WEIGHTS.get(word, 0) for word in words_in(path)] or [0]
     return min(weights) if min(weights) < 0 else max(weights)
@@ -283,7 +294,9 @@ def _renumbered(log: Field, fields: Sequence[Field]) -> Field:
         return log
     for one in fields:
         words = words_in(one.path) - _INDEX_WORDS
-        if one.kind == "integer" and words and words <= START_WORDS:
+        # Beside a list of another name, an offset may as well be that of a clock.
+        is_about_log = bool({"log", "entries"} & words_in(log.path) or _INDEX_WORDS & words_in(one.path))
+        if one.kind == "integer" and is_about_log and words and words <= START_WORDS:
             shift = integer_in(one.text) - ("first" in words_in(one.path))
             return log._replace(cells=tuple((at + shift, term, text) for at, term, text in log.cells))
     return log

@@ -5,9 +5,10 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Mapping
+from itertools import pairwise
 from typing import Any, Final
 
-from gostore.protocol.state_outline import Field
+from gostore.protocol.state_outline import Field, compact_text
 from gostore.viz.palette import GONE, OKABE_ITO, TYPE_COLORS
 from gostore.viz.protocol_state.attribute_choice import HOLDS_LOCK, OFFICES
 
@@ -61,8 +62,9 @@ class ColorScale:
             listed = sorted(others)
             if len(counts) <= SWATCHES_MAX and all(fields[node].kind == "integer" for node in numbers):
                 listed[:0] = dict.fromkeys(fields[node].text for node in sorted(numbers, key=numbers.__getitem__))
+                colors |= self._distinct_shades(numbers)
             else:
-                ramp = {"low": f"{self._low:.6g}", "high": f"{self._high:.6g}", "colors": VIRIDIS}
+                ramp = {"low": compact_text(self._low), "high": compact_text(self._high), "colors": VIRIDIS}
         else:
             self._assign(counts)
             colors = {node: self._categories.get(one.text, GONE) for node, one in fields.items()}
@@ -74,6 +76,14 @@ class ColorScale:
             "swatches": [[text, color_of[text], counts[text]] for text in listed],
             "unlisted": 0 if ramp else max(len(counts) - SWATCHES_MAX, 0),
         }
+
+    def _distinct_shades(self, numbers: Mapping[str, float]) -> dict[str, str]:
+        """Colour a few integers by their rank if they are so close on the scale that the nodes would seem to agree."""
+        values = sorted(set(numbers.values()))
+        if all(b - a >= (self._high - self._low) / len(VIRIDIS) for a, b in pairwise(values)):
+            return {}
+        step = (len(VIRIDIS) - 1) / (len(values) - 1)
+        return {node: VIRIDIS[round(step * values.index(number))] for node, number in numbers.items()}
 
     def _shade(self, number: float) -> str:
         span = self._high / 2 - self._low / 2  # halves cannot overflow

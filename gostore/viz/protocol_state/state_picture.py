@@ -7,7 +7,7 @@ The module is pure. :class:`StatePicture` is told each state of a node that was 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from gostore.protocol.state_outline import Field, Outline
@@ -15,12 +15,12 @@ from gostore.protocol.topology import Topology
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.palette import GONE
-from gostore.viz.protocol_state.attribute_choice import AttributeChooser, NodeChoice, describe_change, names_for
+from gostore.viz.protocol_state.attribute_choice import UNSET, AttributeChooser, NodeChoice, describe_change, names_for
 from gostore.viz.protocol_state.color_scale import PROMINENT, SWATCHES_MAX, ColorScale, ink_on
 from gostore.viz.protocol_state.encodings import Encodings
 from gostore.viz.protocol_state.log_tables import delivery_table, log_tables
 from gostore.viz.protocol_state.node_layout import NodeLayout, place_by_attribute
-from gostore.viz.protocol_state.time_series import TimeSeries
+from gostore.viz.protocol_state.time_series import TimeSeries, numbers_in
 
 TIMER_NAMES_MAX: Final = 500
 LABELLED_MAX: Final = 12
@@ -104,7 +104,7 @@ class StatePicture:
     def sample(self, running: Iterable[str], time_s: float) -> None:
         """Add the latest numbers of the running nodes to the chart."""
         self._sampled_s = time_s
-        self.series.add(time_s, {node: self._outlines[node] for node in running})
+        self.series.add(time_s, numbers_in({node: self._outlines[node].fields for node in running}))
 
     def timers(self, running: Sequence[str]) -> dict[str, list[list[Any]]]:
         """Return ``[name, seconds left, seconds of a full circle]`` for each node's timers, the longest kind first.
@@ -183,6 +183,15 @@ class StatePicture:
                 return [arrows]
         return []
 
+    def missing_arrows(self) -> Iterator[str]:
+        """Describe each attribute of ``edges`` that has values, none of which names a node."""
+        for path in self.encodings.names("edges") or ():
+            fields = self._column(path, self._outlines).values()
+            texts = sorted({one.text for one in fields} - UNSET)
+            # One value on all nodes, such as -1, may stand for "not yet".
+            if len(texts) > 1 and not any(one.targets for one in fields):
+                yield f"edges: {path} has values such as {texts[-1]}; return names such as {min(self._outlines)!r}"
+
     def _paint(self, picture: Picture, choices: Mapping[str, NodeChoice]) -> None:
         roles = {node: choice.role for node, choice in choices.items() if not choice.is_class}
         paths = self.encodings.names("color")
@@ -215,6 +224,8 @@ class StatePicture:
         for path in self.paths():
             if path in labelled and path not in arrows:
                 fields = self._column(path, choices).values()
+                if any(one.kind in ("list", "collection") for one in fields):  # their texts may be shortened
+                    continue
                 words = Counter(one.text for one in fields if one.number is None)
                 if len(words) <= SWATCHES_MAX and len({one.text for one in fields}) > 1:
                     return [path]

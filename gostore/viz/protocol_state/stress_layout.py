@@ -21,6 +21,7 @@ PAIRS_MAX: Final = 20_000
 PIVOTS_MIN: Final = 6
 PASSES: Final = 24
 SPREADING_PASSES: Final = 20
+DENSE_NODES_MIN: Final = 120
 CLEARED_PAIRS_MAX: Final = 6_000
 """Up to this many (node, link) pairs, nodes avoid links. That takes a fraction of a second."""
 
@@ -59,7 +60,8 @@ def _place_component(neighbours: Mapping[str, Sequence[str]], start: str) -> dic
             if hops > 1:
                 terms.append((name, pivot, hops, weight / hops**2))
     rng.shuffle(terms)
-    first_rate = max((hops for _, _, hops, _ in terms), default=1) ** 2
+    diameter = max((hops for _, _, hops, _ in terms), default=1)
+    first_rate = diameter**2
     for number in range(PASSES):
         rate = first_rate * (0.03 / first_rate) ** (number / (PASSES - 1))
         for moved, other, hops, strength in terms:
@@ -69,9 +71,28 @@ def _place_component(neighbours: Mapping[str, Sequence[str]], start: str) -> dic
     # Turn the principal axis to the horizontal, because screens are wide.
     centre = sum(points.values()) / len(points)
     turn = cmath.rect(1, -cmath.phase(sum((point - centre) ** 2 for point in points.values())) / 2)
-    points = _spread({name: (point - centre) * turn for name, point in points.items()})
+    points = {name: (point - centre) * turn for name, point in points.items()}
+    if len(points) > max(DENSE_NODES_MIN, 4 * diameter**2):
+        return _fill_disc(points)
+    points = _spread(points)
     _clear_links(points, [(a, b) for a in points for b in neighbours[a] if a < b])
     return points
+
+
+def _fill_disc(points: Mapping[str, complex]) -> dict[str, complex]:
+    """Space the nodes evenly on concentric circles. Many nodes within a few hops would hide each other."""
+    waiting = sorted(points, key=lambda name: abs(points[name]))
+    placed = {waiting.pop(0): 0j}
+    radius = 0
+    while waiting:
+        radius += 1
+        circle, waiting = waiting[: 6 * radius], waiting[6 * radius :]
+        circle.sort(key=lambda name: cmath.phase(points[name]))
+        slots = [cmath.rect(radius, math.tau * index / len(circle)) for index in range(len(circle))]
+        # Turn the circle so that its nodes move least.
+        turn = cmath.phase(sum(points[name] / slot for name, slot in zip(circle, slots, strict=True)))
+        placed.update((name, slot * cmath.rect(1, turn)) for name, slot in zip(circle, slots, strict=True))
+    return placed
 
 
 def _clear_links(points: dict[str, complex], links: Sequence[tuple[str, str]]) -> None:

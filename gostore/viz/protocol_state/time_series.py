@@ -2,16 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from gostore.protocol.state_outline import Outline
+from gostore.protocol.state_outline import Field
 
 SAMPLES_MAX: Final = 240
 """A history with more samples drops every other one."""
 LINES_MAX: Final = 8
 """With more nodes, the chart shows their minimum, median and maximum."""
 ATTRIBUTES_MAX: Final = 30
+
+Numbers = dict[str, dict[str, float]]
+"""For each attribute, the value of each line of its chart."""
+
+
+def numbers_in(fields: Mapping[str, Sequence[Field]]) -> Numbers:
+    """Return the numbers in each node's fields, or their summary if there are many nodes."""
+    numbers: Numbers = {}
+    for node, own in fields.items():
+        for one in own:
+            if one.number is not None:
+                numbers.setdefault(one.path, {})[node] = one.number
+    if len(fields) > LINES_MAX:
+        for path, values in numbers.items():
+            ordered = sorted(values.values())
+            median = ordered[len(ordered) // 2] / 2 + ordered[(len(ordered) - 1) // 2] / 2  # halves cannot overflow
+            numbers[path] = {"max": ordered[-1], "median": median, "min": ordered[0]}
+    return numbers
 
 
 class TimeSeries:
@@ -20,20 +38,12 @@ class TimeSeries:
     def __init__(self) -> None:
         self._samples: dict[str, list[tuple[float, dict[str, float]]]] = {}
 
-    def add(self, time_s: float, outlines: Mapping[str, Outline]) -> None:
-        """Record the state of the running nodes."""
-        numbers: dict[str, dict[str, float]] = {}
-        for node, outline in outlines.items():
-            for one in outline.fields:
-                if one.number is not None:
-                    numbers.setdefault(one.path, {})[node] = one.number
+    def add(self, time_s: float, numbers: Numbers) -> None:
+        """Record the result of :func:`numbers_in` for the running nodes."""
         # The user's selectors come last in an outline, and must not be crowded out.
         self._samples = {path: self._samples.get(path, []) for path in [*self._samples | numbers][-ATTRIBUTES_MAX:]}
         for path, samples in self._samples.items():
             values = numbers.get(path, {})
-            if values and len(outlines) > LINES_MAX:
-                ordered = sorted(values.values())
-                values = {"max": ordered[-1], "median": ordered[len(ordered) // 2], "min": ordered[0]}
             if not samples or (samples[-1][1] != values and time_s >= samples[-1][0]):
                 _append(samples, time_s, values)
 

@@ -137,6 +137,41 @@ def test_odd_values_are_drawn_and_an_exception_on_some_nodes_is_reported():
         json.dumps(view.picture, allow_nan=False)
 
 
+def test_the_chart_follows_a_large_simulation_while_a_cell_sleeps():
+    cluster = gs.simulate(PushSum, 50, seed=1)
+    with viewed(cluster, color="estimate") as view:
+        cluster.sleep_sync(10)
+        view.pause()
+        times, medians = view.picture["chart"]["times"], dict(view.picture["chart"]["lines"])["median"]
+        assert max(b - a for a, b in itertools.pairwise(times)) < 2
+        assert len(set(medians)) > 5
+
+
+def test_the_nodes_of_a_large_expander_do_not_hide_each_other():
+    graph = nx.random_regular_graph(6, 300, seed=1)
+    points = stress_layout(list(graph), graph.edges)
+    distances = list(itertools.starmap(math.dist, itertools.combinations(points.values(), 2)))
+    assert min(distances) > max(distances) / 25
+
+
+def test_close_integers_get_distinct_colours():
+    values = {"n1": 1, "n2": 999, "n3": 1000}
+    with viewed(gs.simulate(Miner, 3), color=lambda node: values[node.me.name]) as view:
+        assert tuple(of_nodes(view, "color").values()) == VIRIDIS[::4]
+
+
+def test_clock_readings_keep_their_milliseconds():
+    with viewed(gs.simulate(Miner, 2), label={"clock": lambda node: 1.7e9 + int(node.me.name[1]) / 1000}) as view:
+        assert labels(view, "clock") == {"n1": "1700000000.001", "n2": "1700000000.002"}
+
+
+def test_edges_that_name_no_node_are_reported():
+    with viewed(gs.simulate(HashRing, 3), edges="ident") as view:
+        assert notices(view) == ["error"]
+        view.encode(edges="successor")
+        assert notices(view) == []
+
+
 def test_a_plot_has_the_labels_the_key_and_the_log():
     with GALLERY["fork"].simulate() as cluster:
         axes = cluster.plot(**GALLERY["fork"].encodings)

@@ -42,6 +42,10 @@ def choice_after(*states, show=None):
         ([{"token_at": "n2"}], ""),
         ([{"value": "apple"}, {"value": "pear"}], ""),
         ([{"decided": [1, 2]}], ""),
+        ([{"peer_status": "dead"}], ""),
+        ([{"last_vote": Phase.VOTING}], ""),
+        ([{"watched": SimpleNamespace(name="n2", status="dead")}], ""),
+        ([{"raft": SimpleNamespace(name="n1", leader="n2", role="follower")}], "follower"),
     ],
 )
 def test_the_role_comes_from_an_enumeration_a_reference_or_a_flag(states, role):
@@ -67,6 +71,11 @@ def test_a_list_that_only_grows_is_a_log_and_a_queue_is_not():
 def test_a_compacted_log_keeps_its_positions(start):
     (log,) = choice_after(start | {"log": [[2, "a"], [2, "b"]]}).logs
     assert [position for position, _, _ in log.cells] == [5, 6]
+
+
+def test_the_offset_of_a_clock_does_not_renumber_a_history():
+    (log,) = choice_after({"offset": 40, "history": [7, 8]}).logs
+    assert [position for position, _, _ in log.cells] == [1, 2]
 
 
 def test_show_replaces_the_choice():

@@ -224,10 +224,10 @@ class Diagram {
     context.fillRect(0, 0, width, NAMES_HEIGHT);
     this.line(app.colors.line, 1, 0, NAMES_HEIGHT - 0.5, width, NAMES_HEIGHT - 0.5);
     Object.assign(context, { fillStyle: app.colors.ink, textAlign: "center", font: `600 ${context.font}` });
-    const every = Math.ceil(20 / this.pitch);
+    const every = Math.ceil(16 / this.pitch);
     [...this.x].forEach(([node, x], lane) => {
       const [name, fitting] = [app.trace.nodes[node], Math.max(Math.floor((this.pitch * every) / 6.2), 3)];
-      if (lane % every === 0) context.fillText(name.length > fitting ? `${name.slice(0, fitting - 2)}…${name.at(-1)}` : name, x, 15, this.pitch * every - 4);
+      if (lane % every === 0) context.fillText(name.length > fitting ? `${name.slice(0, fitting - 2)}…${name.at(-1)}` : name, x, 15, this.pitch * every - 3);
     });
   }
 }

@@ -151,7 +151,7 @@ class Inspector {
     names.sort((one, other) => one.startsWith("me.") - other.startsWith("me."));
     if (!trace.changeCount && !notices.length) notices.push(notice("This run has no node states. They are recorded for a protocol class on up to 100 nodes, but not in a saved journal."));
     this.columns = nodes.map((node) => ({ node, name: trace.nodes[node], status: trace.statusOf(node, last), isActive: node === active }));
-    this.grid = make("div", { class: "gd-state", style: `grid-template-columns: minmax(64px, max-content) repeat(${nodes.length}, minmax(54px, 1fr))` });
+    this.grid = make("div", { class: "gd-state", style: `grid-template-columns: max-content repeat(${nodes.length}, minmax(54px, 1fr))` });
     this.grid.append(make("div", { class: "gd-head" }), ...this.columns.map(({ name, status, isActive }) => make("div", { class: "gd-head", "data-active": isActive, "data-status": status, title: name }, name, " ", make("small", {}, status))));
     this.scrolls = [];
     for (const name of names) this.addValue(name, name, after.map((one) => one.get(name)), before.map((one) => one.get(name)), 0);

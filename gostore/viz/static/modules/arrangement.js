@@ -82,7 +82,7 @@ function placeNodes(positions, { width, height, shape, camera }, plan, { hasTime
   const points = positions.map(project);
   const share = shape === "circle" || positions.length > LABELLED_MAX ? 0.38 : 0.31;
   const radius = Math.max(
-    Math.min(0.8 * largest, 4.5),
+    Math.min(0.6 * largest, 4.5),
     Math.min(largest * camera.scale, 28, share * typicalGap(points)),
   );
   return { points, radius, rim: rimOf(radius), project };

@@ -23,7 +23,8 @@ export function formatSeconds(seconds) {
 
 /** @param {number} number */
 export function formatNumber(number) {
-  return String(Number.isInteger(number) ? number : Number(number.toPrecision(4)));
+  const hasDecimals = Math.abs(number) >= 100 && Math.abs(number) < 1e15; // as in the nodes' labels
+  return String(Number(hasDecimals ? number.toFixed(3) : number.toPrecision(4)));
 }
 
 const natural = new Intl.Collator("en", { numeric: true });

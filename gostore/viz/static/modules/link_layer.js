@@ -53,7 +53,8 @@ export class LinkLayer {
     const blocked = new Set(picture.links.filter(({ look }) => look === "blocked").map(({ a, b }) => `${a} ${b}`));
     const links = all.filter(([a, b, hasFailed]) => !hasFailed && !blocked.has(`${a} ${b}`));
     const ends = this.endsOf(links);
-    const opacity = this.topology ? Math.max(0.12, Math.min(0.85, 12 / Math.sqrt(links.length))) : 0.3;
+    const inkPx = ends.reduce((sum, pair) => sum + distance(...pair), 0);
+    const opacity = this.topology ? Math.max(0.12, Math.min(0.85, 120 / Math.sqrt(inkPx))) : 0.3;
     const heads = this.topology?.directed ? ends.map((pair) => arrow(...pair, radius, 3 + radius / 3).head) : [];
     const labels = links
       .filter(([, , , label]) => label)

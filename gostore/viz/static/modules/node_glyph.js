@@ -52,7 +52,10 @@ export class NodeGlyph {
     put(this.disc, { r: px(radius) });
     const isLabelAbove = (boxes[index]?.y ?? Infinity) < this.y;
     rebuild(this.texts, [data.state, data.role, data.requests, radius, isLabelAbove], () => this.words(isLabelAbove));
-    this.drawLabels(labels, boxes[index], plan);
+    const isNamed = nameFits(data.id, radius);
+    const withoutName = labels.filter(([name]) => name || !isNamed);
+    const lines = Math.max(plan.lines - (labels.length - withoutName.length), 0);
+    this.drawLabels(withoutName, boxes[index], { ...plan, lines });
     // Visible text must be the accessible name, so that speech input can refer to it.
     const [hasText, description] = [Boolean(this.element.textContent), this.describe().join(", ")];
     put(this.element, { "aria-label": hasText ? "" : description, "aria-description": hasText ? description : "" });

@@ -46,8 +46,10 @@ export class StatePanels {
   draw() {
     const { picture, bareLabel, isIncomplete, motion } = this.stage;
     if (!picture) return;
-    // Below a narrow stage, there is room for one panel only.
-    const hasRoom = this.stage.root.clientWidth >= WIDE_PX || !(picture.chart || picture.logs.length);
+    // Below a narrow stage and on a projector, there is room for one panel only.
+    const { root } = this.stage;
+    const isNarrow = root.clientWidth < WIDE_PX || root.dataset.layout === "lecture";
+    const hasRoom = !isNarrow || !(picture.chart || picture.logs.length);
     if (isIncomplete && hasRoom && !this.isTableChosen) this.table.element.hidden = false;
     put(this.toTable, { "aria-pressed": !this.table.element.hidden });
     for (const zoom of this.zoomButtons) zoom.hidden = picture.nodes.length < MAGNIFIED_MIN;
