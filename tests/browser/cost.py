@@ -59,7 +59,9 @@ class Meter:
         return {name: round(100 * (used_s(group) - before[name]) / took, 1) for name, group in self.groups.items()}
 
 
-def measure(nodes: int, seconds: float, picture: Path | None = None) -> dict[str, dict[str, float]]:
+def measure(
+    nodes: int, seconds: float, picture: Path | None = None, *, only_in_sight: bool = False
+) -> dict[str, dict[str, float]]:
     """``{situation: {group: percent of a core}}`` of an idle cluster."""
     if reason := driver.missing():
         raise SystemExit(reason)
@@ -80,8 +82,9 @@ def measure(nodes: int, seconds: float, picture: Path | None = None) -> dict[str
                 }
                 meter = Meter(groups, seconds)
                 found = {}
-                time.sleep(SETTLE_S)
-                found["no view"] = meter()
+                if not only_in_sight:
+                    time.sleep(SETTLE_S)
+                    found["no view"] = meter()
                 page.run_to_end(1, 300)
                 view = driver.wait_for("the view", lambda: page.find(".gs-view"))[0]
                 page.script("arguments[0].scrollIntoView({block: 'start'})", view)
@@ -90,6 +93,8 @@ def measure(nodes: int, seconds: float, picture: Path | None = None) -> dict[str
                 found["in sight"] = meter()
                 if picture is not None:
                     browser.save_screenshot(str(picture))
+                if only_in_sight:
+                    return found
                 pause = page.find(".gs-pause")[0]
                 pause.click()
                 time.sleep(2)
@@ -145,12 +150,13 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=20.0)
     parser.add_argument("--json", action="store_true")
     parser.add_argument("--page", action="store_true", help="the page of `gostore up` instead of a notebook")
+    parser.add_argument("--in-sight", action="store_true", help="in a notebook, measure only the visible view")
     parser.add_argument("--picture", type=Path, help="save a screenshot of the view in sight")
     options = parser.parse_args()
     if options.page:
         found = measure_page(options.nodes, options.seconds)
     else:
-        found = measure(options.nodes, options.seconds, options.picture)
+        found = measure(options.nodes, options.seconds, options.picture, only_in_sight=options.in_sight)
     load = os.getloadavg()[0]
     if options.json:
         result: dict[str, Any] = {"nodes": options.nodes, "load": round(load, 1), "percent_of_a_core": found}

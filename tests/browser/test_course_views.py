@@ -14,9 +14,9 @@ from tests.browser.controls import set_window
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 OPENS_VIEW = re.compile(r"\.view\(")
-NOTEBOOKS = {
-    path.name: nbformat.read(path, 4).cells for path in (Path(__file__).parents[2] / "notebooks").glob("*.ipynb")
-}
+ROOT = Path(__file__).parents[2]
+PATHS = {path.name: path for path in (*ROOT.glob("notebooks/*.ipynb"), *ROOT.glob("labs/*/*.ipynb"))}
+NOTEBOOKS = {name: nbformat.read(path, 4).cells for name, path in PATHS.items()}
 VIEW_CELLS = {
     name: [index for index, cell in enumerate(cells) if cell.cell_type == "code" and OPENS_VIEW.search(cell.source)]
     for name, cells in sorted(NOTEBOOKS.items())
@@ -35,6 +35,8 @@ return isInSight;
 
 @pytest.mark.parametrize("name", [name for name, indexes in VIEW_CELLS.items() if indexes])
 def test_the_view_is_in_sight_when_it_plays(tools, lab, chromium, name):
+    if not (lab.root / name).exists():
+        lab.copy(PATHS[name].parent)
     set_window(chromium, 1366, 768)
     page = tools.Page(chromium, lab, name)
     try:
