@@ -13,7 +13,8 @@ first drops the containers that the earlier run staged. (It cannot resume them: 
 refers to, so a staging name is valid for one run only.) Restored objects get the versions of the new commits.
 
 *Leases* are granted again under their ids, with a full time to live, after the permanent objects have been written.
-A holder that is still alive can renew its lease; the keys of the others expire.
+A holder that is still alive can renew its lease; the keys of the others expire. *Locks* of the target cluster are never
+replaced, because their holders would not notice, and new fencing tokens skip those issued since the backup.
 
 *Files are not covered.* The containers ``fs`` and ``fs.intents`` hold only the file headers, which refer to chunks that
 are stored outside db. Restoring the headers alone would list files that have no content. Copy files with
@@ -27,11 +28,13 @@ import os
 import re
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 
 from gostore.client.backup_file import MAGIC, LeasedRows, Reader, Writer
 from gostore.client.connection import PATIENCE_S, TIMEOUT_S, Connection
+from gostore.client.coordination import locks
 from gostore.client.coordination.leases import call_leases, grant_lease
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.core.env_interfaces import Rng
@@ -52,6 +55,7 @@ from gostore.core.errors import (
 from gostore.core.keyvalue import Write
 from gostore.core.lease_records import LEASES, Attachment, is_lease_id
 from gostore.core.limits import WIDEST
+from gostore.core.optimistic_transaction import transact
 from gostore.core.values import unpack
 from gostore.system.files.durability import replace, sync_directory, sync_file
 from gostore.system.files.output_files import FileKind, check_kind
@@ -315,7 +319,7 @@ async def restore(
             reader = Reader(file, name)
         run = _Restore(connection, separators, str(facts["id"]), wanted, replace)
         restored = await run.run(_read_pages(reader, name), reader.leases)
-    return {"path": name, "containers": len(wanted), "objects": restored, "objects_in_file": objects}
+    return {"path": name, "containers": len(run.wanted), "objects": restored, "objects_in_file": objects}
 
 
 def _verify(file: BinaryIO, name: str) -> tuple[dict[str, Any], int]:
@@ -355,7 +359,7 @@ class _Restore:
         self._connection = connection
         self._store = RemoteKeyValue(lambda: connection)
         self._separators = separators
-        self._wanted = wanted
+        self.wanted = wanted
         self._replace = replace
         self._names = list(separators)
         self._identity = identity
@@ -386,28 +390,41 @@ class _Restore:
 
     async def _run(self, pages: Iterable[tuple[int, list[list[Any]]]], leases: Iterable[LeasedRows]) -> int:
         existing = await self._store.containers()
-        taken = [name for name in self._wanted if name in existing]
+        if locks.CONTAINER in existing:
+            self.wanted = tuple(name for name in self.wanted if name != locks.CONTAINER)
+        taken = [name for name in self.wanted if name in existing]
         if taken and not self._replace:
             raise AlreadyExists(f"the container {taken[0]!r} exists: drop it, or restore with replace=True (--replace)")
         for name in existing:
             if (match := _STAGED.fullmatch(name)) and match[1] == self._identity:
                 await self._drop(name)
-        for name in self._wanted:
+        for name in self.wanted:
             await self._call("stage_container", self._staged[name], name, self._separators[name])
         objects = 0
         for container, rows in pages:
-            if (name := self._names[container]) in self._wanted:
+            if (name := self._names[container]) in self.wanted:
                 await self._fill(self._staged[name], rows)
                 objects += len(rows)
         for page in leases:
             objects += await self._restore_lease(page)
+        if locks.CONTAINER in self._names:
+            await self._skip_issued_tokens()
         allowed = self._connection.limits.transaction_operations_max // NAMING_OPERATIONS
         batch_size = max(1, min(NAMED_TOGETHER_MAX, allowed))
-        for begin in range(0, len(self._wanted), batch_size):
-            names = {self._staged[name]: name for name in self._wanted[begin : begin + batch_size]}
+        for begin in range(0, len(self.wanted), batch_size):
+            names = {self._staged[name]: name for name in self.wanted[begin : begin + batch_size]}
             # After the first batch, a failure is indefinite: earlier batches are already committed.
             await self._put_in_place(names, doubt=begin > 0)
         return objects
+
+    async def _skip_issued_tokens(self) -> None:
+        container = locks.CONTAINER
+        if container in self.wanted:
+            container = self._staged[container]
+        else:  # The restored objects may contain tokens too.
+            await self._store.create_container(container, separator=self._separators[container])
+        skip = partial(locks.skip_issued_tokens, container=container, wall_s=self._connection.env.clock.wall_s())
+        await transact(self._store, skip, pause=lambda _: self._pause())
 
     async def _put_in_place(self, names: dict[str, str], doubt: bool) -> None:
         """Rename the restored containers (key-value collections) from their hidden staging names, with retries.
@@ -445,8 +462,8 @@ class _Restore:
 
     async def _restore_lease(self, page: LeasedRows) -> int:
         """Grant or renew a lease, write those of its objects that are wanted, and return their number."""
-        rows = [row for row in page.rows if self._names[row[0]] in self._wanted]
-        if not rows and len(self._wanted) < len(self._names):
+        rows = [row for row in page.rows if self._names[row[0]] in self.wanted]
+        if not rows and (page.rows or set(self._names) - {*self.wanted, locks.CONTAINER}):
             return 0
         with suppress(Conflict):  # It exists already.
             await grant_lease(self._connection, page.lease, page.ttl_s)

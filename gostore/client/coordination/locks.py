@@ -18,6 +18,7 @@ from gostore.client.coordination.leases import Lease
 from gostore.core.errors import BadRequest, Compacted, Fenced, GoStoreError, LeaseExpired, NotFound, Timeout
 from gostore.core.keyvalue import Value
 from gostore.core.lease_records import check_ttl
+from gostore.core.optimistic_transaction import Transaction
 from gostore.core.sync_wrappers import SyncTwins, sync_iterator_twin, sync_twin
 
 if TYPE_CHECKING:
@@ -30,6 +31,21 @@ TTL_S: Final = 10.0
 
 JOIN_ATTEMPTS_MAX: Final = 256
 """The most attempts to join a queue. Contenders that arrive together conflict on its counter."""
+
+_FLOOR: Final = "floor"
+"""The key of a number that all new tokens exceed. Only a restore writes it."""
+
+_FLOOR_STEP: Final = 1 << 32
+
+
+async def skip_issued_tokens(transaction: Transaction, container: str, wall_s: float) -> None:
+    """Make new tokens exceed those that were issued after a backup, of which the backup knows nothing.
+
+    They continue from the time in microseconds, which grows faster than any counter. If the clock is behind, they still
+    skip 2^32 numbers.
+    """
+    floor = await transaction.get(container, _FLOOR, default=0)
+    transaction.set(container, _FLOOR, max(floor + _FLOOR_STEP, round(wall_s * 1e6)))
 
 
 class ElectedLeader(NamedTuple):
@@ -83,7 +99,8 @@ class _Contender(SyncTwins):
         await self._db.create_container(CONTAINER, separator="/")
 
     async def _join(self, t: TransactionHandle, value: Value) -> int:
-        token: int = await t.get(CONTAINER, self._counter, default=0) + 1
+        floor = await t.get(CONTAINER, _FLOOR, default=0)
+        token: int = max(floor, await t.get(CONTAINER, self._counter, default=0)) + 1
         t.set(CONTAINER, self._counter, token)
         t.set(CONTAINER, self._key(token), value, lease=self.lease)
         return token

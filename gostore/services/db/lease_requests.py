@@ -6,9 +6,10 @@ import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
+from gostore.cluster.member_state import NodeState
 from gostore.cluster.view import View
 from gostore.comm import Endpoint
-from gostore.core.errors import BadRequest, GoStoreError, LeaseExpired, NotSupported, UnknownFunction
+from gostore.core.errors import BadRequest, GoStoreError, LeaseExpired, NotSupported, Unavailable, UnknownFunction
 from gostore.core.keyvalue import PointRead, RequestId
 from gostore.core.lease_records import ATTACHED, LEASES, Attachment, check_lease_id, check_ttl
 from gostore.core.packing import pack
@@ -20,42 +21,53 @@ from gostore.services.db.shard import display_name, unwrap_outcome
 
 PROBE_TIMEOUT_S: Final = 1.0
 PROBE_AGAIN_S: Final = 10.0
-"""The time after which a member that did not say whether it supports leases is asked again."""
+"""The time after which a silent member that supported leases before its restart is asked again."""
 
 
 class LeaseSupport:
     """Refuses new leases while a member runs a release without them.
 
-    A member that does not answer is no obstacle, or one failed node would prevent every lock. This is safe: an earlier
-    release replicates the records like any objects. While it leads their shard, renewals are refused and expiry waits.
+    An online member must have confirmed its support once, and an outdated one counts until it restarts or leaves. Only
+    an offline member that never answered is no obstacle, or one failed node would prevent a cluster's first lock. If it
+    returns with an earlier release, it replicates the records like any objects. While it leads their shard, renewals
+    are refused and expiry waits, so no lease ends early.
     """
 
     def __init__(self, endpoint: Endpoint, view: Callable[[], View]) -> None:
         self._endpoint = endpoint
         self._view = view
+        self._outdated: dict[str, int] = {}
+        """The incarnation in which a member was found to lack leases."""
         self._asked: dict[str, tuple[int, float]] = {}
-        """For each member, the incarnation that was asked, and the time until which it is not asked again."""
+        """For each member that has confirmed its support, the incarnation that was asked, and when to ask again."""
 
     async def require(self) -> None:
-        """Raise ``NotSupported``, naming the online members that need an upgrade."""
+        """Raise ``NotSupported`` for members that need an upgrade, or ``Unavailable`` for those that may."""
         view, now_s = self._view(), asyncio.get_running_loop().time()
         probes = []
         for name in view.online:
             incarnation, until_s = self._asked.get(name, (0, 0.0))
             if incarnation != view.members[name].incarnation or until_s < now_s:
-                probes.append(self._name_if_outdated(name, view.members[name].incarnation, now_s))
-        if outdated := [name for name in await gather_tasks(self._endpoint.env, "db-lease-support", probes) if name]:
+                probes.append(self._probe(name, view.members[name].incarnation, now_s))
+        await gather_tasks(self._endpoint.env, "db-lease-support", probes)
+        view = self._view()
+        members = {name: one.incarnation for name, one in view.members.items() if one.state is not NodeState.LEFT}
+        if outdated := [name for name in members if self._outdated.get(name) == members[name]]:
             raise NotSupported(f"leases need a newer release on {', '.join(outdated)}: finish the rolling upgrade")
+        if silent := [name for name in view.online if name not in self._asked]:
+            raise Unavailable(f"{', '.join(silent)} did not confirm support for leases: try again")
 
-    async def _name_if_outdated(self, name: str, incarnation: int, now_s: float) -> str:
+    async def _probe(self, name: str, incarnation: int, now_s: float) -> None:
         try:
             await self._endpoint.call(name, "db", "supports_leases", timeout_s=PROBE_TIMEOUT_S)
-            self._asked[name] = (incarnation, float("inf"))
         except UnknownFunction:
-            return name
+            self._outdated[name] = incarnation
+            self._asked.pop(name, None)
         except GoStoreError:
-            self._asked[name] = (incarnation, now_s + PROBE_AGAIN_S)
-        return ""
+            if name in self._asked:
+                self._asked[name] = (incarnation, now_s + PROBE_AGAIN_S)
+        else:
+            self._asked[name] = (incarnation, float("inf"))
 
 
 class LeaseRequests:

@@ -108,3 +108,20 @@ def test_a_second_client_joins_by_directory_and_loses_its_lock_when_it_leaves(tm
             assert client.db.lock("a", ttl_s=3).acquire_sync() == 1
             assert client.admin.version_sync("n1") == gs.__version__
         assert cluster.db.lock("a").acquire_sync(60) == 2
+
+
+@pytest.mark.parametrize("containers", [None, ["c"]])
+def test_a_restore_repeats_no_token_and_keeps_the_holder(
+    cluster: SimCluster, tmp_path: Path, containers: list[str] | None
+) -> None:
+    db, backup = cluster.db, tmp_path / "backup"
+    with db.lock("a", ttl_s=1):
+        db.backup_sync(backup)
+    with db.lock("a") as known, db.lock("b") as unknown:
+        db.restore_sync(backup, containers=containers, replace=True)
+        known.check_sync()
+    with gs.simulate(1, seed=2, db={"shards": 1}) as other:
+        other.db.restore_sync(backup, containers=containers)
+        for target in (db, other.db):
+            assert target.lock("a").acquire_sync() > known.token
+            assert target.lock("b").acquire_sync() > unknown.token
