@@ -41,7 +41,7 @@ from gostore.storage import BlobStore, Wal
 from gostore.system import event_loop
 from gostore.system.allocator import manage_memory
 from gostore.system.net_interfaces import ALL
-from gostore.usercode.runtime.output_capture import routed_streams
+from gostore.usercode.runtime.output_capture import ROUTING
 
 EXIT_FATAL: Final = 70
 """The exit status of a node that stopped after a fatal error (EX_SOFTWARE of sysexits.h)."""
@@ -273,7 +273,7 @@ async def _serve(
                 "a removed node was in %s; its files are in %s now, and can be deleted", data_dir, old_files
             )
         refuse_copy(data_dir)
-        cleanup.enter_context(routed_streams())  # for the output of users' services
+        cleanup.enter_context(ROUTING)  # for the output of users' services
         await node.start()
         address = node.endpoint.address
         on_ready(

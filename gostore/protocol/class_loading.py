@@ -25,12 +25,13 @@ from gostore.protocol.suspending_core import InputHistory, SuspendingCore, may_s
 from gostore.protocol.value_classes import NodeClasses, SharedCodecs
 from gostore.protocol.values import pack, unpack
 from gostore.usercode import module_bundle
+from gostore.usercode.runtime.class_contract import check_callback, check_constructor, has_constructor
 from gostore.usercode.runtime.environment import ProtocolEnvironment
 from gostore.usercode.runtime.error_reports import describe_failure
 from gostore.usercode.runtime.loader import ROLE, Code
 from gostore.usercode.runtime.module_isolation import IsolatedModules
 from gostore.usercode.runtime.original_classes import ORIGINALS, compare_across_copies
-from gostore.usercode.runtime.output_capture import NodeOutput, may_write
+from gostore.usercode.runtime.output_capture import NodeOutput
 from gostore.usercode.runtime.resource_limits import ResourceLimits
 from gostore.usercode.runtime.virtual_time import Clock
 
@@ -86,7 +87,6 @@ class Program:
         self.name = source.name
         self._code = Code(source)
         self._may_suspend = may_suspend(source.source)
-        self._may_write = may_write(source.source)
         self._definitions: Mapping[str, object] = {}
         """The objects of the user's program from which the source was captured, by name."""
         self._originals: Mapping[str, object] = {}
@@ -171,8 +171,6 @@ class Program:
         if history is not None:
             cast(SuspendingCore, core).history = history
         outside.note = core.note
-        if self._may_write:
-            core.capture = NodeOutput(core.note).captured
         names = self._code.latest
         core.classes = NodeClasses(partial(self._node_classes, names, outside.modules), self._codecs)
         if BYZANTINE in names:
@@ -192,7 +190,7 @@ class Program:
         try:
             around = outside.builtins()
             around[ORIGINALS] = self._originals
-            with NodeOutput(outside.note).captured() if self._may_write else contextlib.nullcontext():
+            with NodeOutput(outside.note).captured():
                 cls = self._code.load(_KIND, around)
         finally:
             outside.is_loading = False
@@ -222,13 +220,11 @@ class Program:
         role = self._code.latest.get(ROLE, {"parameters": {}})
         if parameters := list((unpack(role) if isinstance(role, bytes) else role)["parameters"]):
             _check_parameters(self.name, cls, parameters)
-        elif not _plain(cls):
-            _check_arguments(self.name, "__init__", cls, 1, "me")
+        hint = f"; pass other arguments with gs.role({self.name}, name=value)"
+        check_constructor(self.name, cls, "me", parameters, hint)
         for name in checked_callbacks(self.source.source):
             if name in callbacks:
                 _check_callback(self.name, name, getattr(cls, name))
-        if inspect.iscoroutinefunction(cls.__init__):  # type: ignore[misc]
-            raise PolicyError(f"{self.name}.__init__ cannot be `async def`: move the awaits into `async def on_start`")
 
     def check_network(self, callbacks: list[str]) -> None:
         """Validate those of the :data:`NETWORK_CALLBACKS` that a cluster will call. Raises :class:`PolicyError`."""
@@ -282,7 +278,7 @@ def assign_role(core: Core, role: bytes | Mapping[str, Any]) -> None:
 def _check_parameters(owner: str, cls: type, parameters: list[str]) -> None:
     """Raise :class:`PolicyError` unless the class can be created from ``me`` and these keyword arguments."""
     expected = f"def __init__(self, me, {', '.join(parameters)})"
-    if _plain(cls):
+    if not has_constructor(cls):
         raise PolicyError(f"{owner} gets parameters, but has no __init__; write `{expected}`")
     signature = inspect.signature(cls)
     try:
@@ -295,30 +291,7 @@ def _check_parameters(owner: str, cls: type, parameters: list[str]) -> None:
         ) from None
 
 
-def _plain(cls: Any) -> bool:
-    """Return whether the class defines no ``__init__``, neither itself nor in a base class."""
-    return bool(cls.__init__ is object.__init__)
-
-
 def _check_callback(owner: str, name: str, function: Any) -> None:
-    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-        raise PolicyError(
-            f"{owner}.{name} contains `yield`, so calling it would do nothing; "
-            "use me.timer to continue later, or `async def` and `await`"
-        )
     arguments = {"on_start": "", "on_timer": "name", "on_request": "request"}.get(name, "sender, message")
     parameters = NETWORK_CALLBACKS.get(name, f"self, {arguments}".rstrip(", "))
-    _check_arguments(owner, name, function, parameters.count(",") + 1, parameters)
-
-
-def _check_arguments(owner: str, name: str, function: Any, count: int, arguments: str) -> None:
-    try:
-        signature = inspect.signature(function)
-    except (TypeError, ValueError):
-        return
-    try:
-        signature.bind(*range(count))
-    except TypeError:
-        shown = f"self, {arguments}" if name == "__init__" else arguments
-        more = f"; pass other arguments with gs.role({owner}, name=value)" if name == "__init__" else ""
-        raise PolicyError(f"{owner}.{name}{signature}: it is called as {name}({shown}){more}") from None
+    check_callback(owner, name, function, parameters, "use me.timer to continue later, or `async def` and `await`")

@@ -23,7 +23,6 @@ from __future__ import annotations
 import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
-from contextlib import AbstractContextManager
 from itertools import takewhile
 from typing import Any, Final, NamedTuple, cast
 
@@ -42,7 +41,9 @@ from gostore.protocol.value_classes import NO_CLASSES, ClassTable
 from gostore.protocol.value_walk import ATOMS
 from gostore.protocol.values import pack, short, unpack
 from gostore.usercode.runtime.bounded_iterators import ENDLESS, EndlessLoop
+from gostore.usercode.runtime.class_contract import instantiate
 from gostore.usercode.runtime.error_reports import raised_at
+from gostore.usercode.runtime.output_capture import NOTE_CHARACTERS, ROUTING, runs_callbacks
 from gostore.usercode.runtime.step_limit import StepBudget
 
 ACTIONS_MAX: Final = 20_000
@@ -370,8 +371,7 @@ class Core:
     classes: ClassTable = NO_CLASSES
     """The classes of the typed values that this node sends and receives."""
 
-    capture: Callable[[], AbstractContextManager[None]] | None = None
-    """Captures the streams and logging during callbacks. It is None for a class that can only ``print``."""
+    _unfinished_line: Note | None = None
 
     on_life_read: Callable[[], None] | None = None
     """Is called when the protocol reads its incarnation number, which the model checker tracks only then."""
@@ -605,13 +605,7 @@ class Core:
     # callbacks
 
     def _make(self) -> None:
-        cls = self.cls
-        if cls.__init__ is object.__init__:
-            # A class without ``__init__`` still gets its ``me`` attribute.
-            self.app = cls()
-            self.app.me = self.me
-        else:
-            self.app = cls(self.me, **self.parameters)
+        self.app = instantiate(self.cls, "me", self.me, self.parameters)
 
     def _on_round(self) -> Callable[..., object] | None:
         # With other channels, a method of this name may be a helper of a class that is older than the callback.
@@ -638,17 +632,19 @@ class Core:
         if is_needed:
             self.do(SetTimer(ROUND_TIMER, NEEDED_S))
 
-    def _call_within(
-        self, capture: AbstractContextManager[None], name: str, call: Callable[..., object], args: Sequence[Any]
-    ) -> object:
-        """Run a callback, and the tasks that it starts or wakes, while their output is captured."""
-        with capture:
-            if isinstance(result := call(*args), AWAITABLE_TYPES):
-                self.scheduler().spawn(name, result, None)
-            if self.tasks is not None:
-                self.tasks.run()
-        return None
+    def write_output(self, text: str) -> None:
+        """Issue a :class:`Note` for each line that the running callback writes to a standard stream."""
+        if (begun := self._unfinished_line) and self.actions and self.actions[-1] is begun:
+            self.actions.pop()
+            text = begun.text[:NOTE_CHARACTERS] + text
+        *lines, rest = text.split("\n")
+        for line in lines:
+            self.note(line)
+        if rest:
+            self._unfinished_line = Note(rest)
+            self.do(self._unfinished_line)
 
+    @runs_callbacks
     def _run(self, name: str, call: Callable[..., object], first: Any = ABSENT, second: Any = ABSENT) -> list[Action]:
         """Run a callback and return its actions. Any exception but ``KeyboardInterrupt`` becomes a :class:`Failed`.
 
@@ -656,17 +652,19 @@ class Core:
         """
         if self.failed:
             return []
+        if not ROUTING.users:  # a simulation routes the streams once for all its callbacks
+            with ROUTING:
+                return Core._run(self, name, call, first, second)
         actions: list[Action] = []
         self.actions = actions
         self.steps.allow()
         try:
-            if self.capture is not None:
-                args = [argument for argument in (first, second) if argument is not ABSENT]
-                result = self._call_within(self.capture(), name, call, args)
-            elif second is not ABSENT:
+            if second is not ABSENT:
                 result = call(first, second)
+            elif first is not ABSENT:
+                result = call(first)
             else:
-                result = call() if first is ABSENT else call(first)
+                result = call()
             if result is not None and isinstance(result, AWAITABLE_TYPES):
                 self.scheduler().spawn(name, result, None)
             if self.tasks is not None:

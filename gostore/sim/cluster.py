@@ -36,7 +36,7 @@ from gostore.tab_completion import hidden_members
 from gostore.testbed import Testbed
 from gostore.testbed.user_class_validation import checked_policies
 from gostore.usercode.runtime.original_classes import ORIGINALS
-from gostore.usercode.runtime.output_capture import current_output, routed_streams
+from gostore.usercode.runtime.output_capture import ROUTING, current_output
 
 NODES_DEFAULT: Final = 5
 NODES_MAX: Final = 2_000
@@ -68,7 +68,7 @@ class _CapturingRunner(SimRunner):
     """Routes the standard streams while the simulation advances, to capture the output of users' services."""
 
     def _drive(self, *args: Any, **options: Any) -> None:
-        with routed_streams():
+        with ROUTING:
             super()._drive(*args, **options)
 
 

@@ -74,6 +74,7 @@ from gostore.testbed.recording_builder import recording_of
 from gostore.testbed.state_history import InputLog, history_of_logs
 from gostore.usercode.runtime.error_reports import leave_to_debugger
 from gostore.usercode.runtime.module_isolation import on_shared
+from gostore.usercode.runtime.output_capture import ROUTING
 from gostore.usercode.runtime.resource_limits import ResourceLimits
 
 NODES_MAX: Final = 100_000
@@ -120,7 +121,7 @@ class _Runner(SimRunner):
         """A warning to issue outside the simulation, where showing it cannot affect the run."""
 
     def _drive(self, *args: Any) -> None:
-        with self.around(), self._bounds.applied():
+        with self.around(), self._bounds.applied(), ROUTING:
             super()._drive(*args)
         if warning := self.warning:
             self.warning = ""

@@ -26,7 +26,9 @@ from gostore.usercode.literals import ATOMS, is_fixed
 from gostore.usercode.module_origin import home_of, is_library, is_own, is_replaced_on_node
 from gostore.usercode.runtime.original_classes import share_sentinel
 
-_REPLACED_BUILTINS: Final = frozenset({"print", "open", "input", "breakpoint", "help", "globals", "eval", "exec"})
+_REPLACED_BUILTINS: Final = frozenset(
+    {"print", "display", "open", "input", "breakpoint", "help", "globals", "eval", "exec"}
+)
 _WRAPPED: Final = ("__self__", "__func__", "__wrapped__", "func", "fget", "fset", "fdel")
 _FIELD_ACCESSORS: Final = ("member_descriptor", "getset_descriptor", "_tuplegetter")
 _CACHE: Final = type(functools.cache(int))

@@ -48,6 +48,7 @@ from gostore.system.process.children import private_streams
 from gostore.usercode.runtime.bounded_iterators import EndlessLoop
 from gostore.usercode.runtime.environment import ProtocolEnvironment
 from gostore.usercode.runtime.error_reports import failure_facts
+from gostore.usercode.runtime.output_capture import NodeOutput
 from gostore.usercode.runtime.step_limit import STEPS_MAX
 from gostore.usercode.runtime.virtual_random import os_module
 from gostore.usercode.runtime.virtual_time import EPOCH_S, Clock, functions_of
@@ -267,7 +268,8 @@ class Runner:
         """
         self._desk.steps.allow()
         try:
-            return [True, call()]
+            with NodeOutput(self._desk.note).captured():
+                return [True, call()]
         except BaseException as error:
             if self._loaded is not None and self._desk.steps.exhausted:
                 error = EndlessLoop(f"{name}() does not end within {STEPS_MAX:,} steps").with_traceback(

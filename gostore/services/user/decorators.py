@@ -8,6 +8,7 @@ from typing import Any, Final, TypeVar
 
 from gostore.core.errors import ConfigError, PolicyError
 from gostore.core.policy_slots import Slot, declare_slot
+from gostore.usercode.runtime.class_contract import check_callback, check_constructor
 
 C = TypeVar("C", bound=type)
 F = TypeVar("F", bound=Callable[..., Any])
@@ -17,6 +18,9 @@ SLOT: Final = "service"
 
 In a node's configuration, each service has the key ``service:NAME``.
 """
+
+CALLBACKS: Final = {"on_start": "self", "on_stop": "self", "on_ring_change": "self, joined, left"}
+"""The callbacks of a service, with their parameters."""
 
 _NAME: Final = "__gostore_user_service__"
 _REMOTE: Final = "__gostore_user_remote__"
@@ -106,6 +110,10 @@ def _check(cls: type) -> None:
         for parameter in list(inspect.signature(function).parameters.values())[1:]:
             if parameter.kind not in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
                 raise PolicyError(f"{cls.__name__}.{name}: {parameter} cannot be sent; use plain parameters")
+    check_constructor(cls.__name__, cls, "node")
+    for name, parameters in CALLBACKS.items():
+        if inspect.isfunction(callback := inspect.getattr_static(cls, name, None)):
+            check_callback(cls.__name__, name, callback, parameters, "use on_start, on_stop and node.start(...)")
 
 
 declare_slot(Slot(SLOT, object, (), _check, "a user-defined service"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 import sys
 from collections.abc import Iterable
 from types import ModuleType, SimpleNamespace
@@ -22,7 +23,9 @@ from gostore.services.user.life_cycle import LifeCycle
 from gostore.services.user.node_api import InNodeConnection, Membership, NodeDirectory, ServiceNode
 from gostore.services.user.remote_functions import RemoteFunctions
 from gostore.usercode.module_origin import is_own
+from gostore.usercode.runtime.class_contract import instantiate
 from gostore.usercode.runtime.module_isolation import modules_of
+from gostore.usercode.runtime.output_capture import display
 
 
 class ServiceHost:
@@ -44,12 +47,10 @@ class ServiceHost:
         names = vars(sys.modules.get(cls.__module__, cls))  # The next simulated node replaces this module.
         classes = NodeClasses(lambda _: value_classes_in(names.values(), _own_modules(cls)))
         node = ServiceNode(self._connection, self._directory, life, classes)
+        if modules_of(cls) is None:  # The service uses the modules of this process, with its builtins.
+            vars(builtins).setdefault("display", display)
         with life.output.captured():
-            if any("__init__" in vars(base) for base in cls.__mro__[:-1]):
-                life.app = cls(node)
-            else:
-                life.app = cls()
-                life.app.node = node
+            life.app = instantiate(cls, "node", node, {})
         return RemoteFunctions(life, self._directory, classes).rpc_service()
 
     def status(self) -> dict[str, Any]:

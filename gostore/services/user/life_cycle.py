@@ -6,11 +6,8 @@ or call the same service on nodes that are starting too. :meth:`LifeCycle.wait_r
 
 from __future__ import annotations
 
-import ast
 import asyncio
-import functools
 import inspect
-import linecache
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
@@ -20,14 +17,13 @@ from gostore.core.errors import Unavailable
 from gostore.core.policy_slots import SERVICE_PREFIX, PolicySource
 from gostore.env import Env
 from gostore.protocol.callback_names import misspelled
+from gostore.services.user.decorators import CALLBACKS
+from gostore.services.user.main_loops import is_in_main_loop
 from gostore.usercode.runtime.error_reports import describe_failure, describe_user_error
 from gostore.usercode.runtime.output_capture import NOTE_CHARACTERS, NodeOutput, current_output
-from gostore.usercode.syntax_trees import parse
 
 if TYPE_CHECKING:
     from gostore.services.user.node_api import Membership
-
-CALLBACKS: Final = ("on_start", "on_stop", "on_ring_change")
 
 JOIN_WAIT_S: Final = 5.0
 """How long ``on_start`` is delayed for its node to come online. Its use of the store waits without a limit."""
@@ -148,7 +144,7 @@ class LifeCycle:
         idle_s = 0.0
         while not await _wait(self.started, POLL_S):
             idle_s += 0.0 if self.store_requests else POLL_S
-            if _is_in_endless_loop(self._on_start):
+            if is_in_main_loop(self._on_start):
                 self.started.set()
             elif idle_s >= START_S_MAX:
                 self.output.note(
@@ -181,38 +177,3 @@ def _only_in(view: View, other: View) -> tuple[str, ...]:
     """Return the online nodes of ``view`` that ``other`` lacks. A node that has restarted counts as another node."""
     incarnations = {name: other.members[name].incarnation for name in other.online}
     return tuple(name for name in view.online if incarnations.get(name) != view.members[name].incarnation)
-
-
-def _is_in_endless_loop(coroutine: Any) -> bool:
-    """Return whether a coroutine, or one of its module that it awaits, is suspended in a loop that it cannot leave."""
-    first = getattr(coroutine, "cr_frame", None)
-    while first is not None and (frame := getattr(coroutine, "cr_frame", None)) and frame.f_globals is first.f_globals:
-        source = "".join(linecache.getlines(frame.f_code.co_filename))
-        if any(frame.f_lineno in lines for lines in _endless_loops(source)):
-            return True
-        coroutine = coroutine.cr_await
-    return False
-
-
-@functools.lru_cache(maxsize=16)
-def _endless_loops(source: str) -> list[range]:
-    """Return the lines of each ``while True`` and loop over a watch that has no ``break``, ``return`` or ``raise``."""
-    try:
-        nodes = list(ast.walk(parse(source)))
-    except SyntaxError:  # The file has been edited since it was imported.
-        return []
-    watches: list[str] = []
-    loops: list[ast.stmt] = []
-    for node in nodes:
-        match node:
-            case ast.withitem(ast.Call(ast.Attribute(attr="watch")), ast.Name(name)):
-                watches.append(name)
-            case ast.While(ast.Constant(value)) if value:
-                loops.append(node)
-            case ast.AsyncFor(iter=ast.Name(name)) if name in watches:
-                loops.append(node)
-    return [
-        range(loop.lineno, (loop.end_lineno or loop.lineno) + 1)
-        for loop in loops
-        if not any(isinstance(part, ast.Break | ast.Return | ast.Raise) for part in ast.walk(loop))
-    ]

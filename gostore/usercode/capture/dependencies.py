@@ -184,7 +184,7 @@ class Collector:
         for each in sorted(used - own_name - closed.keys()):
             if each in scope and each not in OF_EVERY_MODULE:
                 self._add(each, scope[each], thing)
-            elif each[:2] != "__" and not hasattr(builtins, each) and each not in {*self._seen, *set_inside}:
+            elif not _is_predefined(each) and each not in {*self._seen, *set_inside}:
                 raise PolicyError(f"{thing.__name__} uses {each!r}, {_why_undefined(each, definition)}")
         definition = self._without_late(thing, definition, scope)
         text, first = self._text(thing, name, definition, is_bare=is_bare), definition.first
@@ -253,7 +253,7 @@ class Collector:
         gone = {
             name
             for name in _used_by(definition) - scope.keys()
-            if name in definition.variables or not (hasattr(builtins, name) or name[:2] == "__")
+            if name in definition.variables or not _is_predefined(name)
         }
         if isinstance(definition.node, ast.Lambda):  # `[lambda x, i=i: x + i for i in range(3)]`
             gone |= {name for default in definition.node.args.defaults for name in names_read(default)}
@@ -550,6 +550,11 @@ def base_with_arguments(value: Any, maker: Any) -> type | None:
 def _has_no_hooks(base: Any) -> bool:
     """Return whether subclassing ``base`` runs no user code, that is, no custom metaclass or ``__init_subclass__``."""
     return type(base) in (type, abc.ABCMeta) and not hasattr(base.__init_subclass__, "__func__")
+
+
+def _is_predefined(name: str) -> bool:
+    """Return whether every node has this name. It has a notebook's ``display`` even if this program does not."""
+    return hasattr(builtins, name) or name.startswith("__") or name == "display"
 
 
 def _used_by(definition: Definition) -> frozenset[str]:

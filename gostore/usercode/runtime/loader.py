@@ -23,6 +23,7 @@ from gostore.usercode.module_bundle import install
 from gostore.usercode.runtime.error_reports import describe_failure, line_of
 from gostore.usercode.runtime.operand_hooks import COMPARED, insert_operand_hooks
 from gostore.usercode.runtime.original_classes import ORIGINALS, use_originals
+from gostore.usercode.runtime.output_capture import display
 from gostore.usercode.runtime.step_limit import UNCOUNTED, StepBudget, insert_step_counting
 from gostore.usercode.syntax_trees import compile_tree, fill_locations, parse
 
@@ -69,6 +70,7 @@ class Code:
         # A real node loads the class once, in a process of its own. Its replay must not share values either.
         around[_SAME] = self._same if VIRTUAL in around else lambda number, value: value
         around.setdefault(ORIGINALS, {})
+        around["display"] = display
         self.latest = vars(module)
         vars(module)["__builtins__"] = around
         # `dataclass` looks up the module by name while it processes a class.

@@ -27,6 +27,7 @@ from gostore.usercode.literals import NOTHING, is_plain, refilled
 from gostore.usercode.module_origin import GIVEN, imported, is_own
 from gostore.usercode.runtime.cluster_start_guard import loading
 from gostore.usercode.runtime.original_classes import compare_across_copies, share_sentinel
+from gostore.usercode.runtime.output_capture import display
 from gostore.usercode.runtime.step_limit import UNCOUNTED
 from gostore.usercode.syntax_trees import parse
 
@@ -87,6 +88,7 @@ class IsolatedModules:
         scope = vars(module)
         scope.update({key: value for key, value in vars(original).items() if key in _ABOUT})
         around = {**vars(builtins), **UNCOUNTED, **self._hooks, "print": self._note, "__import__": self.find}
+        around["display"] = display
         scope["__builtins__"] = around
         scope["__getattr__"] = lambda item: self._below(name, item)
         if not getattr(original, "__file__", None):

@@ -1,32 +1,30 @@
 """Attributes what a node's code writes to ``sys.stdout``, ``sys.stderr`` and ``logging`` to that node.
 
-Simulated nodes share the streams and loggers of the user's program. A context variable therefore names the node whose
-code is running, and both are routed by it. Other threads and tasks keep their ordinary output. The streams are
-replaced only while nodes run; the two hooks in ``logging.Logger`` stay, and have no effect outside a node's code.
+Simulated nodes share the streams and loggers of the user's program, so both are routed by the node whose code is
+running. A context variable names it for the tasks of a service. Setting one for each of a protocol's short callbacks
+would slow simulations down, so that node is looked up on the call stack, and only when something is written.
+
+Other threads and tasks keep their ordinary output. The streams are replaced only while nodes run; the two hooks in
+``logging.Logger`` stay, and have no effect outside a node's code.
 """
 
 from __future__ import annotations
 
-import ast
 import functools
 import logging
-import re
 import sys
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Any, Final
+from types import FrameType, SimpleNamespace
+from typing import Any, Final, TypeVar
 
-from gostore.usercode.syntax_trees import parse
+F = TypeVar("F", bound=Callable[..., Any])
 
 NOTE_CHARACTERS: Final = 500
 """The length at which one output of a node is cut in its event."""
 
-_SILENT_MODULES: Final = re.compile(
-    "__future__|abc|asyncio|bisect|collections|copy|dataclasses|datetime|decimal|enum|fractions|functools|gostore|"
-    "hashlib|heapq|itertools|json|math|operator|random|re|secrets|statistics|string|time|types|typing|uuid"
-)
 _OWN_LOGGERS: Final = ("gostore", "asyncio", "aiohttp")
 """The loggers of the node itself, which may run in the context of the user's code."""
 
@@ -35,17 +33,30 @@ _FORMATTER: Final = logging.Formatter("%(levelname)s %(name)s: %(message)s")
 
 current_output: Final[ContextVar[NodeOutput | None]] = ContextVar("current_output", default=None)
 
+_callback_runners: Final[set[int]] = set()
+"""The ids of the code objects that :func:`runs_callbacks` has registered."""
 
-@functools.lru_cache(maxsize=64)
-def may_write(source: str) -> bool:
-    """Return False if a source imports only modules that are known to write nothing, so that it needs no capture."""
-    modules = []
-    for node in ast.walk(parse(source)):
-        if isinstance(node, ast.Import):
-            modules += [alias.name for alias in node.names]
-        elif isinstance(node, ast.ImportFrom):
-            modules.append(node.module or "")
-    return "__import__" in source or not all(_SILENT_MODULES.fullmatch(name.partition(".")[0]) for name in modules)
+
+def runs_callbacks(method: F) -> F:
+    """Mark a method below which all output goes to ``self.write_output(text)``, while the streams are routed."""
+    _callback_runners.add(id(method.__code__))
+    return method
+
+
+def _running_output() -> NodeOutput | None:
+    output = current_output.get()
+    frame: FrameType | None = sys._getframe()
+    while output is None and frame is not None and ROUTING.users:
+        if id(frame.f_code) in _callback_runners:
+            output = _CallbackOutput(frame.f_locals["self"])
+        frame = frame.f_back
+    return output
+
+
+def display(*values: object, **options: object) -> None:
+    """Print each value's ``repr``. On every node, this stands in for the function that a notebook predefines."""
+    for value in values:
+        print(repr(value))
 
 
 class NodeOutput:
@@ -65,6 +76,15 @@ class NodeOutput:
             self.flush()
         return len(text)
 
+    @property
+    def buffer(self) -> SimpleNamespace:
+        """The binary side of the stream."""
+        return SimpleNamespace(write=self._write_bytes, flush=self.flush)
+
+    def _write_bytes(self, data: bytes) -> int:
+        self.write(str(data, "utf-8", "replace"))
+        return len(data)
+
     def writelines(self, lines: Iterable[str]) -> None:
         for line in lines:
             self.write(line)
@@ -81,8 +101,20 @@ class NodeOutput:
     @contextmanager
     def captured(self) -> Iterator[None]:
         """Treat all output of this block as the node's."""
-        with routed_streams(), attributed_to(self):
+        with ROUTING, attributed_to(self):
             yield
+
+
+class _CallbackOutput(NodeOutput):
+    """The output of a protocol's callback. It holds no text back, so nothing needs a flush after each callback."""
+
+    def __init__(self, core: Any) -> None:
+        super().__init__(core.note)
+        self._core = core
+
+    def write(self, text: str) -> int:
+        self._core.write_output(text)
+        return len(text)
 
 
 @contextmanager
@@ -103,12 +135,13 @@ class _RoutedStream:
     original: Any = None
 
     def write(self, text: str) -> int:
-        target = current_output.get() or self.original
+        target = _running_output() or self.original
         return len(text) if target is None else target.write(text)
 
     def __getattr__(self, name: str) -> Any:
-        output = current_output.get()
-        return getattr(output if output is not None and name in ("flush", "writelines") else self.original, name)
+        if name in ("flush", "writelines", "buffer") and (output := _running_output()) is not None:
+            return getattr(output, name)
+        return getattr(self.original, name)
 
 
 class _StreamRouting:
@@ -117,21 +150,21 @@ class _StreamRouting:
     def __init__(self) -> None:
         self._streams = {name: _RoutedStream() for name in _STREAMS}
         self._lock = threading.Lock()
-        self._users = 0
+        self.users = 0
 
     def __enter__(self) -> None:
         with self._lock:
-            self._users += 1
+            self.users += 1
             for name, stream in self._streams.items():
-                if self._users == 1 and getattr(sys, name) is not stream:
+                if self.users == 1 and getattr(sys, name) is not stream:
                     stream.original = getattr(sys, name)
                     setattr(sys, name, stream)
 
     def __exit__(self, *_: object) -> None:
         with self._lock:
-            self._users -= 1
+            self.users -= 1
             for name, stream in self._streams.items():
-                if not self._users and getattr(sys, name) is stream:
+                if not self.users and getattr(sys, name) is stream:
                     setattr(sys, name, stream.original)
 
     def is_console(self, stream: object) -> bool:
@@ -139,17 +172,14 @@ class _StreamRouting:
         return stream in (sys.stdout, sys.stderr, sys.__stdout__, sys.__stderr__, *originals)
 
 
-_ROUTING: Final = _StreamRouting()
-
-
-def routed_streams() -> _StreamRouting:
-    """Return a context manager within which the standard streams honour :data:`current_output`."""
-    return _ROUTING
+ROUTING: Final = _StreamRouting()
+"""The context manager within which the standard streams send a node's output to that node."""
 
 
 def _output_for(logger: logging.Logger) -> NodeOutput | None:
-    output = current_output.get()
-    return None if output is None or logger.name.partition(".")[0] in _OWN_LOGGERS else output
+    if logger.name.partition(".")[0] in _OWN_LOGGERS:
+        return None
+    return _running_output()
 
 
 def _with_ancestors(logger: logging.Logger | None) -> Iterator[logging.Logger]:
@@ -182,7 +212,7 @@ def _hook_logging() -> None:
             output.note(line)
         for logger in _with_ancestors(self):
             for handler in logger.handlers:
-                if record.levelno >= handler.level and not _ROUTING.is_console(getattr(handler, "stream", handler)):
+                if record.levelno >= handler.level and not ROUTING.is_console(getattr(handler, "stream", handler)):
                     handler.handle(record)
             if not logger.propagate:
                 break

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from gostore.core.errors import NodeFailureWarning, NotSupported
+from gostore.core.errors import NodeFailureWarning, NotSupported, PolicyError
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.testbed.protocol_cluster import ProtocolCluster
@@ -37,13 +37,15 @@ class Order:
 def talk():
     print("printed")
     pprint({"a": 1})
+    display("shown")  # noqa: F821
+    sys.stdout.buffer.write(b"bytes\n")
     log.debug("hidden")
     log.info("logged %d", 1)
     sys.stderr.write("in two ")
     sys.stderr.write("parts\nunfinished")
 
 
-OUTPUT = ["printed", "{'a': 1}", "INFO mine: logged 1", "in two parts", "unfinished"]
+OUTPUT = ["printed", "{'a': 1}", "'shown'", "bytes", "INFO mine: logged 1", "in two parts", "unfinished"]
 
 
 class AsProtocol:
@@ -142,6 +144,44 @@ def test_typed_values_are_sent_saved_and_loaded_before_the_first_request(cluster
     cluster.faults.restart_sync("n1")
     assert ask(cluster, "n1", "is_order")
     assert ask(cluster, "n1", "read") == order
+
+
+@gs.service("app")
+class Both:
+    def on_start(self):
+        enum.sys.stdout.write("without an import")
+
+    @gs.remote
+    async def read(self):
+        pass
+
+
+class NoHandle(Both):
+    def __init__(self):
+        pass
+
+
+class ExtraParameter(Both):
+    def on_start(self, node):
+        pass
+
+
+class Yields(Both):
+    async def on_start(self):
+        yield
+
+
+@pytest.mark.parametrize("cls", [NoHandle, ExtraParameter, Yields])
+def test_a_class_that_cannot_start_is_refused(cls: type) -> None:
+    for options in ({"protocol": cls}, {"services": [cls]}):
+        with pytest.raises(PolicyError, match=rf"{cls.__name__}.(__init__|on_start)"):
+            gs.simulate(1, **options)
+
+
+def test_output_is_captured_whatever_a_class_imports() -> None:
+    for options in ({"protocol": Both}, {"services": [Both], "db": {"shards": 1}}):
+        with gs.simulate(1, **options) as cluster:
+            assert [event.data["text"] for event in cluster.events.of_kind("note")] == ["without an import"]
 
 
 def test_the_history_can_be_checked(cluster: Any) -> None:

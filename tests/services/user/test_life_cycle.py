@@ -194,6 +194,27 @@ def test_an_on_start_written_for_earlier_releases_does_not_block_calls(cls: type
         assert bool(cluster.events.of_kind("note")) == (cls is Sleeper)
 
 
+@gs.service("app")
+class Loader:
+    async def on_start(self):
+        with contextlib.suppress(IndexError):
+            await self.load([1, 1])
+        self.is_loaded = True
+
+    async def load(self, delays):
+        while True:  # noqa: ASYNC110
+            await asyncio.sleep(delays.pop())
+
+    @gs.remote
+    async def ping(self):
+        return self.is_loaded
+
+
+def test_calls_wait_for_a_loop_that_an_exception_ends() -> None:
+    with simulate(1, Loader) as cluster:
+        assert cluster.call_sync("n1", "app", "ping")
+
+
 @gs.service("broken")
 class Broken(Pingable):
     def on_start(self):
