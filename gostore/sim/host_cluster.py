@@ -23,7 +23,6 @@ from gostore.sim.host_program import Host, Program, check_function, check_privat
 from gostore.sim.loop import Processor
 from gostore.sim.net import CLIENT, NetConfig
 from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, SimNode
-from gostore.system.browser_stubs import refuse_without
 from gostore.testbed.base import Cluster
 from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.usercode.module_origin import is_library
@@ -60,7 +59,6 @@ def simulate_hosts(
     arguments are those of :func:`gostore.simulate`. Raises :class:`~gostore.core.errors.ConfigError`.
     """
     refuse_cluster()
-    refuse_without("greenlet", "gs.simulate_hosts", "use gs.simulate(...) here")
     if not isinstance(hosts, Mapping) or not 1 <= len(hosts) <= HOSTS_MAX:
         raise ConfigError(f"hosts must map 1 to {HOSTS_MAX:,} names to async functions, got {hosts!r:.100}")
     packages = [private_modules] if isinstance(private_modules, str) else list(private_modules)
@@ -117,7 +115,7 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
     def __init__(
         self, hosts: Mapping[str, Program | Host], options: SimOptions, model: str, packages: list[str]
     ) -> None:
-        # These modules need greenlet, which a browser lacks.
+        # A search for the faults of a protocol imports this module, and must not pay for these.
         from gostore.sim.hosts.events import PublishedHistory
         from gostore.sim.hosts.world import HostWorld
 

@@ -21,7 +21,6 @@ import sys
 import traceback
 from collections.abc import Iterator
 from contextlib import suppress
-from types import ModuleType
 from typing import Any, Final, NoReturn
 
 from gostore.sim.determinism_guard import forbid
@@ -55,35 +54,15 @@ _BYTECODE_WRITERS: Final = ("importlib._bootstrap_external", "_frozen_importlib_
 """The modules that write ``__pycache__``. That is the interpreter's work, and no program can observe it."""
 
 _WITHOUT_EVENT: Final = {
-    "os": "mkfifo mknod chroot dup2 closerange pipe pipe2 openpty eventfd splice setuid setgid setsid",
+    "os": "mkfifo mknod chroot dup2 closerange pipe pipe2 openpty eventfd splice setuid setgid setsid nice setpriority",
     "signal": "alarm setitimer raise_signal pause sigwait",
     "_posixsubprocess": "fork_exec",
     "_posixshmem": "shm_open shm_unlink",
 }
 """The functions that act on the real machine without an audit event, by module."""
 
-_EXTENSIONS: Final = {
-    "_dbm": "open",
-    "_gdbm": "open",
-    "apsw": "Connection.__init__",
-    "confluent_kafka": "Producer.__init__ Consumer.__init__",
-    "duckdb": "connect",
-    "grpc": "server insecure_channel secure_channel",
-    "grpc.aio": "server insecure_channel secure_channel",
-    "h5py": "File.__init__",
-    "lmdb": "open",
-    "MySQLdb": "connect",
-    "plyvel": "DB.__init__",
-    "psycopg.waiting": "wait_conn wait_conn_async",
-    "psycopg2": "connect",
-    "pycares": "Channel.__init__",
-    "pycurl": "Curl.perform CurlMulti.add_handle",
-    "zmq": "Socket.__init__",
-}
-"""The entry points of known C extensions that call the operating system themselves, by module."""
 
-
-def _refuse(process: HostProcess, problem: str) -> NoReturn:
+def refuse(process: HostProcess, problem: str) -> NoReturn:
     if current_process() is None:
         problem += ". A shared module did this at import: import it before the simulation, or make it private (gs.Host)"
     forbid(problem, process.scheduler)
@@ -122,7 +101,7 @@ def _hook(event: str, args: tuple[Any, ...]) -> None:
         return
     if not _is_harmless(process, event, args) and not _is_the_interpreters_work():
         call = f"{event}({', '.join(f'{arg!r:.200}' for arg in args[:2])})"
-        _refuse(process, f"{call} {_EFFECT_OF[event]}, which is not simulated")
+        refuse(process, f"{call} {_EFFECT_OF[event]}, which is not simulated")
 
 
 def hook_patch() -> Patch:
@@ -133,14 +112,13 @@ def hook_patch() -> Patch:
     return Patch(*(functools.partial(hook.__setstate__, (target, (), {}, None)) for target in (_hook, operator.is_)))
 
 
-def _refusal(owner: Any, name: str, problem: str, *, also_in_tests: bool = False) -> Replacement:
-    def refuse(process: HostProcess, /, *args: Any, **options: Any) -> Any:
-        is_exempt = process.files is None and not (also_in_tests and current_process())
-        if not is_exempt and not _is_the_interpreters_work():
-            _refuse(process, problem)
+def _refusal(owner: Any, name: str, problem: str) -> Replacement:
+    def call(process: HostProcess, /, *args: Any, **options: Any) -> Any:
+        if process.files is not None and not _is_the_interpreters_work():
+            refuse(process, problem)
         return NotImplemented
 
-    return Replacement(owner, name, refuse)
+    return Replacement(owner, name, call)
 
 
 def check_real_write(process: HostProcess, file: Any, *args: Any) -> Any:
@@ -151,7 +129,7 @@ def check_real_write(process: HostProcess, file: Any, *args: Any) -> Any:
         descriptor = raw if isinstance(raw, int) else raw.fileno()
         is_output = descriptor <= 2 or any(file is stream for stream in process.scheduler.streams.values())
         if not is_output and not stat.S_ISCHR(os.fstat(descriptor).st_mode) and not _is_the_interpreters_work():
-            _refuse(process, f"write({getattr(raw, 'name', raw)!r}) would change a real file; open it on the host")
+            refuse(process, f"write({getattr(raw, 'name', raw)!r}) would change a real file; open it on the host")
     return NotImplemented
 
 
@@ -171,15 +149,3 @@ def refusals() -> Iterator[Replacement]:
     for stream in (io.FileIO, io.BufferedWriter, io.BufferedRandom, io.TextIOWrapper):
         yield Replacement(stream, "write", check_real_write)
     yield Replacement(io.FileIO, "truncate", check_real_write)
-
-
-def extension_refusals(module: str, library: ModuleType) -> Iterator[Replacement]:
-    for path in _EXTENSIONS.get(module, "").split():
-        *classes, name = path.split(".")
-        problem = (
-            f"{module}.{path.removesuffix('.__init__')} calls the operating system from C, which cannot be simulated; "
-            "use a library that is written in Python"
-        )
-        owner = getattr(library, classes[0], None) if classes else library
-        # A notebook's kernel sends the output of test code through ZeroMQ.
-        yield _refusal(owner, name, problem, also_in_tests=module != "zmq")

@@ -8,6 +8,7 @@ of a live view. They all hand their work to the *carrier*, and wait. As there is
 from __future__ import annotations
 
 import ctypes
+import importlib.util
 import os
 import queue
 import threading
@@ -16,6 +17,9 @@ from concurrent.futures import Future, wait
 from typing import Final
 
 from gostore.sim import determinism_guard
+
+HAS_GREENLET: Final = importlib.util.find_spec("greenlet") is not None
+"""Without greenlet, as in a browser, jobs run on the calling thread (:mod:`gostore.sim.hosts.inline`)."""
 
 PATIENCE_S: Final = 1.0
 """The real time that an interrupted job gets to stop by itself, and again after it has received the interrupt."""
@@ -31,18 +35,22 @@ class Carrier:
 
     def __init__(self) -> None:
         self._reset()
+        self.caller_id = 0
+        """The id of the thread that waits for the running job."""
         if hasattr(os, "register_at_fork"):
             os.register_at_fork(after_in_child=self._reset)
 
     def _reset(self) -> None:
         self._lock = threading.RLock()
-        self._jobs: queue.SimpleQueue[tuple[Job, Future[None]]] = queue.SimpleQueue()
+        self._jobs: queue.SimpleQueue[tuple[int, Job, Future[None]]] = queue.SimpleQueue()
         self._thread: threading.Thread | None = None
         self._users: set[object] = set()
+        self.caller_id = 0
+        """The id of the thread that waits for the running job."""
 
     def _serve(self) -> None:
         while True:
-            _perform(*self._jobs.get())
+            self._perform(*self._jobs.get())
             with self._lock:
                 if not self._users and self._jobs.empty():
                     self._thread = None
@@ -51,7 +59,7 @@ class Carrier:
     def _submit(self, job: Job) -> Future[None]:
         done: Future[None] = Future()
         with self._lock:
-            self._jobs.put((job, done))
+            self._jobs.put((threading.get_ident(), job, done))
             if self._thread is None:
                 self._thread = threading.Thread(target=self._serve, name="gostore-hosts", daemon=True)
                 self._thread.start()
@@ -62,7 +70,7 @@ class Carrier:
         self._users.add(user)
         with determinism_guard.suspended():
             is_nested = threading.current_thread() is self._thread
-        if is_nested:
+        if is_nested or not HAS_GREENLET:
             job()
             return
         done = self._submit(job)
@@ -91,20 +99,23 @@ class Carrier:
 
         if user not in self._users:
             return
+        if not HAS_GREENLET:
+            job()
+            return
         with determinism_guard.suspended():
             done = self._submit(job)
             if threading.current_thread() is not self._thread and wait([done], timeout_s).done:
                 done.result()
 
-
-def _perform(job: Job, done: Future[None]) -> None:
-    if done.set_running_or_notify_cancel():
-        try:
-            job()
-        except BaseException as error:
-            done.set_exception(error)
-        else:
-            done.set_result(None)
+    def _perform(self, caller_id: int, job: Job, done: Future[None]) -> None:
+        self.caller_id = caller_id
+        if done.set_running_or_notify_cancel():
+            try:
+                job()
+            except BaseException as error:
+                done.set_exception(error)
+            else:
+                done.set_result(None)
 
 
 CARRIER: Final = Carrier()

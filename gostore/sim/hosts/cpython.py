@@ -11,7 +11,8 @@ import functools
 import gc
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
 from typing import Any, Final, NamedTuple
 
@@ -61,6 +62,11 @@ def _require(condition: bool, what: str) -> None:
 def _object_words(thing: object, count: int) -> Any:
     """Return the first words of an object after its header, as a writable array."""
     return (_WORD * count).from_address(id(thing) + object.__basicsize__)
+
+
+def _fast_view(words: Any) -> memoryview:
+    """Return a view of an array of words, whose items are several times faster to access."""
+    return memoryview(words).cast("B").cast("N")
 
 
 def _address(function: Any) -> int:
@@ -124,8 +130,10 @@ def _builtin_redirection(function: Function, target: Function) -> Patch:
     new = _MethodDef(old.name, _address(ctypes.pythonapi.PyObject_Call), _METH_VARARGS_KEYWORDS, old.doc)
     callee = type("Redirection", (ModuleType,), {"__call__": staticmethod(target)})(function.__name__)
 
+    words = _fast_view(fields)
+
     def write(definition: int, owner: int, vectorcall: int) -> None:
-        fields[:] = definition, owner, fields[2], fields[3], vectorcall  # one step, which no thread can interrupt
+        words[0], words[1], words[4] = definition, owner, vectorcall  # CPython switches threads only at calls and jumps
 
     apply = functools.partial(write, ctypes.addressof(new), id(callee), 0)
     return Patch(apply, functools.partial(write, fields[0], fields[1], fields[4]), (function, new, callee))
@@ -142,10 +150,10 @@ def _method_redirection(method: MethodType, target: Function) -> Patch:
     return Patch(functools.partial(write, id(call)), functools.partial(write, fields[0]), (method, call))
 
 
-def class_method_redirection(method: Any, target: Function) -> Patch:
+def class_method_redirection(method: Any, target: Function, on_error: Callable[[BaseException], None]) -> Patch:
     """Return the patch that makes every bound copy of a class method in C, like ``datetime.now``, call ``target``.
 
-    No exception can leave a ctypes callback, so an error of ``target`` becomes a ``SystemError``.
+    No exception can leave a ctypes callback, so ``on_error`` gets it, and the caller a ``SystemError``.
     """
     definition = _MethodDef.from_address(_builtin_fields(method)[0])
 
@@ -154,7 +162,8 @@ def class_method_redirection(method: Any, target: Function) -> Patch:
             names = ctypes.cast(keywords, ctypes.py_object).value if keywords else ()
             options = {name: values[index] for index, name in enumerate(names, count)}
             result = target(cls, *[values[index] for index in range(count)], **options)
-        except BaseException:
+        except BaseException as error:
+            on_error(error)
             return 0
         _increase_references(id(result))
         return id(result)
@@ -193,6 +202,22 @@ def _assign(owner: Any, name: str, value: object) -> None:
         setattr(owner, name, value)
 
 
+@contextmanager
+def thread_id_replaced(thing: object, old: int, new: int) -> Iterator[None]:
+    """Change the field of a C object that holds the thread id ``old`` for a while, if there is exactly one."""
+    count = (type(thing).__basicsize__ - object.__basicsize__) // ctypes.sizeof(ctypes.c_ulong)
+    fields = (ctypes.c_ulong * count).from_address(id(thing) + object.__basicsize__)
+    values = fields[:]
+    if values.count(old) != 1:
+        yield
+        return
+    fields[values.index(old)] = new
+    try:
+        yield
+    finally:
+        fields[values.index(old)] = old
+
+
 @functools.cache
 def _thread_local_words() -> tuple[int, int]:
     """Return the offset and the number of the words of a thread state through which ``threading.local`` finds values.
@@ -214,12 +239,14 @@ class ThreadLocalStorage:
 
     def __init__(self) -> None:
         offset, count = _thread_local_words()
-        self._words = (_WORD * count).from_address(_thread_state() + offset)
-        self._saved: list[Any] = [0] * count
+        self._words = _fast_view((_WORD * count).from_address(_thread_state() + offset))
+        self._saved = [0] * count
 
     def swap(self) -> None:
         """Exchange these values with those of the real thread."""
-        self._words[:], self._saved = self._saved, self._words[:]
+        words, saved = self._words, self._saved
+        for index, word in enumerate(saved):
+            words[index], saved[index] = word, words[index]
 
     def free(self) -> None:
         """Drop the values, which must be swapped out."""

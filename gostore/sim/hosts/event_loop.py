@@ -66,10 +66,12 @@ class _DueTime(float):
 class HostLoop(_SelectorLoop):  # type: ignore[misc]
     """An event loop of a simulated process. A process may create any number of them, on any of its threads."""
 
+    selector_class = HostSelector
+
     def __init__(self, process: HostProcess) -> None:
         self._process = process
         self.scheduler = process.scheduler
-        BaseSelectorEventLoop.__init__(self, HostSelector(process))
+        BaseSelectorEventLoop.__init__(self, self.selector_class(process))
         self._debug = False  # it must not depend on the options of the interpreter
         self._ready = _ReadyQueue(process)
         self._signal_handlers: dict[int, Any] = {}

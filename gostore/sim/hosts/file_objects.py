@@ -23,7 +23,7 @@ from gostore.sim.hosts.sockets import FIRST_SOCKET
 
 OF_PATHS: Final = (
     "stat lstat fstat statvfs access listdir mkdir rmdir remove unlink rename replace truncate chmod fchmod chown "
-    "fchown chflags utime open sync"
+    "fchown chflags utime open sync readlink umask getxattr setxattr removexattr"
 )
 """The functions of ``os`` that :class:`HostFiles` replaces for any argument."""
 
@@ -107,6 +107,8 @@ def open_file(
     kinds = [kind for kind in _CREATION if kind in mode]
     if len(kinds) != 1 or not set(mode) <= set("rwxabt+") or {"b", "t"} <= set(mode):
         raise ValueError(f"invalid mode: {mode!r}")
+    if buffering == 0 and "b" not in mode:
+        raise ValueError("can't have unbuffered text I/O")
     flags = _CREATION[kinds[0]] | (os.O_RDWR if "+" in mode else os.O_RDONLY if "r" in mode else os.O_WRONLY)
     opener = opener or functools.partial(files.open, mode=0o666)
     fd = file if isinstance(file, int) else opener(os.fspath(file), flags)
@@ -119,7 +121,7 @@ def open_file(
     raw = _RawFile(files, fd, name, mode, closefd=closefd)
     if "a" in mode:
         raw.seek(0, os.SEEK_END)
-    if buffering == 0 and "b" in mode:
+    if buffering == 0:
         return raw
     buffered: Any = io.BufferedRandom if "+" in mode else io.BufferedReader if "r" in mode else io.BufferedWriter
     stream = files.streams[fd] = _thread_safe(buffered)(raw, buffering if buffering > 1 else io.DEFAULT_BUFFER_SIZE)
@@ -181,9 +183,20 @@ class DirectoryScan(Iterator[_DirectoryEntry]):
 
 
 def _of_files(function: Function) -> Function:
-    return lambda process, *args, **options: (
-        NotImplemented if process.files is None else function(process.files, *args, **options)
-    )
+    def call(process: HostProcess, /, *args: Any, **options: Any) -> Any:
+        if process.files is None:
+            return NotImplemented
+        try:
+            return function(process.files, *args, **options)
+        except OSError as error:
+            # An error names the paths as the program has given them.
+            if error.filename is not None and args and isinstance(args[0], str | bytes | os.PathLike):
+                error.filename = os.fspath(args[0])
+                if function is HostFiles.rename and len(args) == 2:
+                    error.filename2 = os.fspath(args[1])
+            raise
+
+    return call
 
 
 def _of_descriptors(module: Any, name: str) -> Replacement:

@@ -27,7 +27,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from types import SimpleNamespace
-from typing import Any, Final
+from typing import Any, Final, NoReturn
 
 from gostore.sim.determinism_guard import forbid
 from gostore.sim.disk import FileAttributes, SimFile
@@ -47,7 +47,8 @@ DISK_BYTES: Final = 1 << 40
 
 _LOCK_EXCLUSIVE, _LOCK_NONBLOCKING, _UNLOCK = 2, 4, 8
 _UNNAMED: Final = getattr(os, "O_TMPFILE", -1)
-_UMASK: Final = 0o022
+_DIRECTORY_ONLY: Final = getattr(os, "O_DIRECTORY", 0)
+_NAME_BYTES_MAX: Final = 255
 _REAL: Final = SimpleNamespace(open=unpatched(open), stat=unpatched(os.stat), listdir=unpatched(os.listdir))
 _WRITES: Final = os.O_WRONLY | os.O_RDWR
 DEVICES: Final = ("/dev/null", "/dev/stdout", "/dev/stderr", "/dev/tty", os.devnull)
@@ -88,6 +89,7 @@ class HostFiles:
         self._process = process
         self._disk = process.node.disk
         self._hidden = process.node.hidden_files
+        self._umask = 0o022
         self._numbers = itertools.count(FIRST_DESCRIPTOR)
         self._unfinished_writes: list[tuple[SimFile, Callable[[], int], bytes]] = []
         self.descriptors: dict[int, _Descriptor] = {}
@@ -131,14 +133,14 @@ class HostFiles:
         self._take_time(half_s)
 
     def _touch(self, attributes: FileAttributes) -> None:
-        attributes.modified_ns = round(self._process.clock.wall_s() * 1e9)
+        attributes.modified_ns = round(self._process.wall_s() * 1e9)
 
     def _touch_directory_of(self, path: str) -> None:
         self._touch(self._disk.attributes(_name(os.path.dirname(path))))
 
     def _created(self, path: str, mode: int) -> None:
         attributes = self._disk.attributes(_name(path))
-        attributes.permissions = mode & ~_UMASK
+        attributes.permissions = mode & ~self._umask
         self._touch(attributes)
         self._touch_directory_of(path)
 
@@ -149,6 +151,8 @@ class HostFiles:
             return self._descriptor(path).path
         if not (text := os.fsdecode(path)):
             raise _error(errno.ENOENT, text)
+        if len(os.fsencode(os.path.basename(text))) > _NAME_BYTES_MAX:
+            raise _error(errno.ENAMETOOLONG, text)
         return os.path.abspath(text if dir_fd is None else os.path.join(self._descriptor(dir_fd).path, text))
 
     def _is_hidden(self, path: str) -> bool:
@@ -207,10 +211,24 @@ class HostFiles:
     def statvfs(self, path: Any) -> Any:
         self.stat(path)
         free = (DISK_BYTES if self._disk.free_bytes is None else self._disk.free_bytes) // PAGE_BYTES
-        return vars(os)["statvfs_result"]((PAGE_BYTES, PAGE_BYTES, DISK_BYTES // PAGE_BYTES, *[free] * 5, 0, 255))
+        fields = (PAGE_BYTES, PAGE_BYTES, DISK_BYTES // PAGE_BYTES, *[free] * 5, 0, _NAME_BYTES_MAX)
+        return vars(os)["statvfs_result"](fields)
 
     def lstat(self, path: Any, *, dir_fd: int | None = None) -> Any:
         return self.stat(path, dir_fd=dir_fd, follow_symlinks=False)
+
+    def readlink(self, path: Any, *, dir_fd: int | None = None) -> Any:
+        if not stat.S_ISLNK(self.lstat(path, dir_fd=dir_fd).st_mode):
+            raise _error(errno.EINVAL, self._path(path, dir_fd))
+        return NotImplemented
+
+    def umask(self, mask: int) -> int:
+        previous, self._umask = self._umask, mask
+        return previous
+
+    def getxattr(self, path: Any, *args: Any, **options: Any) -> NoReturn:
+        """Fail like any file system without extended attributes."""
+        raise _error(errno.ENOTSUP, path)
 
     def access(self, path: Any, mode: int, *, dir_fd: int | None = None, **options: Any) -> Any:
         full = self._path(path, dir_fd)
@@ -222,7 +240,8 @@ class HostFiles:
         full = self._path("." if path is None else path)
         if self.is_real(full):
             return sorted(_REAL.listdir(full))
-        names = set(self._disk.listdir(self._existing(full)))
+        self._directory(full, full)
+        names = set(self._disk.listdir(_name(full)))
         if stat.S_ISDIR(_real_mode(full)):
             names |= {name for name in _REAL.listdir(full) if not self._is_hidden(os.path.join(full, name))}
         return sorted(names)
@@ -297,6 +316,7 @@ class HostFiles:
             attributes.modified_ns = ns[1] if ns else round(times[1] * 1e9)
 
     unlink, replace, fstat, fchmod = remove, rename, stat, chmod
+    setxattr = removexattr = getxattr
     fchown = chflags = chown
 
     # descriptors
@@ -315,6 +335,8 @@ class HostFiles:
             is_new = not self._disk.exists(name)
             if flags & os.O_CREAT and flags & os.O_EXCL and not is_new:
                 raise _error(errno.EEXIST, full)
+            if flags & _DIRECTORY_ONLY:
+                self._directory(full, full)
             if self._disk.is_directory(name) and changes:
                 raise _error(errno.EISDIR, full)
             file = None if self._disk.is_directory(name) else self._disk.open(name, create=True)

@@ -5,16 +5,19 @@ from __future__ import annotations
 import asyncio
 import atexit
 import inspect
+import io
 import os
 import pkgutil
 import runpy
 import signal
 import sys
-from collections.abc import Awaitable, Callable, Iterator
+import threading
+from collections.abc import Iterator
 from functools import partial
 from types import ModuleType
 from typing import Any, Final, NoReturn
 
+from gostore.sim import determinism_guard
 from gostore.sim.errors import DeterminismError
 from gostore.sim.host_program import Host, Program
 from gostore.sim.hosts.cpython import Function
@@ -34,6 +37,10 @@ class _ExitHandlers(list[partial[object]]):
     """The functions that a process has registered with ``atexit``."""
 
 
+class _MainTask:
+    failure: Exception | None = None
+
+
 def isolate(process: HostProcess, host: Host) -> None:
     """Give a new process its own modules, environment and arguments."""
     process.is_isolated = True
@@ -44,6 +51,8 @@ def isolate(process: HostProcess, host: Host) -> None:
     if hasattr(os, "environb"):
         process.set_global(os.environb, "_data", environment)
     name = host.target if isinstance(host.target, str) else process.name
+    process.set_global(sys, "stdin", io.TextIOWrapper(io.BytesIO(), "utf-8"))
+    process.set_global(threading, "excepthook", threading.__excepthook__)
     process.set_global(sys, "argv", [name, *host.argv])
     folder = os.path.dirname(os.path.abspath(name)) if name.endswith(".py") else os.getcwd()
     process.set_global(sys, "path", [folder, *sys.path])
@@ -51,16 +60,15 @@ def isolate(process: HostProcess, host: Host) -> None:
 
 
 def run_program(process: HostProcess, program: Program | Host) -> None:
-    """Run a program on the main thread of its process, and then end the process as Python would."""
+    """Run a program on the main thread of its process, and then end the process as Python would.
+
+    The tasks and servers of an ``async`` function run until it raises an exception. A further call continues them.
+    """
     failure: BaseException | None = None
     try:
-        if isinstance(program, Host):
-            started = _call_target(program.target)
-            if not inspect.isawaitable(started):
-                sys.exit(started if type(started) is int else None)  # as the script of an entry point does
-            _serve(process, lambda: started)
-        else:
-            _serve(process, program)
+        loop = process.node.event_loop or _start(process, program)
+        loop.run_forever()
+        failure = process.part(_MainTask).failure
     except DeterminismError:
         return  # the run raises it
     except (Exception, SystemExit, asyncio.CancelledError) as error:
@@ -81,27 +89,28 @@ def _call_target(target: str | Program) -> object:
     return runpy.run_module(target, run_name="__main__", alter_sys=True)
 
 
-def _serve(process: HostProcess, start: Callable[[], Awaitable[object]]) -> None:
-    """Run an ``async`` function, and the tasks and servers that it leaves behind, until it raises an exception."""
-    failures: list[Exception] = []
+def _start(process: HostProcess, program: Program | Host) -> HostLoop:
+    """Return an event loop with the task of an ``async`` function. Any other program runs to its ``SystemExit``."""
+    result = None
+    if isinstance(program, Host) and not inspect.isawaitable(result := _call_target(program.target)):
+        sys.exit(result if type(result) is int else None)  # as the script of an entry point does
 
     async def main() -> None:
         try:
-            if not inspect.isawaitable(started := start()):
+            started = result if isinstance(program, Host) else program()
+            if not inspect.isawaitable(started):
                 raise TypeError(
                     f"the function of host {process.name} returned {started!r:.60}; define it with `async def`, or "
                     "pass gs.Host(function)"
                 )
             await started
         except Exception as error:
-            failures.append(error)
+            process.part(_MainTask).failure = error
             loop.stop()
 
-    loop = process.node.event_loop = HostLoop(process)
+    loop = process.node.create_event_loop()
     loop.create_task(main(), name=f"{process.name}/main")
-    loop.run_forever()
-    if failures:
-        raise failures.pop()
+    return loop
 
 
 def _run_exit_handlers(process: HostProcess) -> None:
@@ -131,6 +140,12 @@ def _exit_at_once(process: HostProcess, status: int = 128 + signal.SIGABRT) -> N
         process.exit(error if status else None)
 
 
+def _uname(process: HostProcess) -> Any:
+    with determinism_guard.suspended():
+        real = vars(os)["uname"]()
+    return type(real)((real.sysname, process.name, *real[2:]))
+
+
 def _on_hosts(simulated: Function) -> Function:
     """Restrict a replacement to hosts. The test code on the client's machine belongs to the real process."""
     return lambda process, *args, **options: (
@@ -146,6 +161,8 @@ def replacements() -> Iterator[Replacement]:
     yield Replacement(os, "getpid", _on_hosts(lambda process: FIRST_PID + process.index))
     for name in ("putenv", "unsetenv"):
         yield Replacement(os, name, lambda process, *args: None if process.is_isolated else NotImplemented)
+    yield Replacement(os, "getppid", _on_hosts(lambda process: FIRST_PID))
+    yield Replacement(os, "uname", _uname)
     yield Replacement(os, "cpu_count", lambda process: CPUS)
     yield Replacement(os, "sched_getaffinity", lambda process, pid: set(range(CPUS)))
     yield Replacement(signal, "signal", lambda process, number, handler: signal.SIG_DFL)

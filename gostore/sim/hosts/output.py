@@ -54,7 +54,6 @@ def give_own_output(process: HostProcess) -> None:
         stream = io.TextIOWrapper(raw, "utf-8", "backslashreplace", newline="\n", write_through=True)
         process.set_global(sys, name, stream)
     if process.files is not None:
-        process.set_global(sys, "stdin", io.TextIOWrapper(io.BytesIO(), "utf-8"))
         # logging.config closes all handlers that it finds here.
         process.set_global(logging, "_handlerList", [])
         process.set_global(logging, "_handlers", weakref.WeakValueDictionary())

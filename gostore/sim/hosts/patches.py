@@ -9,9 +9,10 @@ asks whether a simulated process is running on the calling thread. If none is, t
 from __future__ import annotations
 
 import functools
+import os
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from types import ModuleType
 from typing import Any, Final
 
@@ -25,12 +26,12 @@ from gostore.sim.hosts import (
     modules,
     output,
     selector,
-    set_order,
     socket_objects,
     sources,
     threads,
 )
 from gostore.sim.hosts.cpython import Function, Patch, assignment, can_redirect, redirection, unpatched
+from gostore.sim.hosts.libraries import extensions, numpy_support, set_order
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process, real_thread_id
 from gostore.usercode.module_origin import is_library
 
@@ -65,10 +66,22 @@ def _is_called_by_guard() -> bool:
     return sys._getframe(3).f_globals is vars(determinism_guard)
 
 
+def _class_stand_in(cls: type, construct: Function) -> object:
+    """Return a class that calls ``construct``, and otherwise passes for ``cls``."""
+    members = {
+        "__call__": staticmethod(construct),
+        "__instancecheck__": lambda _, instance: isinstance(instance, cls),
+        "__getattr__": lambda _, name: getattr(cls, name),
+    }
+    return type("StandIn", (type,), members)(cls.__name__, (), {})
+
+
 def _patches_for(replacement: Replacement, find_process: FindProcess) -> Iterator[Patch]:
     owner, name, simulated = replacement
     guard = _GUARDED.get((owner, name))
     function = getattr(guard, "__wrapped__", None) or getattr(owner, name, None)
+    if owner is os:  # a test may have mocked the name at this moment
+        function = getattr(sys.modules[os.name], name, function)
     if function is None:
         return  # this system or version lacks it
     if isinstance(owner, ModuleType) and can_redirect(function):
@@ -77,6 +90,9 @@ def _patches_for(replacement: Replacement, find_process: FindProcess) -> Iterato
             otherwise = _guarded(guard, otherwise)
             yield assignment(owner, name, function)
         yield redirection(function, _dispatcher(simulated, otherwise, find_process))
+        return
+    if isinstance(function, type):
+        yield assignment(owner, name, _class_stand_in(function, _dispatcher(simulated, function, find_process)))
         return
     method = functools.wraps(function)(_dispatcher(simulated, guard or function, find_process))
     yield assignment(owner, name, staticmethod(method) if name == "__new__" else method)
@@ -96,7 +112,7 @@ _patches: Final = [
     *_compile(audit.refusals(), modules.responsible_process),
 ]
 _examined: Final[set[str]] = set()
-_installations: Final[list[ExitStack]] = []
+_applied: Final[list[Patch]] = []
 
 
 def _library_patches(name: str, library: ModuleType) -> list[Patch]:
@@ -108,21 +124,25 @@ def _library_patches(name: str, library: ModuleType) -> list[Patch]:
         return [assignment(library, attribute, new) for _, attribute, new in determinism_guard._TAKEN]
     if name == "uvloop":
         return _compile(event_loop.uvloop_replacements(library))
-    refusals = _compile(audit.extension_refusals(name, library), modules.responsible_process)
-    return [*refusals, *_compile(set_order.replacements(name, library)), *sources.generator_patches(name, library)]
+    refusals = _compile(extensions.refusals(name, library), modules.responsible_process)
+    adapted = _compile([*set_order.replacements(name, library), *numpy_support.replacements(name, library)])
+    return [*refusals, *adapted, *sources.generator_patches(name, library)]
 
 
 def _apply(patches: Iterable[Patch]) -> None:
     for patch in patches:
         patch.apply()
-        _installations[0].callback(patch.undo)
+        _applied.append(patch)
 
 
 def cover_new_libraries() -> None:
     """Patch the libraries that have been imported since the last call."""
+    if _examined.issuperset(sys.modules):
+        return
     for name in sorted(sys.modules.keys() - _examined):
         _examined.add(name)
-        if type(library := sys.modules.get(name)) is ModuleType and name.partition(".")[0] != "gostore":
+        library: Any = sys.modules.get(name)
+        if issubclass(type(library), ModuleType) and name.partition(".")[0] != "gostore":
             patches = _library_patches(name, library)
             if patches and is_library(name):
                 _patches.extend(patches)
@@ -132,11 +152,13 @@ def cover_new_libraries() -> None:
 @contextmanager
 def installed() -> Iterator[None]:
     """Apply all patches for a while. Use it on the carrier thread, inside the determinism guard."""
-    with ExitStack() as undo:
-        _installations.append(undo)
-        undo.callback(_installations.pop)
-        if len(_installations) == 1:
+    is_outermost = not _applied
+    try:
+        if is_outermost:
             _apply(_patches)
         with determinism_guard.suspended():
             cover_new_libraries()
         yield
+    finally:
+        while is_outermost and _applied:
+            _applied.pop().undo()

@@ -24,17 +24,19 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, TypeVar
 
-from greenlet import getcurrent, greenlet
-
 from gostore.sim import determinism_guard
 from gostore.sim.errors import DeterminismError
 from gostore.sim.handles import PlainHandle, PlainTimer
-from gostore.sim.hosts.carrier import CARRIER
+from gostore.sim.hosts.carrier import CARRIER, HAS_GREENLET
 from gostore.sim.hosts.cpython import Function, ThreadLocalStorage, unpatched
 from gostore.sim.hosts.task_failures import TaskRegistry, comes_from_network
-from gostore.sim.hosts.unwinding import ProcessEnded, unwind
 from gostore.sim.loop import SimLoop
 from gostore.sim.scheduler import Scheduler
+
+if HAS_GREENLET:
+    from greenlet import getcurrent, greenlet
+
+    from gostore.sim.hosts.unwinding import ProcessEnded, unwind
 
 if TYPE_CHECKING:
     from gostore.sim.hosts.files import HostFiles
@@ -45,6 +47,10 @@ T = TypeVar("T")
 
 WAKE_S: Final = 0.000_1
 """The mean time until a new or unblocked thread runs. It lets the seed decide the order of threads."""
+
+BUSY_READINGS: Final = 10_000
+BUSY_WAIT_S: Final = 0.05
+"""The time that a thread takes to read its clocks :data:`BUSY_READINGS` times without blocking."""
 
 THREADS_MAX: Final = 10_000
 """The most live threads of one process."""
@@ -137,10 +143,14 @@ class HostThread:
 
     def _resume(self) -> None:
         self._is_runnable, self.has_just_resumed = False, True
+        self.process.clock_readings = 0
+        self.process.scheduler.load(self.process)
+        self._run()
+
+    def _run(self) -> None:
         if self._greenlet is None:  # both must be created on the carrier thread
             self._greenlet = self._innermost = greenlet(self._main)
             self._locals = ThreadLocalStorage()
-        self.process.scheduler.load(self.process)
         self._enter(self._innermost.switch)
 
     def _enter(self, switch: Callable[[], object]) -> None:
@@ -209,6 +219,7 @@ class HostThread:
 class HostProcess(SimLoop):
     """One run of a program on a simulated host, from its start to its exit or crash."""
 
+    thread_class = HostThread
     scheduler: Kernel
     node: HostNode
     thread: HostThread
@@ -224,6 +235,7 @@ class HostProcess(SimLoop):
     def __init__(self, *args: Any) -> None:
         super().__init__(*args)
         self.threads: dict[int, HostThread] = {}
+        self.clock_readings = 0
         self.is_isolated = False
         """Whether all the user's modules, the environment and the output are the process's own."""
         self._globals: list[tuple[dict[str, Any], str, Any]] = []
@@ -263,10 +275,19 @@ class HostProcess(SimLoop):
     def start_thread(self, function: Callable[[], object], handle: threading.Thread) -> HostThread:
         if len(self.threads) >= THREADS_MAX:
             raise RuntimeError(f"can't start new thread: a simulated process has at most {THREADS_MAX:,}")
-        thread = HostThread(self, function, handle)
+        thread = self.thread_class(self, function, handle)
         thread.wake(self.wake_s() if self.threads else 0.0)
         self.threads[thread.ident] = thread
         return thread
+
+    def wall_s(self) -> float:
+        return self.clock.wall_s()
+
+    def count_clock_reading(self) -> None:
+        """Let time pass for a thread that keeps reading a clock, because it may be waiting for a deadline."""
+        self.clock_readings += 1
+        if not self.clock_readings % BUSY_READINGS:
+            self.sleep(BUSY_WAIT_S)
 
     def wake_s(self) -> float:
         return self.timing.expovariate(1 / WAKE_S)
@@ -303,6 +324,9 @@ class HostProcess(SimLoop):
         """Suspend the running thread. With 0, it only lets the others run."""
         if not seconds >= 0:
             raise ValueError("sleep length must be non-negative")
+        self._sleep(seconds)
+
+    def _sleep(self, seconds: float) -> None:
         self.thread.wake(seconds)
         self.thread.suspend()
 

@@ -6,11 +6,13 @@ import _socket
 import errno
 import socket
 import struct
+import sys
 from collections.abc import Iterable, Iterator
 from selectors import EVENT_READ, EVENT_WRITE
 from typing import Any, Final, cast
 
 from gostore.sim.determinism_guard import forbid
+from gostore.sim.hosts.cpython import Patch, assignment
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process
 from gostore.sim.hosts.sockets import FIRST_SOCKET, Endpoint, SocketTable
 from gostore.sim.hosts.tcp import TcpEnd, os_error
@@ -287,7 +289,10 @@ def _set_default_timeout(process: HostProcess, timeout_s: float | None) -> None:
     process.part(_Defaults).timeout_s = timeout_s
 
 
-def replacements() -> Iterator[Replacement]:
+def replacements() -> Iterator[Replacement | Patch]:
+    if sys.platform == "emscripten":  # it lacks these options of Linux, which asyncio sets
+        yield assignment(socket, "SO_REUSEADDR", 2)
+        yield assignment(socket, "SO_REUSEPORT", 15)
     yield Replacement(socket.socket, "__new__", _new_socket)
     yield Replacement(socket, "socketpair", _socket_pair)
     yield Replacement(socket, "dup", _duplicate)

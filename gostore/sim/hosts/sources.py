@@ -8,6 +8,7 @@ import random
 import sys
 import tempfile
 import time
+import traceback
 import uuid
 from collections.abc import Iterator
 from types import ModuleType
@@ -22,11 +23,22 @@ _UUID_EPOCH: Final = 0x01B21DD213814000
 
 
 def _wall_s(process: HostProcess) -> float:
-    return process.clock.wall_s()
+    process.count_clock_reading()
+    return process.wall_s()
+
+
+def _monotonic_s(process: HostProcess) -> float:
+    process.count_clock_reading()
+    return process.time()
+
+
+def _times(process: HostProcess) -> os.times_result:
+    now_s = _monotonic_s(process)
+    return os.times_result((now_s, 0.0, 0.0, 0.0, now_s))
 
 
 def _clock_s(process: HostProcess, clock: int) -> float:
-    return _wall_s(process) if clock == vars(time)["CLOCK_REALTIME"] else process.time()
+    return _wall_s(process) if clock == vars(time)["CLOCK_REALTIME"] else _monotonic_s(process)
 
 
 def _in_nanoseconds(clock: Function) -> Function:
@@ -56,6 +68,14 @@ def _today(cls: type[datetime.date]) -> datetime.date:
     return cls.fromtimestamp(time.time())
 
 
+def _report(error: BaseException) -> None:
+    """Make the run raise an error of these three functions, whose caller sees only a ``SystemError``."""
+    if (process := current_process()) is not None:
+        process.scheduler.abort(error, process.name)
+    else:
+        traceback.print_exception(error)
+
+
 def _seed(process: HostProcess, generator: random.Random, a: Any = None, version: int = 2) -> None:
     determinism_guard._real_seed(generator, process.entropy(16) if a is None else a, version)
 
@@ -73,21 +93,23 @@ def _of_generator(name: str) -> Function:
 
 def replacements() -> Iterator[Replacement | Patch]:
     clocks: dict[str, Function] = {"time": _wall_s, "clock_gettime": _clock_s}
-    clocks |= dict.fromkeys(("monotonic", "perf_counter", "process_time", "thread_time"), HostProcess.time)
+    clocks |= dict.fromkeys(("monotonic", "perf_counter", "process_time", "thread_time"), _monotonic_s)
     for name, clock in clocks.items():
         yield Replacement(time, name, clock)
         yield Replacement(time, f"{name}_ns", _in_nanoseconds(clock))
     yield from (Replacement(time, name, _of_present_time(name)) for name in ("gmtime", "localtime", "ctime"))
     yield Replacement(time, "asctime", lambda process, *moment: NotImplemented if moment else time.ctime())
     yield Replacement(time, "strftime", _strftime)
+    yield Replacement(os, "times", _times)
     yield Replacement(time, "sleep", HostProcess.sleep)
-    yield class_method_redirection(datetime.datetime.now, _now)
-    yield class_method_redirection(datetime.datetime.utcnow, _utcnow)
-    yield class_method_redirection(datetime.date.today, _today)
+    yield class_method_redirection(datetime.datetime.now, _now, _report)
+    yield class_method_redirection(datetime.datetime.utcnow, _utcnow, _report)
+    yield class_method_redirection(datetime.date.today, _today, _report)
     yield assignment(datetime.datetime, "now", classmethod(_now))  # so that a wrong argument raises the usual error
 
     yield Replacement(os, "urandom", lambda process, size: process.entropy(size))
     yield Replacement(os, "getrandom", lambda process, size, flags=0: process.entropy(size))
+    yield Replacement(sys.modules.get("ssl"), "RAND_bytes", lambda process, size: process.entropy(size))
     yield assignment(random, "_urandom", os.urandom)
     yield Replacement(random.Random, "seed", _seed)
     yield from (Replacement(random, name, _of_generator(name)) for name in determinism_guard._RANDOM_FUNCTIONS)
@@ -106,7 +128,7 @@ def _generator_method(generator: random.Random, name: str) -> Function:
 
 def generator_patches(name: str, library: ModuleType) -> Iterator[Patch]:
     """Make a library's own ``random.Random()``, which was seeded at import, draw from the running process."""
-    if name.partition(".")[0] in sys.stdlib_module_names:
+    if name.partition(".")[0] in sys.stdlib_module_names or type(library) is not ModuleType:  # it may load lazily
         return
     values = list(vars(library).values())
     if name == "aiohttp._websocket.writer":  # the generator of its masks is a default argument

@@ -15,16 +15,20 @@ from gostore.sim import determinism_guard
 from gostore.sim.determinism_guard import forbid
 from gostore.sim.hosts import sqlite_vfs
 from gostore.sim.hosts.audit import SQLITE_VFS
-from gostore.sim.hosts.cpython import Function, Patch
-from gostore.sim.hosts.process import HostProcess, Replacement
+from gostore.sim.hosts.carrier import CARRIER
+from gostore.sim.hosts.cpython import Function, Patch, thread_id_replaced
+from gostore.sim.hosts.process import HostProcess, Replacement, real_thread_id
 
 _OPEN: Final[Function] = sqlite3.Connection.__init__
 _PARAMETERS: Final = "database timeout detect_types isolation_level check_same_thread factory cached_statements uri"
 _METHODS: Final = {
-    sqlite3.Connection: "execute executemany executescript commit rollback close __exit__ backup blobopen serialize",
+    sqlite3.Connection: (
+        "execute executemany executescript commit rollback close __exit__ backup blobopen serialize "
+        "cursor create_function create_aggregate create_collation set_trace_callback"
+    ),
     sqlite3.Cursor: "execute executemany executescript fetchone fetchmany fetchall __next__ close",
 }
-"""The methods that may use files."""
+"""The methods that may use files, or check their thread."""
 
 
 class _Ownership:
@@ -44,9 +48,11 @@ _owners: Final[weakref.WeakValueDictionary[int, _Ownership]] = weakref.WeakValue
 
 def _connect(process: HostProcess, connection: sqlite3.Connection, *args: Any, **options: Any) -> Any:
     options |= zip(_PARAMETERS.split(), args, strict=False)
-    if process.files is None or "database" not in options:
+    if "database" not in options:
         return NotImplemented
     name = os.fsdecode(options.pop("database"))
+    if process.files is None:  # the test may go on using the connection outside the simulation
+        return _OPEN(connection, name, **options | {"check_same_thread": False})
     if sqlite_vfs.library() is not None:
         if not (options.get("uri") and name.startswith("file:")):
             name = f"file:{quote(name, safe=':')}"
@@ -55,9 +61,9 @@ def _connect(process: HostProcess, connection: sqlite3.Connection, *args: Any, *
         forbid("sqlite3.connect: this Python hides SQLite's C functions; use that of python.org, conda or your system")
     owner = _Ownership(process, process.thread.ident if options.get("check_same_thread", True) else None)
     _OPEN(connection, name, **options | {"uri": True, "check_same_thread": False})
+    _owners[id(connection)] = owner
     # A connection takes neither attributes nor weak references, but it keeps its functions alive.
     connection.create_function("gostore_thread_id", 0, owner)
-    _owners[id(connection)] = owner
     return None
 
 
@@ -65,9 +71,11 @@ def _call(method: Function, process: HostProcess, subject: Any, /, *args: Any, *
     connection = subject.connection if isinstance(subject, sqlite3.Cursor) else subject
     owner = _owners.get(id(connection))
     if owner is None:
-        if process.files is not None and _has_real_file(connection):
-            forbid(f"sqlite3 {method.__name__}: this connection would use a real file; connect on the host")
-        return NotImplemented
+        # The connection belongs to the surrounding program, whose thread waits while the carrier works for it.
+        with thread_id_replaced(connection, CARRIER.caller_id, real_thread_id()):
+            if process.files is not None and _has_real_file(connection):
+                forbid(f"sqlite3 {method.__name__}: this connection would use a real file; connect on the host")
+            return method(subject, *args, **options)
     if owner.process() is not process:
         forbid(f"sqlite3 {method.__name__}: another process opened this connection; use gs.Host for private globals")
     if owner.thread_id not in (None, process.thread.ident):

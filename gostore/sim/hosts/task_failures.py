@@ -64,7 +64,15 @@ def comes_from_network(error: BaseException, depth: int = 0) -> bool:
     # A library translates the error of a socket, and asyncio turns a cancellation into a timeout.
     *_, (origin, _) = traceback.walk_tb(error.__traceback__)
     is_translated = is_library(origin.f_globals.get("__name__")) and depth < _CAUSES_MAX
-    return is_translated and error.__cause__ is not None and comes_from_network(error.__cause__, depth + 1)
+    cause = error.__cause__ or _caught_by_library(error.__context__)
+    return is_translated and cause is not None and comes_from_network(cause, depth + 1)
+
+
+def _caught_by_library(error: BaseException | None) -> BaseException | None:
+    """Return ``error`` unless the user's code has caught it. A further error in the user's handler is a new failure."""
+    if error is None or error.__traceback__ is None:
+        return None
+    return error if is_library(error.__traceback__.tb_frame.f_globals.get("__name__")) else None
 
 
 def _is_network(module: str) -> bool:

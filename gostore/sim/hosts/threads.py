@@ -20,9 +20,10 @@ from functools import partial
 from typing import Any, Final
 
 from gostore.sim.determinism_guard import forbid
+from gostore.sim.errors import DeterminismError
 from gostore.sim.hosts.cpython import Function, Patch, assignment
+from gostore.sim.hosts.libraries.set_order import InsertionOrderedSet
 from gostore.sim.hosts.process import HostProcess, HostThread, Kernel, Replacement
-from gostore.sim.hosts.set_order import InsertionOrderedSet
 
 REAL_WAIT_S: Final = 5.0
 """The longest real time for which a host waits for a lock that a real thread holds."""
@@ -145,10 +146,22 @@ def _simulated(handle: threading.Thread) -> HostThread | None:
     return vars(handle).get("_simulated")
 
 
+def _run(process: HostProcess, handle: threading.Thread) -> None:
+    try:
+        handle.run()
+    except DeterminismError:
+        raise
+    except Exception as error:
+        # A hook usually logs, or ends the process. The error remains a failure in either case.
+        process.report(error)
+        if process.is_isolated:
+            threading.excepthook(threading.ExceptHookArgs((type(error), error, error.__traceback__, handle)))
+
+
 def _start(process: HostProcess, handle: Any) -> None:
     if handle.ident is not None:
         raise RuntimeError("threads can only be started once")
-    handle._simulated = process.start_thread(handle.run, handle)
+    handle._simulated = process.start_thread(partial(_run, process, handle), handle)
     handle._ident = handle._native_id = handle._simulated.ident
 
 

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import platform
 import sys
 import tempfile
 import threading
+import uuid
 import weakref
 from collections.abc import Callable, Coroutine, Iterable, Iterator
 from contextlib import contextmanager
@@ -16,11 +18,12 @@ from typing import Any, Final, cast
 from gostore.sim import determinism_guard, finalizer_suppression
 from gostore.sim.host_program import Host, Program
 from gostore.sim.hosts import patches
-from gostore.sim.hosts.carrier import CARRIER
+from gostore.sim.hosts.carrier import CARRIER, HAS_GREENLET
 from gostore.sim.hosts.event_loop import HostLoop
 from gostore.sim.hosts.events import PacketEvents, disk_losses
 from gostore.sim.hosts.files import HostFiles
 from gostore.sim.hosts.finalizers import may_clean_up_files
+from gostore.sim.hosts.inline import InlineLoop, InlineProcess
 from gostore.sim.hosts.main_thread import isolate, run_program
 from gostore.sim.hosts.modules import BOOTSTRAP, ModuleTables
 from gostore.sim.hosts.output import STREAMS, give_own_output
@@ -33,12 +36,22 @@ from gostore.sim.world import SimNode, World
 ABANDONED_WAIT_S: Final = 5.0
 """How long the garbage collector waits for the carrier thread to free a simulation that nobody has closed."""
 
+_PROCESS_STATE: Final = (
+    (asyncio.events, "_event_loop_policy"),
+    (platform, "_uname_cache"),
+    (uuid, "_last_timestamp_v6"),
+    (uuid, "_last_timestamp_v7"),
+    (uuid, "_last_counter_v7"),
+)
+"""The globals of the standard library that are None in a new process."""
+
 
 class HostNode(SimNode):
     """A simulated machine that runs an ordinary program, or the test code."""
 
     loop: HostProcess
     loop_class = HostProcess
+    event_loop_class = HostLoop
     packets: PacketEvents
     on_exit: Callable[[BaseException | None], None]
     """Called when the process ends by itself, with the reason unless the exit is clean."""
@@ -59,10 +72,15 @@ class HostNode(SimNode):
         self.packets, self.event_loop = PacketEvents(self.env), None
         give_own_output(process)
         process.set_global(BOOTSTRAP, "_module_locks", {})
-        process.set_global(asyncio.events, "_event_loop_policy", None)
+        for module, name in _PROCESS_STATE:
+            if hasattr(module, name):
+                process.set_global(module, name, None)
         if process.files is None:
-            self.event_loop = HostLoop(process)
-            process.start_thread(partial(_run_test_code, self.event_loop), threading.main_thread())
+            process.start_thread(partial(_run_test_code, self.create_event_loop()), threading.main_thread())
+
+    def create_event_loop(self) -> HostLoop:
+        self.event_loop = self.event_loop_class(self.loop)
+        return self.event_loop
 
     def execute(self, program: Program | Host) -> None:
         """Run a program in the process that has just started."""
@@ -93,6 +111,11 @@ class HostNode(SimNode):
             self.disk.power_cut()
 
 
+class _InlineNode(HostNode):
+    loop_class = InlineProcess
+    event_loop_class = InlineLoop
+
+
 def _run_test_code(loop: HostLoop) -> None:
     while True:
         try:
@@ -104,7 +127,7 @@ def _run_test_code(loop: HostLoop) -> None:
 class HostWorld(World):
     """A simulation of ordinary programs. Each process imports the packages ``private_modules`` anew."""
 
-    node_class = HostNode
+    node_class = HostNode if HAS_GREENLET else _InlineNode
     scheduler_class = Kernel
     scheduler: Kernel
 
