@@ -214,6 +214,8 @@ class Nemesis:
         """Resume or restart a node, depending on its present state, which other faults may have changed."""
         if name not in self._target.nodes:
             return  # it has left the cluster
+        if name in getattr(self._target, "finished_hosts", ()):
+            return  # its program has ended as intended, and must not run twice
         state = str(self._target.nodes[name].life)
         try:
             if state == "paused":

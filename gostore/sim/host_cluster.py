@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import traceback
 from collections.abc import Iterable, Mapping
+from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NoReturn, cast
@@ -12,8 +13,10 @@ from gostore.check.history import Operation
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported
 from gostore.core.events import Event, Events
+from gostore.core.sync_wrappers import sync_twin
 from gostore.core.user_arguments import from_numpy_scalar
 from gostore.faults.injector import cover_new_nodes
+from gostore.faults.scripted_scenario import Schedule
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.value_classes import NO_CLASSES
 from gostore.sim.base import SimOptions, SimulatedCluster
@@ -39,6 +42,12 @@ DIAGRAM_ROWS: Final = 48
 
 STARTUP_S: Final = 0.01
 """The virtual time for which a start or restart waits, so that a program that needs no peer is listening afterwards."""
+
+STARTUP_WAITS_MAX: Final = 100
+"""How often that wait is repeated for a program that is still changing files, and has no socket yet."""
+
+_is_scheduled: Final = ContextVar("is_scheduled", default=False)
+"""Whether a schedule restarts the host. That does not wait, because the next fault may be due during the recovery."""
 
 
 def simulate_hosts(
@@ -88,6 +97,7 @@ class _HostRecord:
 
     program: Program | Host
     life: ProcessState = ProcessState.STOPPED
+    has_finished: bool = False
 
 
 class ProgramFaults(HostFaults):
@@ -163,11 +173,17 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
         self._observe(client)
         for name in self._hosts:
             self._power_on(name)
-        await self.sleep(STARTUP_S)
+        await self._wait_started(list(self._hosts))
+
+    async def _wait_started(self, names: list[str]) -> None:
+        for _ in range(STARTUP_WAITS_MAX):
+            await self.sleep(STARTUP_S)
+            if not any(cast("HostNode", self.sim.node(name)).is_preparing_files() for name in names):
+                return
 
     def _power_on(self, name: str) -> None:
         record = self._hosts[name]
-        record.life = ProcessState.RUNNING
+        record.life, record.has_finished = ProcessState.RUNNING, False
         is_known = name in self.sim.nodes
         node = cast("HostNode", self.sim.restart(name) if is_known else self.sim.add_node(name))
         node.on_exit = partial(_on_exit, record, node)
@@ -193,7 +209,24 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
 
     async def _restart_node(self, name: str) -> None:
         self._power_on(name)
-        await self.sleep(STARTUP_S)
+        if not _is_scheduled.get():
+            await self._wait_started([name])
+
+    async def perform(self, schedule: Schedule) -> None:
+        """Inject the faults of a schedule, each at its time, then heal them and wait until the hosts have started."""
+        token = _is_scheduled.set(True)
+        try:
+            await super().perform(schedule)
+        finally:
+            _is_scheduled.reset(token)
+        await self._wait_started(list(self._hosts))
+
+    perform_sync = sync_twin(perform)
+
+    @property
+    def finished_hosts(self) -> list[str]:
+        """The hosts whose program has exited with status 0. Random faults do not start them again."""
+        return [name for name, record in self._hosts.items() if record.has_finished]
 
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
         if name is None or list(settings) != ["program"] or len(self._hosts) >= HOSTS_MAX:
@@ -292,6 +325,7 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
 
 def _on_exit(record: _HostRecord, node: SimNode, error: BaseException | None) -> None:
     record.life = ProcessState.STOPPED if error is None else ProcessState.CRASHED
+    record.has_finished = error is None
     if error is not None:
         leave_to_debugger(error)
         node.log_lines.extend("".join(traceback.format_exception(error)).splitlines())

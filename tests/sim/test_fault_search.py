@@ -40,6 +40,15 @@ class StateFile:
             os.close(directory)
 
 
+class RewrittenAtStart(StateFile):
+    def __init__(self):
+        super().__init__(None)
+        value = self.load()
+        with open("/state", "wb", buffering=0) as file:
+            file.write(value)
+            os.fsync(file)
+
+
 class Database:
     mistake = None
 
@@ -100,13 +109,14 @@ def search(*store, **options):
 def test_a_mistake_in_saving_is_found_shrunk_and_replayed(mistake):
     found = search(StateFile, mistake, seeds=50)
     assert (found.outcome, len(found.schedule)) == ("violated", 1)
+    assert len(found.original_schedule) > 1
     pasted = eval(f"dict({repr(found)[repr(found).index('seeds=[') :]})", {"Step": Step})
     assert search(StateFile, mistake, **pasted).violation == found.violation
     assert search(StateFile, None, **pasted)
 
 
 @pytest.mark.parametrize(
-    "seeds", [range(10), *(pytest.param(range(n, n + 100), marks=pytest.mark.slow) for n in range(0, 1000, 100))]
+    "seeds", [range(4), *(pytest.param(range(n, n + 100), marks=pytest.mark.slow) for n in range(0, 1000, 100))]
 )
 def test_correct_saving_passes(seeds):
     result = search(StateFile, None, seeds=seeds)
@@ -114,11 +124,34 @@ def test_correct_saving_passes(seeds):
     assert result.checked.seen["faults"] > 2 * len(seeds)
 
 
-@pytest.mark.parametrize("seeds", [5, pytest.param(40, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("seeds", [2, pytest.param(40, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("journal", ["delete", "truncate", "wal"])
 def test_sqlite_keeps_its_commits_unless_syncs_are_off(journal, seeds):
     assert search(Database, journal, "full", seeds=seeds, faults="crash")
     assert search(Database, journal, "off", faults="crash").outcome == "violated"
+
+
+def test_a_crash_lands_inside_a_recovery():
+    found = search(RewrittenAtStart, seeds=20)
+    assert (found.outcome, len(found.schedule)) == ("violated", 2)
+
+
+def test_a_finished_host_is_not_run_again():
+    async def ran_once(cluster):
+        assert cluster.log_of("job", 9) == ["ran"]
+
+    assert gs.search_faults(HOSTS | {"job": gs.Host(lambda: print("ran"))}, writes_and_reads, ran_once, seeds=2)
+
+
+def test_an_assertion_in_a_task_group_is_a_violation():
+    async def client():
+        assert await call("") == "never written"
+
+    async def workload(cluster):
+        async with asyncio.TaskGroup() as group:
+            group.create_task(client())
+
+    assert gs.search_faults(HOSTS, workload).outcome == "violated"
 
 
 def test_the_diagram_marks_the_operations_and_the_lost_writes():
@@ -171,7 +204,8 @@ def test_an_unhandled_error_or_a_failure_that_does_not_repeat_is_inconclusive():
         assert next(runs)
 
     assert gs.search_faults(HOSTS, flaky).outcome == "inconclusive"
-    assert gs.search_faults(HOSTS, lambda cluster: call("x")).outcome == "inconclusive"
+    unhandled = gs.search_faults(HOSTS, lambda cluster: call("x"))
+    assert (unhandled.outcome, len(unhandled.schedule)) == ("inconclusive", 1)
 
 
 @pytest.mark.parametrize("bad", [{"seeds": 0}, {"seed": 1}, {"faults": "x"}, {"max_down": -1}, {"schedule": [1]}])

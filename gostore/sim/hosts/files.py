@@ -22,6 +22,8 @@ import errno
 import itertools
 import os
 import stat
+import sys
+import traceback
 import weakref
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
@@ -38,7 +40,7 @@ from gostore.sim.scheduler import EPOCH_S
 FIRST_DESCRIPTOR: Final = 1_000_000
 """Simulated descriptors are above all real ones, so a call that is not simulated cannot reach a real file."""
 
-CHANGE_S: Final = 0.000_02
+CHANGE_S: Final = 0.000_1
 """The mean duration of a system call that changes a file in the page cache."""
 
 PAGE_BYTES: Final = 4096
@@ -92,6 +94,7 @@ class HostFiles:
         self._umask = 0o022
         self._numbers = itertools.count(FIRST_DESCRIPTOR)
         self._unfinished_writes: list[tuple[SimFile, Callable[[], int], bytes]] = []
+        self.changes_in_progress = 0
         self.descriptors: dict[int, _Descriptor] = {}
         self.streams: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
         """The buffered file objects, which a clean exit flushes."""
@@ -122,8 +125,11 @@ class HostFiles:
             forbid(f"this file was opened on {process.name}; use gs.Host for private globals")
         if running is process:
             if kernel.file_changes is not None:
-                kernel.file_changes.append((process.name, kernel.now + seconds / 2))
+                stack = tuple((frame.f_code.co_name, line) for frame, line in traceback.walk_stack(sys._getframe()))
+                kernel.file_changes.append((process.name, kernel.now + seconds / 2, hash(stack)))
+            self.changes_in_progress += 1
             process.sleep(seconds)
+            self.changes_in_progress -= 1
 
     @contextmanager
     def _changing(self) -> Iterator[None]:

@@ -89,8 +89,8 @@ class Kernel(Scheduler):
         """The threads that wait for each object, with their conditions."""
         self.lock_owners: weakref.WeakKeyDictionary[Any, list[HostThread]] = weakref.WeakKeyDictionary()
         """The owner of each held lock, once for each time that it has acquired the lock."""
-        self.file_changes: list[tuple[str, float]] | None = None
-        """If it is a list, it gets the host and the time of each change to a file."""
+        self.file_changes: list[tuple[str, float, int]] | None = None
+        """If it is a list, it gets the host, the time and a hash of the stack before and after each file change."""
         self.thread_ids = itertools.count(1)
         self.streams: dict[str, Any] = {}
         """The surrounding program's ``stdout`` and ``stderr``."""

@@ -88,6 +88,11 @@ class HostNode(SimNode):
             isolate(self.loop, program)
         self.loop.start_thread(partial(run_program, self.loop, program), threading.main_thread())
 
+    def is_preparing_files(self) -> bool:
+        """Return whether the process is changing files, and has not yet bound a socket."""
+        files = self.loop.files
+        return files is not None and files.changes_in_progress > 0 and not self.loop.dead and not self.host.sockets
+
     def spawn(self, coroutine: Coroutine[Any, Any, Any], *, name: str) -> SimTask:
         if self.event_loop is None:
             coroutine.close()

@@ -6,6 +6,7 @@ import fcntl
 import http.client
 import http.server
 import os
+import platform
 import queue
 import select
 import shutil
@@ -23,6 +24,7 @@ from datetime import UTC, date, datetime
 from pathlib import Path
 
 import anyio
+import numpy as np
 import tornado.httpclient
 import tornado.httpserver
 import tornado.netutil
@@ -323,3 +325,33 @@ def threads_share_a_sqlite_connection():
         with ThreadPoolExecutor(4) as pool:
             list(pool.map(lambda number: db.executescript(f"insert into t values ({number})").close(), range(8)))
         return db.execute("select sum(x) from t").fetchall()
+
+
+@program
+def numpy_generator_and_files():
+    time.sleep(np.random.rand() / 100 + np.random.sample() / 100 + ssl.RAND_bytes(1)[0] / 1e5)
+    np.random.seed(1)
+    np.save("array", [np.random.normal(), np.random.normal()])
+    return np.load("array.npy").tolist()
+
+
+@program
+def busy_wait():
+    deadline = os.times().elapsed + 0.02
+    while os.times().elapsed < deadline:
+        pass
+
+
+@program
+def host_name_umask_and_path_errors():
+    previous = os.umask(0o077)
+    Path("file").touch()
+    os.umask(previous)
+    results = [platform.node() == socket.gethostname(), os.stat("file").st_mode]
+    calls = [(open, "none"), (os.readlink, "file"), (os.mkdir, "x" * 256), (os.rename, "none", "other")]
+    for function, *args in [*calls, (os.open, "file", os.O_DIRECTORY), (os.listdir, "file")]:
+        try:
+            function(*args)
+        except OSError as error:
+            results.append(str(error))
+    return results

@@ -3,6 +3,7 @@
 import _thread
 import asyncio
 import gc
+import json
 import logging
 import os
 import pickle
@@ -11,6 +12,7 @@ import sqlite3
 import sys
 import threading
 import time
+import urllib.request
 import weakref
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
@@ -98,6 +100,17 @@ async def raise_timeout():
     raise TimeoutError
 
 
+def urlopen():
+    urllib.request.build_opener(urllib.request.ProxyHandler({})).open("http://a:1")
+
+
+def fail_in_a_handler():
+    try:
+        socket.create_connection(("a", 1))
+    except OSError:
+        json.loads("")
+
+
 async def read_from(handler):
     await asyncio.start_server(handler, "0.0.0.0", 1)
     reader, writer = await asyncio.open_connection("a", 1)
@@ -109,6 +122,8 @@ async def read_from(handler):
     ("task", "failures"),
     [
         (raise_timeout, 1),
+        (lambda: asyncio.to_thread(fail_in_a_handler), 1),
+        (lambda: asyncio.to_thread(urlopen), 0),
         (lambda: asyncio.to_thread(pickle.loads, b""), 1),
         (lambda: asyncio.wait_for(asyncio.Event().wait(), 1), 1),
         (lambda: asyncio.to_thread(threading.Thread(target=lambda: 1 / 0).start), 1),
@@ -204,6 +219,51 @@ def test_an_interrupt_ends_a_busy_loop():
 
     with gs.simulate_hosts({"a": gs.Host(main)}) as cluster, pytest.raises(KeyboardInterrupt):
         cluster.sleep_sync(2)
+
+
+def test_hosts_and_test_code_share_connections_with_the_surrounding_program(tmp_path):
+    async def insert(connection):
+        connection.cursor().execute("create table t as select 1")
+        return connection
+
+    async def connect():
+        return await insert(sqlite3.connect(tmp_path / "inner"))
+
+    memory = sqlite3.connect(":memory:")
+    with gs.simulate_hosts({"a": lambda: insert(memory)}) as cluster:
+        for db in (memory, cluster.run(insert(sqlite3.connect(tmp_path / "outer"))), cluster.run(connect())):
+            with closing(db):
+                assert db.execute("select * from t").fetchall() == [(1,)]
+
+
+def test_a_start_waits_for_a_program_that_prepares_files():
+    async def main():
+        for number in range(200):
+            os.mkdir(f"/folder{number}")
+        await asyncio.start_server(lambda reader, writer: writer.close(), port=1)
+
+    with gs.simulate_hosts({"a": main}) as cluster:
+        assert cluster.sim.node("a").host.sockets
+
+
+def test_the_error_of_a_captured_class_method_is_raised():
+    now = datetime.now
+
+    async def main():
+        with suppress(SystemError):
+            now("not a time zone")
+
+    with pytest.raises(TypeError, match="tzinfo"), gs.simulate_hosts({"a": main}):
+        pass
+
+
+def test_an_exception_in_a_thread_reaches_the_hook_of_its_process():
+    def main():
+        threading.excepthook = lambda failure: print(failure.exc_type.__name__)
+        threading.Thread(target=lambda: 1 / 0).start()
+
+    with gs.simulate_hosts({"a": gs.Host(main)}) as cluster:
+        assert (cluster.log_of("a", 1), len(cluster.node_failures())) == (["ZeroDivisionError"], 1)
 
 
 def test_nothing_stays_patched():
