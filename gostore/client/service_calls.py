@@ -8,9 +8,11 @@ arguments, or keywords, goes to the function :data:`TYPED_CALL`, which an earlie
 from __future__ import annotations
 
 import asyncio
+import functools
+import inspect
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol, TypeVar, cast
 
 import msgpack
 
@@ -22,8 +24,34 @@ from gostore.protocol.value_headers import EMBEDDED
 from gostore.protocol.values import embed_packed, pack, unpack
 
 T = TypeVar("T")
+F = TypeVar("F", bound=Callable[..., Any])
 
 TYPED_CALL: Final = "gostore_typed_call"
+
+_ESCAPE: Final = "="
+
+
+def forwards_keywords(method: F) -> F:
+    """Let a method take keywords for a remote function that are named like its own positional arguments.
+
+    In ``call_owner(key, "put", key=key)``, the keyword gets a prefix, which :func:`remote_keywords` removes.
+    """
+    own = method.__code__.co_varnames[: method.__code__.co_argcount]
+
+    def call(*args: Any, **keywords: Any) -> Any:
+        for name in own[: len(args)]:
+            if name in keywords:
+                keywords[_ESCAPE + name] = keywords.pop(name)
+        return method(*args, **keywords)
+
+    async def call_async(*args: Any, **keywords: Any) -> Any:
+        return await call(*args, **keywords)
+
+    return cast(F, functools.wraps(method)(call_async if inspect.iscoroutinefunction(method) else call))
+
+
+def remote_keywords(keywords: Mapping[str, Any]) -> dict[str, Any]:
+    return {name.removeprefix(_ESCAPE): value for name, value in keywords.items()}
 
 
 def encode_value(value: Any, classes: ClassTable) -> Any:
@@ -51,7 +79,7 @@ def as_received(value: Any, classes: ClassTable) -> Any:
 
 def encode_call(function: str, args: Sequence[Any], keywords: Mapping[str, Any], classes: ClassTable) -> list[Any]:
     """Return the name and the arguments of the RPC for a call of a service. Raises :class:`BadRequest`."""
-    given = [args, keywords]
+    given = [args, remote_keywords(keywords)]
     try:
         encoded = encode_value(given, classes)
     except (TypeError, ValueError) as error:

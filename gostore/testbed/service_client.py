@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.history import History
 from gostore.check.request_mapping import MODEL
-from gostore.client.service_calls import as_received, decode_value, encode_call, route_to_owner
+from gostore.client.service_calls import as_received, decode_value, encode_call, remote_keywords, route_to_owner
 from gostore.core.limits import size_at_least
 from gostore.protocol.attribute_values import unpack_attributes
 from gostore.protocol.class_discovery import value_classes_in
@@ -68,6 +68,10 @@ class ServiceClient:
         self, service: str, function: str, args: Sequence[Any], keywords: Mapping[str, Any], client: str | None
     ) -> Callable[[str, float | None], Awaitable[Any]]:
         """Return a function that makes this call, given a node and a timeout. Raises :class:`BadRequest`."""
+        keywords = remote_keywords(keywords)
+        method = getattr(self._given.get(service), function, None)
+        if client is not None and method and "client" in list(inspect.signature(method).parameters)[1 + len(args) :]:
+            keywords["client"] = client  # Otherwise the function would silently use its default.
         rpc = encode_call(function, args, keywords, self.classes)
         # The history has the arguments as the service receives them, or a written tuple would never be read.
         args, keywords = as_received([args, keywords], self.classes)

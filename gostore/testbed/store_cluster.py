@@ -17,6 +17,7 @@ from gostore.client.decommission import retire
 from gostore.client.files import FsHandle
 from gostore.client.nodes import ProcessState
 from gostore.client.objects import DbHandle
+from gostore.client.service_calls import forwards_keywords
 from gostore.client.status import wait_conditions
 from gostore.client.status.membership_reports import MemberReports, newest_reporter
 from gostore.client.status.raft_groups import merged_groups
@@ -205,6 +206,7 @@ class Testbed(Cluster):
         reported = (name for status in list(self._statuses.values()) for name in status.get("services", ()))
         return tuple(dict.fromkeys([*self._service_classes, *reported]))
 
+    @forwards_keywords
     async def call(
         self,
         /,
@@ -232,13 +234,14 @@ class Testbed(Cluster):
 
     call_sync = sync_twin(call)  # type: ignore[arg-type]  # the override accepts more arguments
 
+    @forwards_keywords
     async def call_owner(
         self, /, key: str, service: str, function: str, *args: Any, timeout_s: float | None = None, **keywords: Any
     ) -> Any:
         """Call a remote function like :meth:`call`, on the node that owns ``key`` on the consistent-hashing ring.
 
         If that node is down or refuses the call, the next owner is called. If it fails during the call, the error is
-        indefinite, and the call is not repeated. Pass a function's own parameter named ``key`` by position.
+        indefinite, and the call is not repeated.
         """
 
         async def request(owner: str, left_s: float) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import builtins
 import sys
 from collections.abc import Iterable
@@ -22,6 +23,7 @@ from gostore.services.user.decorators import name_of
 from gostore.services.user.life_cycle import LifeCycle
 from gostore.services.user.node_api import InNodeConnection, Membership, NodeDirectory, ServiceNode
 from gostore.services.user.remote_functions import RemoteFunctions
+from gostore.services.user.task_failures import watch_failures
 from gostore.usercode.module_origin import is_own
 from gostore.usercode.runtime.class_contract import instantiate
 from gostore.usercode.runtime.module_isolation import modules_of
@@ -52,6 +54,11 @@ class ServiceHost:
         with life.output.captured():
             life.app = instantiate(cls, "node", node, {})
         return RemoteFunctions(life, self._directory, classes).rpc_service()
+
+    def start(self) -> None:
+        watch_failures(asyncio.get_running_loop(), self.lives.values())
+        for life in self.lives.values():
+            life.start()
 
     def status(self) -> dict[str, Any]:
         """Return the services' names and attributes, in the form in which a protocol's node reports its own."""

@@ -14,7 +14,7 @@ from typing import Any, Final, Protocol, TypeVar
 from gostore.client.connection import BUILT_IN_SERVICES, Connection
 from gostore.client.files import FsHandle
 from gostore.client.objects import DbHandle
-from gostore.client.service_calls import decode_value, encode_call, route_to_owner
+from gostore.client.service_calls import decode_value, encode_call, forwards_keywords, route_to_owner
 from gostore.client.watch import Watch
 from gostore.cluster import View
 from gostore.cluster.watchers import Watchers
@@ -191,6 +191,7 @@ class ServiceNode:
         call = current_call.get()
         return "" if call is None else call.source
 
+    @forwards_keywords
     async def call(
         self, to: str, function: str, *args: Any, service: str = "", timeout_s: float | None = None, **keywords: Any
     ) -> Any:
@@ -204,6 +205,7 @@ class ServiceNode:
         reply = await self._endpoint.call(to, service, *rpc, data=data, timeout_s=timeout_s)
         return decode_value(reply.value, self._classes)
 
+    @forwards_keywords
     async def call_owner(
         self, key: str, function: str, *args: Any, timeout_s: float = OWNER_TIMEOUT_S, **keywords: Any
     ) -> Any:
@@ -215,6 +217,7 @@ class ServiceNode:
         request = partial(self._send, self._service, encode_call(function, args, keywords, self._classes))
         return await route_to_owner(self._directory, key, request, timeout_s, may_repeat=True)
 
+    @forwards_keywords
     def cast(self, to: str, function: str, *args: Any, **keywords: Any) -> None:
         """Call a remote function of this service on a member without waiting. The call may be lost silently."""
         _note_effect()

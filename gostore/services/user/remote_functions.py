@@ -83,6 +83,8 @@ class RemoteFunctions:
         except (TypeError, ValueError) as error:
             raise BadRequest(f"{title}{signature}: {error}") from None
         for key, value in bound.arguments.items():
+            if value is signature.parameters[key].default:
+                continue
             # Annotations are strings if the module postpones their evaluation, as all classes sent to nodes do.
             annotation = signature.parameters[key].annotation
             kind = _SENDABLE.get(getattr(annotation, "__name__", annotation))

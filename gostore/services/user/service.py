@@ -48,8 +48,8 @@ class UserServices:
 
     async def start(self) -> None:
         """Start the services in the background. Call this once the node is serving requests."""
-        for life in self._lives.values():
-            life.start()
+        if self.host is not None:
+            self.host.start()
 
     async def stop(self) -> None:
         """Run each service's ``on_stop`` hook in turn, so that it can shut down gracefully."""

@@ -74,6 +74,47 @@ def test_keywords_are_checked_and_ordered_in_the_history() -> None:
         assert runs(cluster) == 1
 
 
+@gs.service("app")
+class Careless:
+    @gs.remote
+    async def echo(self, key, node=None, client=None):
+        return key, node, client
+
+    @gs.remote
+    async def relay(self):
+        return await self.node.call_owner("k", "echo", key=1)
+
+    @gs.remote
+    async def spawn(self):
+        async def fail(name):
+            raise KeyError(name)
+
+        handled = asyncio.create_task(fail("handled"))
+        self.kept = asyncio.create_task(fail("kept"))
+        asyncio.get_running_loop().call_soon(lambda: {}["callback"])
+        await asyncio.sleep(0.3)
+        with contextlib.suppress(KeyError):
+            await handled
+
+
+def test_keywords_may_have_the_names_of_the_callers_parameters() -> None:
+    with simulate(1, Careless) as cluster:
+        assert cluster.call_owner_sync("k", "app", "echo", key=1, node=2, client="ada") == [1, 2, "ada"]
+        assert cluster.call_sync(node="n1", service="app", function="relay") == [1, None, None]
+
+
+@pytest.mark.parametrize(
+    "engine", ["simulate", pytest.param("launch", marks=[pytest.mark.slow, pytest.mark.processes])]
+)
+def test_unhandled_errors_of_plain_asyncio_tasks_and_callbacks_are_reported(engine: str) -> None:
+    with getattr(gs, engine)(1, services=[Careless], db={"shards": 1}) as cluster:
+        cluster.call_sync("n1", "app", "spawn")
+        cluster.events.wait_for_sync("task_failed", where=lambda e: "kept" in e.data["error"], since=0, timeout_s=30)
+        callback, task = cluster.node_failures()
+        assert "'callback'" in callback
+        assert "'kept'" in task
+
+
 def test_a_write_is_not_taken_for_a_retry_of_the_nodes_own_commit() -> None:
     with simulate(1, Shop) as cluster:
         for number in range(3):
