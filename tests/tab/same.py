@@ -1,7 +1,11 @@
 """Prints what must be the same in a browser tab as on a computer: runs, a search, and marks of labs."""
 
+import asyncio
 import json
 import sys
+import time
+from contextlib import closing
+from datetime import UTC, datetime
 from itertools import chain
 from pathlib import Path
 
@@ -63,7 +67,29 @@ def marks(lab, submission, only=None):
     return [[check.name, check.points, check.seed, check.time_s, check.value, *check.told] for check in found.checks]
 
 
+async def counter_server():
+    async def handle(reader, writer):
+        with open("/count", "ab", buffering=0) as file:  # noqa: ASYNC230
+            await asyncio.to_thread(file.write, b"+")
+            time.sleep(1)  # noqa: ASYNC251
+            writer.write(f"{file.tell()} {datetime.now(UTC):%Y %S}".encode())
+        writer.close()
+
+    await asyncio.start_server(handle, "0.0.0.0", 1)
+
+
+async def count():
+    reader, writer = await asyncio.open_connection("a", 1)
+    with closing(writer):
+        return (await reader.read()).decode()
+
+
 def runs():
+    with gs.simulate_hosts({"a": counter_server}) as cluster:
+        first = cluster.run(count())
+        cluster.sleep_sync(10 - cluster.sim.now)
+        cluster.faults.restart_sync("a")
+        yield "hosts", [first, cluster.run(count())]
     with gs.simulate(3, protocol=Turn, seed=7) as cluster:
         cluster.faults.duplicate_sync(0.3)
         answers = [cluster.ask_sync(node, kind) for node in cluster.nodes for kind in ("enter", "leave")]
