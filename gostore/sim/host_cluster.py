@@ -221,7 +221,7 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
             _is_scheduled.reset(token)
         await self._wait_started(list(self._hosts))
 
-    perform_sync = sync_twin(perform)
+    perform_sync = sync_twin(perform)  # type: ignore[arg-type]  # the twin of an override
 
     @property
     def finished_hosts(self) -> list[str]:

@@ -66,7 +66,7 @@ def _object_words(thing: object, count: int) -> Any:
 
 def _fast_view(words: Any) -> memoryview:
     """Return a view of an array of words, whose items are several times faster to access."""
-    return memoryview(words).cast("B").cast("N")
+    return memoryview(words).cast("B").cast("P")
 
 
 def _address(function: Any) -> int:

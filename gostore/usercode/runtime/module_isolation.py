@@ -28,6 +28,7 @@ from gostore.usercode.module_origin import GIVEN, imported, is_own
 from gostore.usercode.runtime.cluster_start_guard import loading
 from gostore.usercode.runtime.original_classes import compare_across_copies, share_sentinel
 from gostore.usercode.runtime.output_capture import display
+from gostore.usercode.runtime.proxies import ProxyModule
 from gostore.usercode.runtime.step_limit import UNCOUNTED
 from gostore.usercode.syntax_trees import parse
 
@@ -77,6 +78,8 @@ class IsolatedModules:
             if name.startswith("numpy.random") and fromlist:
                 return self._given(top).random
             return module if top != name and fromlist else self._given(top)
+        if name in ("IPython.display", "IPython.core.display_functions") and fromlist:
+            return ProxyModule(module, display=display)
         full = importlib.util.resolve_name("." * level + name, globals["__package__"]) if level else name
         return self._load(full if fromlist else module.__name__) if is_own(full) else module
 
