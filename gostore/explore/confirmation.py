@@ -51,7 +51,7 @@ def confirm(config: Setup, findings: Findings) -> Findings:
         return findings.with_approximation(Cause.CLOCK, NEEDS_STOPPED_CLOCKS)
     trace = _trace_of(config, rules, failure)
     kind = _KINDS.get(failure.kind) or (
-        FailureKind.DEADLOCK if rules.clients.monitor.judges_requests else FailureKind.MISSING_DELIVERY
+        FailureKind.DEADLOCK if rules.clients.monitor.checks_requests else FailureKind.MISSING_DELIVERY
     )
     text = _replayed_violation(trace) if config.start is None else _repeated_violation(trace, rules, failure)
     if not text:
@@ -119,7 +119,7 @@ def _repeated_violation(trace: Trace, rules: Rules, failure: Failure) -> str:
 
     if failure.steps and not config.settled(is_repeated):
         return ""
-    if failure.kind == "check" and rules.clients.monitor.judges_requests and config.start is not None:
+    if failure.kind == "check" and rules.clients.monitor.checks_requests and config.start is not None:
         history = history_after(config.start, rules, failure.steps)
         return check_history(history, config.spec.check, **config.spec.check_options).violation or failure.what
     return failure.what

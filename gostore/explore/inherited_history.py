@@ -85,7 +85,7 @@ def summarize_initial_history(
         waiting.remove(number)
         if isinstance(known, Rejection):
             raise ConfigError("start: the history of this run already violates the property; examine it with gs.check")
-    # Whether a conflict of deliveries is a violation depends on what follows; the rules judge it in the first state.
+    # Whether a conflict of deliveries is a violation depends on what follows; the rules check it in the first state.
     earlier = monitor.tolerant()
     between = _requests_and_restarts(cluster, monitor, first)
     for position, delivery in enumerate(cluster.deliveries):
@@ -175,10 +175,10 @@ def history_after(cluster: SimProtocolCluster, rules: Rules, steps: Iterable[Ste
     history, pending = history_before(cluster)
     walk, clients = Walk(rules), rules.clients
     for step in walk.along(steps):
-        front = walk.state.clients
+        client_state = walk.state.clients
         if step.kind == StepKind.REQUEST:
-            number = clients.request(front, step.what)
-            client, node, kind, args = clients.next_request(front, step.what)
+            number = clients.request(client_state, step.what)
+            client, node, kind, args = clients.next_request(client_state, step.what)
             argument = {"node": rules.nodes.names[node], "args": list(args), "named": True}
             pending[number] = history.invoke(client, kind, None, argument)
         for number, ok, data in rules.effects(walk.state, step)[0].visible.replies:

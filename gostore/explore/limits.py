@@ -111,10 +111,10 @@ class SearchLimits:
 
     def advance(self, search: AnySearch, end: int) -> None:
         """Advance ``search`` until it has ``end`` states or ends, within the limits on time and memory."""
-        while search.worlds < end and not search.complete and search.failure is None:
-            before, began_s = search.worlds, time.monotonic()
+        while search.states < end and not search.complete and search.failure is None:
+            before, began_s = search.states, time.monotonic()
             search.advance(min(self._look_states, end - before))
-            self.states += search.worlds - before
+            self.states += search.states - before
             speed_up = min(2.0, LOOK_S / max(time.monotonic() - began_s, 1e-9))
             self._look_states = min(LOOK_STATES, max(1, int(self._look_states * speed_up)))
             if self._has_starved(search):

@@ -13,7 +13,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.trace_events import JournalContinuation
-from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint, turning_point
+from gostore.explore.diagnosis.turning_point import LIMIT_S, STATES_MAX, TurningPoint, turning_point
 from gostore.explore.findings import FailureKind
 from gostore.explore.model.approximations import Remedy
 from gostore.explore.model.global_state import Budget
@@ -125,7 +125,7 @@ class Exploration(Verdict):
         return self._shown("replay").replayed
 
     @renamed_keywords(worlds_max="max_states")
-    def turning_point(self, *, max_states: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
+    def turning_point(self, *, max_states: int = STATES_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
         """Return the step of the counterexample after which no message order could prevent the violation.
 
         After ``max_states`` states or ``limit_s`` seconds, the analysis falls back to sampling random orders. Raises

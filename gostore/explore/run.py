@@ -52,7 +52,7 @@ from gostore.explore.search.selection import AnySearch, can_pack, safety_search,
 from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.search.subsumption_search import Failure, Search
 from gostore.explore.search.timed_search import TimedSearch
-from gostore.explore.search.turns import FIRST_WORLDS, GLANCE_WORLDS, turns, worlds_saved
+from gostore.explore.search.turns import FIRST_STATES, GLANCE_STATES, states_saved, turns
 from gostore.explore.search.unbounded_state import growing_attribute
 from gostore.explore.search_config import Setup, setup_for
 from gostore.explore.second_opinion import with_second_opinion
@@ -156,7 +156,7 @@ class _SearchSession:
     _repeats: bool = True
     """Whether duplicated messages may change the protocol's behaviour."""
     _open_ending: str = ""
-    """The limit that has kept the search from judging the ends of all executions, or ""."""
+    """The limit that has kept the search from checking the ends of all executions, or ""."""
     _exact: ExactlyOnceSearch | None = None
     """The search that visits every state without duplicates and crashes, once it has begun."""
     _merging: MergingSchedule = field(init=False)
@@ -216,7 +216,7 @@ class _SearchSession:
         rules = ended.rules
         if isinstance(ended, TimedSearch):
             ended.record_stopped_time(has_default_budget=self.config.spec.has_default_timers)
-        if not rules.clients.monitor.judges_end:
+        if not rules.clients.monitor.checks_end:
             return None
         if rules.skipped_ending:
             self._record_skipped_ending(ended)
@@ -274,10 +274,10 @@ class _SearchSession:
         max_states = self.limits.max_states
         for index, most in turns(self.searches, max_states):
             search = self.searches[index]
-            self.limits.advance(search, search.worlds + min(most, max_states - self._searched()))
+            self.limits.advance(search, search.states + min(most, max_states - self._searched()))
             if search.failure is not None or (search.complete and self._is_enough(search)):
                 return search
-            if self._searched() >= min(FIRST_WORLDS, max_states):
+            if self._searched() >= min(FIRST_STATES, max_states):
                 self._glance_for_deadlock()
             self.limits.check_states(self._searched())
             self._merging.advance(self._searched(), search.queued)
@@ -285,7 +285,7 @@ class _SearchSession:
 
     def _searched(self) -> int:
         """Return the number of states that the searches for safety have visited."""
-        return self._finished_states + sum(search.worlds for search in self.searches)
+        return self._finished_states + sum(search.states for search in self.searches)
 
     def _is_enough(self, search: AnySearch) -> bool:
         """Return whether a completed search is conclusive; if not, replace it with one that allows a duplicate.
@@ -301,7 +301,7 @@ class _SearchSession:
         if is_duplicate_independent(rules):
             self._repeats = False
             return True
-        self._finished_states += search.worlds
+        self._finished_states += search.states
         again = rules.again(Network.ONCE, self._safety_budget._replace(doubles=DOUBLES))
         self.searches[self.searches.index(search)] = Search(again, checker=search.checker, **self._reductions)
         return False
@@ -314,10 +314,10 @@ class _SearchSession:
         A short deadlock is then found even if the search with crashes is too large to finish.
         """
         rules = self.searches[0].rules
-        if self._exact is None and can_pack(rules) and rules.judges_end:
+        if self._exact is None and can_pack(rules) and rules.checks_end:
             checker = self.searches[0].checker.without_invariant()
             self._exact = ExactlyOnceSearch(self._without_faults(rules), checker=checker)
-            self.limits.advance(self._exact, min(GLANCE_WORLDS, self.limits.max_states))
+            self.limits.advance(self._exact, min(GLANCE_STATES, self.limits.max_states))
 
     def _without_faults(self, rules: Rules) -> Rules:
         return rules.again(rules.network.counted, Budget(self.budget.timers))
@@ -350,7 +350,7 @@ class _SearchSession:
         is_open = search.failure is None and not search.complete
         if is_open and always_retries(ended):
             return None
-        most = self._ending_states_max(search.worlds)
+        most = self._ending_states_max(search.states)
         if is_open and not cyclic_deliveries(rules.nodes):
             reduced = LiveMessageSearch(rules, checker())
             if not self._finish(reduced, most) or reduced.failure is None:
@@ -378,7 +378,7 @@ class _SearchSession:
     def _lost_broadcast(self, rules: Rules) -> Counterexample | None:
         """With crashes, look for a value that a node lacks because others have stopped."""
         # With rounds, the search itself has left the crashed nodes down.
-        if rules.rounds or not (self.budget.crashes and rules.clients.monitor.judges_crash_stop):
+        if rules.rounds or not (self.budget.crashes and rules.clients.monitor.checks_crash_stop):
             return None
         calm = self._without_faults(rules)
         search = ExactlyOnceSearch(calm) if can_pack(calm) else unpacked_search(calm)
@@ -393,10 +393,10 @@ class _SearchSession:
         return None
 
     def _record_skipped_ending(self, ended: AnySearch) -> None:
-        """Record that the ends of executions are not judged, unless no request can be waiting in one."""
+        """Record that the ends of executions are not checked, unless no request can be waiting in one."""
         rules = ended.rules
         record, cause = self.config.observed.approximations, rules.skipped_ending
-        if not rules.clients.monitor.judges_requests:
+        if not rules.clients.monitor.checks_requests:
             record.add(Cause.ENDING, f"it was not checked whether every node delivers every value, because {cause}")
             return
         if isinstance(ended, Search) and always_retries(ended):
@@ -425,7 +425,7 @@ class _SearchSession:
         findings = Findings(
             SearchCoverage(self.config, first.rules).properties(),
             self._searched(),
-            max(search.states for search in ([self._ended] if self._ended and is_complete else self.searches)),
+            max(search.distinct_states for search in ([self._ended] if self._ended and is_complete else self.searches)),
             seen={"completed_requests": len(self.config.observed.completed)},
             uses_timers=first.rules.nodes.has_timers,
             approximations=tuple(self.config.observed.approximations),
@@ -516,9 +516,9 @@ class _SearchSession:
         rules = exact.again(exact.network, Budget(*map(min, budget_of(failure.steps), exact.budget)))
         checker = self.searches[0].checker if exact is search.rules else StateChecker(exact, self.config.invariants)
         again = safety_search(rules, below=len(failure.steps), checker=checker)
-        saved = worlds_saved(self.searches, search, self.limits.max_states)
+        saved = states_saved(self.searches, search, self.limits.max_states)
         with self.limits.applied():
-            self.limits.advance(again, SHORTER_MAX * (max(search.worlds, saved) + GLANCE_WORLDS))
+            self.limits.advance(again, SHORTER_MAX * (max(search.states, saved) + GLANCE_STATES))
         better = again.failure
         is_shorter = better is not None and len(better.steps) < len(failure.steps)
         return (rules, better) if better and is_shorter else (exact, failure)

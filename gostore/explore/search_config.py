@@ -165,14 +165,14 @@ class Setup:
             monitor = make_monitor(check, asks, names, initial=spec.initial, kinds=spec.kinds, observed=observed)
         monitor.classes = self.classes
         monitor.byzantine = self.byzantine
-        for ask in asks.values() if monitor.judges_requests else ():
+        for ask in asks.values() if monitor.checks_requests else ():
             if names[ask.node] in monitor.byzantine and (spec.kinds or {}).get(ask.kind, ask.kind) is not None:
                 raise ConfigError(
                     f"ask: {names[ask.node]} is Byzantine, so its reply to {ask.kind!r} cannot be checked; send the "
                     f"request to a correct node, or exclude it with kinds={{{ask.kind!r}: None}}"
                 )
-        if monitor.judges_requests and not spec.deadlock:
-            monitor.judges_end = False
+        if monitor.checks_requests and not spec.deadlock:
+            monitor.checks_end = False
         return monitor
 
     def settled(self, work: Callable[[], T]) -> T:

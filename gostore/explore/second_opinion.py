@@ -153,7 +153,7 @@ class _Simulations:
         if self._goal is not None and FairModel(rules, self._goal).stays_false(run.state.nodes):
             text = Stall(len(run.steps), 0).describe(subject_of("eventually", self._goal))
             return Failure(text, "eventually", run.steps)
-        if run.is_calm and rules.judges_end and rules.is_stuck(run.state):
+        if run.is_calm and rules.checks_end and rules.is_stuck(run.state):
             return Failure(rules.clients.at_end(run.state.clients), "waits", run.steps)
         return None
 

@@ -20,7 +20,7 @@ from gostore.compat.renames import renamed_keywords, renamed_members
 from gostore.core.errors import BadRequest, Corrupt
 from gostore.core.plural import plural
 from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome
-from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint
+from gostore.explore.diagnosis.turning_point import LIMIT_S, STATES_MAX, TurningPoint
 from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.replay.result import ReplayResult
 from gostore.protocol import auxiliary_programs
@@ -168,7 +168,7 @@ class RecordingReplay(ReplayResult):
         return RecordingReplay(self.recording, self._programs, self.spec, step, self.steps)
 
     @renamed_keywords(worlds_max="max_states")
-    def turning_point(self, *, max_states: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
+    def turning_point(self, *, max_states: int = STATES_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
         """Return the step of the run after which every interleaving violates the property.
 
         After ``max_states`` states or ``limit_s`` seconds, the analysis falls back to sampling interleavings. Raises

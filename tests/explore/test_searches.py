@@ -46,7 +46,7 @@ def test_fast_and_plain_searches_agree(kind, table, budget, asked, nodes, compar
     else:
         assert all(covers(fast, world) for world in plain._from)
         assert reached(fast) <= reached(plain)
-    assert fast.worlds <= plain.worlds
+    assert fast.states <= plain.states
 
 
 @given(

@@ -48,7 +48,7 @@ def changed_lines(right: str, wrong: str) -> set[int]:
 
 def lines_run(course: FailureTrace, place: int) -> set[int]:
     """Lines of the class that a step goes through."""
-    nodes, step, world = course.rules.nodes, course.steps[place], course.worlds[place]
+    nodes, step, world = course.rules.nodes, course.steps[place], course.states[place]
     filename, found = nodes.source_of(step.node).filename, set()
 
     def look(frame: Any, event: str, _: Any) -> Any:

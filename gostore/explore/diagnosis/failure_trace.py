@@ -14,13 +14,13 @@ from gostore.explore.walk import TokenStep, Walk
 class FailureTrace:
     """The steps of a counterexample, the global state before each step, and their causal dependencies.
 
-    The list of global states, ``worlds``, also ends with the final state, unless the last step raised
+    The list of global states, ``states``, also ends with the final state, unless the last step raised
     :class:`ViolationFound`.
     """
 
     rules: Rules
     token_steps: Sequence[TokenStep]
-    worlds: list[GlobalState] = field(default_factory=list)
+    states: list[GlobalState] = field(default_factory=list)
     steps: list[Step] = field(default_factory=list)
     pasts: list[frozenset[int]] = field(default_factory=list)
     """The causal past of each step: the indexes of the steps that happened before it, and its own index."""
@@ -44,7 +44,7 @@ class FailureTrace:
             if step.kind == StepKind.WAIT:  # time passes on all nodes
                 causes, latest = list(latest.values()), dict.fromkeys(range(rules.count), index)
             latest[step.node] = index
-            course.worlds.append(walk.state)
+            course.states.append(walk.state)
             course.steps.append(step)
             course.pasts.append(frozenset({index}).union(*(course.pasts[cause] for cause in causes)))
             try:
@@ -53,7 +53,7 @@ class FailureTrace:
                 return course
             for known, sent in zip(senders, walk.sent, strict=True):
                 known += [(index, number) for number in range(len(sent) - len(known))]
-        course.worlds.append(walk.state)
+        course.states.append(walk.state)
         return course
 
     def only(self, places: frozenset[int]) -> Walk | None:

@@ -58,10 +58,10 @@ class RecoverabilitySearch:
     answers: bool
     max_states: int
     end_s: float
-    worlds: int = 0
+    states: int = 0
     """The number of states visited so far."""
     _lost: set[GlobalState] = field(default_factory=set)
-    _judged: dict[object, bool] = field(default_factory=dict)
+    _results: dict[object, bool] = field(default_factory=dict)
     _rng: random.Random = field(default_factory=lambda: random.Random(1))
 
     def is_lost(self, state: GlobalState) -> bool | None:
@@ -80,7 +80,7 @@ class RecoverabilitySearch:
             if self.is_over():
                 return None
             now = waiting.pop()
-            self.worlds += 1
+            self.states += 1
             steps = self.steps(now)
             if not steps and not self._is_stuck(now):
                 return False
@@ -107,7 +107,7 @@ class RecoverabilitySearch:
             if self.is_over():
                 return all(self._breaks_late(state, step) for _ in range(DRAWN))
             now = waiting.pop()
-            self.worlds += 1
+            self.states += 1
             after = self.after(now, step)
             if after is not None and not (self.is_lost(after) or (self.is_over() and self.seems_lost(after))):
                 return False
@@ -137,9 +137,9 @@ class RecoverabilitySearch:
 
     def is_over(self) -> bool:
         """Return whether the limit on states or time has been reached."""
-        if self.worlds % LOOK_EACH == 0 and time.monotonic() > self.end_s:
-            self.worlds = self.max_states
-        return self.worlds >= self.max_states
+        if self.states % LOOK_EACH == 0 and time.monotonic() > self.end_s:
+            self.states = self.max_states
+        return self.states >= self.max_states
 
     def breaks(self, state: GlobalState) -> bool:
         """Run one random fault-free execution from the global ``state``; return whether it has a violation."""
@@ -172,9 +172,9 @@ class RecoverabilitySearch:
         if not self.invariants:
             return False
         key = (state.nodes, state.messages) if self.invariants.reads_messages else state.nodes
-        if key not in self._judged:
-            self._judged[key] = bool(violation_in(self.rules, self.invariants, state))
-        return self._judged[key]
+        if key not in self._results:
+            self._results[key] = bool(violation_in(self.rules, self.invariants, state))
+        return self._results[key]
 
     def _is_stuck(self, state: GlobalState) -> bool:
         """Return whether a final state has a request that should have been answered, and that no timer can answer."""

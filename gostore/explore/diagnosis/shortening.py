@@ -79,7 +79,7 @@ class _Shortener:
         self, rules: Rules, steps: Sequence[Step], is_target: Callable[[GlobalState], object] | str, steps_max: int
     ) -> None:
         self._rules, self._is_target = rules, is_target
-        self._steps, self._worlds = list(steps), [rules.first()]
+        self._steps, self._states = list(steps), [rules.first()]
         self._executed = 0
         self._steps_max = steps_max if rules.timing is None else min(steps_max, TIMED_STEPS_MAX)
 
@@ -102,20 +102,20 @@ class _Shortener:
     def _attempt(self, kept: int, rest: Iterable[Step]) -> bool:
         """Execute the enabled steps of ``rest`` after the first ``kept`` steps; adopt them if they reach a target."""
         rules, is_target = self._rules, self._is_target
-        steps, worlds = self._steps[:kept], self._worlds[: kept + 1]
-        is_reached = not kept and callable(is_target) and is_target(worlds[0])
+        steps, states = self._steps[:kept], self._states[: kept + 1]
+        is_reached = not kept and callable(is_target) and is_target(states[0])
         for step in rest if self._executed < self._steps_max else ():
             if is_reached:
                 break
             self._executed += 1
-            if is_enabled(rules, worlds[-1], step, steps):
+            if is_enabled(rules, states[-1], step, steps):
                 steps.append(step)
                 try:
-                    worlds.append(rules.after(worlds[-1], step))
+                    states.append(rules.after(states[-1], step))
                 except ViolationFound as error:
                     is_reached = error.kind == is_target
                     break
-                is_reached = callable(is_target) and is_target(worlds[-1])
+                is_reached = callable(is_target) and is_target(states[-1])
         if is_reached:
-            self._steps, self._worlds = steps, worlds
+            self._steps, self._states = steps, states
         return bool(is_reached)

@@ -32,16 +32,16 @@ def find_stale_overwrite(course: FailureTrace, place: int) -> StaleOverwrite | N
         if step.kind not in (StepKind.MESSAGE, StepKind.DOUBLE):
             continue
         node_steps = [before for before in range(query_index) if course.steps[before].node == step.node]
-        reply = course.rules.outcome(course.worlds[query_index], step).sent
+        reply = course.rules.outcome(course.states[query_index], step).sent
         if (
             not reply
             or any(messages[sent].to != messages[step.what].sender for sent in reply)
             or any(is_power_cut(course.steps[before]) for before in node_steps)
         ):
             continue
-        event = course.rules.event(course.worlds[query_index], step)
+        event = course.rules.event(course.states[query_index], step)
         answers = [
-            course.rules.nodes.after(course.worlds[before].nodes[step.node], event).sent for before in node_steps
+            course.rules.nodes.after(course.states[before].nodes[step.node], event).sent for before in node_steps
         ]
         newer = [number for number, answer in enumerate(answers) if answer and answer != reply]
         if newer and reply in answers[: newer[-1]]:

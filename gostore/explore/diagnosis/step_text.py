@@ -33,7 +33,7 @@ def describe_steps(rules: Rules, steps: Sequence[Step]) -> Iterator[str]:
         )
         text = text_of(rules, walk.state, step, shows_copy=not arrives_again)
         if rules.is_round_step(walk.state, step):
-            rounds += not rules.is_restarting(walk.state.nodes)
+            rounds += not rules.is_transient(walk.state.nodes)
             text = f"round {rounds}: {text}"
         yield text
 

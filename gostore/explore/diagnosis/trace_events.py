@@ -65,7 +65,7 @@ class JournalContinuation(StepEvents):
                 self._timers.append(RecordedStep(self.now_s, name, TIMER, (key,), (0, [])))
             self.take(walk.state, step, walk.encode(step))
         if failure.kind == "always":
-            self._judge(walk.state, invariants, peek)
+            self._check_properties(walk.state, invariants, peek)
         if not self.about and failure.kind in ("always", "check", "failed"):
             self.about = self.events[-1:]
 
@@ -116,7 +116,7 @@ class JournalContinuation(StepEvents):
     def _operation_of(self, request: int) -> tuple[int, str]:
         return self._before.get(request) or (-1, self._planned(request).kind)
 
-    def _judge(self, state: GlobalState, invariants: Invariants, peek: str | None) -> None:
+    def _check_properties(self, state: GlobalState, invariants: Invariants, peek: str | None) -> None:
         """Record the events that show an invariant violation in ``about``, one for each node that the violation needs.
 
         That is the node's last event or, with ``peek``, a new event for its reply to the request of that name, which is

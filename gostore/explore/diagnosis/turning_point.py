@@ -51,7 +51,7 @@ from gostore.protocol.values import unpack
 
 """Maps a kind of channel to the network model for continuations, in which a delivered message is consumed."""
 
-WORLDS_MAX: Final = 50_000
+STATES_MAX: Final = 50_000
 LIMIT_S: Final = 10.0
 
 
@@ -169,7 +169,7 @@ class _TurningPointSearch:
         """Return the index (from 0) of the step that made the violation unavoidable, or -1 if there are no steps."""
         steps = self._course.steps
         last = len(steps) - 1
-        while self.lost_after > 0 and self._is_lost(self._course.worlds[self.lost_after - 1]):
+        while self.lost_after > 0 and self._is_lost(self._course.states[self.lost_after - 1]):
             self.lost_after -= 1
         first = max(self.lost_after - 1, 0)
         if last < 0 or is_power_cut(steps[first]) or steps[first].kind == "lose":
@@ -202,7 +202,7 @@ def _only_repeats(course: FailureTrace, index: int) -> bool:
     step = course.steps[index]
     if step.kind != StepKind.TIMER:
         return False
-    sent = [set(course.rules.outcome(course.worlds[one], course.steps[one]).sent) for one in range(index + 1)]
+    sent = [set(course.rules.outcome(course.states[one], course.steps[one]).sent) for one in range(index + 1)]
     return bool(sent[index]) and sent[index] <= set().union(*sent[:index])
 
 
@@ -214,8 +214,8 @@ def _is_asked_in_vain(course: FailureTrace, index: int) -> bool:
     clients, step = course.rules.clients, course.steps[index]
     if step.kind != StepKind.REQUEST:
         return False
-    asked = clients.request(course.worlds[index].clients, step.what)
-    return asked in clients.waiting(course.worlds[-1].clients)
+    asked = clients.request(course.states[index].clients, step.what)
+    return asked in clients.waiting(course.states[-1].clients)
 
 
 def turning_point(
@@ -224,7 +224,7 @@ def turning_point(
     *,
     violation: str = "",
     picture: Callable[[], Any] | None = None,
-    max_states: int = WORLDS_MAX,
+    max_states: int = STATES_MAX,
     limit_s: float = LIMIT_S,
 ) -> TurningPoint:
     """Return the step after which the violation in the replay token ``token`` was unavoidable (its turning point).
@@ -253,21 +253,21 @@ def turning_point(
             index = len(course.steps) - 1
         if index < 0:
             return TurningPoint(0, "", "", "", 0, "", 0, what, True, picture=picture)
-        state, step = course.worlds[index], course.steps[index]
+        state, step = course.states[index], course.steps[index]
         # State lost in a crash becomes visible only later, in the node's subsequent messages.
         past = course.pasts[index] - {index}
-        cuts = (before for before in past if cuts_power(rules, course.worlds[before], course.steps[before]))
+        cuts = (before for before in past if cuts_power(rules, course.states[before], course.steps[before]))
         cut = max(cuts, default=-1)
         text = describe_step(rules, state, step)
         if cut >= 0:
-            text += f" ({describe_earlier_crash(rules, course.worlds[cut], course.steps[cut])} in step {cut + 1})"
+            text += f" ({describe_earlier_crash(rules, course.states[cut], course.steps[cut])} in step {cut + 1})"
         needed = next((number for sender, number in course.sources.values() if sender == index), None)
         line, source = line_of(rules, state, step, needed)
         undone = None if rules.rounds else find_stale_overwrite(course, index)
         if undone is not None:
-            old_world, old = course.worlds[undone.place], course.steps[undone.place]
+            old_state, old = course.states[undone.place], course.steps[undone.place]
             text += f" (in step {undone.place + 1}, {describe_stale_overwrite(rules, old, undone.newer)})"
-            line, source = line_of(rules, old_world, old, None, saves=True)
+            line, source = line_of(rules, old_state, old, None, saves=True)
         low = 1.0 if search.complete else proportion_interval([1.0], DRAWN)[1]
         message = ""
         if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE):

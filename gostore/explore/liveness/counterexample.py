@@ -39,11 +39,11 @@ def build_counterexample(
 
         cycles.shallow, cycles.visit = True, lambda: None
         stem = shorten(rules, stem, lambda state: cycles.counterexample(root_in(state)) is not None)
-        root = root_in(_worlds(rules, stem)[-1])
+        root = root_in(_states_along(rules, stem)[-1])
     if not is_reliable:
         rules = rules.again(Network.ONCE, rules.budget._replace(doubles=len(stem)))
         stem = _with_duplicates(rules, stem, root)
-        stem += _losses(rules, _worlds(rules, stem)[-1], root)
+        stem += _losses(rules, _states_along(rules, stem)[-1], root)
     steps = [*stem, *(cycles.counterexample(root) or ())]
     rules = rules.again(rules.network, budget_of(steps))
     return rules, _first_failure(model, rules, steps, name)
@@ -53,34 +53,34 @@ def _timed_counterexample(rules: Rules, steps: list[Step], name: str) -> tuple[R
     """Return the ``steps`` over zones, which still need exact times."""
     rules = rules.again(rules.network, budget_of(steps))
     try:
-        _worlds(rules, steps)
+        _states_along(rules, steps)
     except ViolationFound as error:
         return rules, Failure(str(error), error.kind, steps)
     return rules, Failure(f"{name} stays false", "eventually", steps)
 
 
-def _worlds(rules: Rules, steps: Sequence[Step]) -> list[GlobalState]:
-    worlds = [rules.first()]
+def _states_along(rules: Rules, steps: Sequence[Step]) -> list[GlobalState]:
+    states = [rules.first()]
     for step in steps:
-        worlds.append(rules.after(worlds[-1], step))
-    return worlds
+        states.append(rules.after(states[-1], step))
+    return states
 
 
 def _with_duplicates(rules: Rules, stem: Sequence[Step], root: FairState) -> list[Step]:
     """Mark each delivery as a duplicate whose message is needed again, by a later step or in ``root``."""
-    steps, worlds = list(stem), [rules.first()]
+    steps, states = list(stem), [rules.first()]
     while True:  # each round takes a step or marks one
-        index = len(worlds) - 1
+        index = len(states) - 1
         needed = root.in_flight if index == len(steps) else (steps[index].what,) * (steps[index].kind == "message")
-        if missing := Counter(needed) - Counter(rules.in_flight(worlds[-1])):
+        if missing := Counter(needed) - Counter(rules.in_flight(states[-1])):
             index = max(
                 place for place in range(index) if steps[place].kind == "message" and steps[place].what in missing
             )
             steps[index] = steps[index]._replace(kind=StepKind.DOUBLE)
-            del worlds[index + 1 :]
+            del states[index + 1 :]
         elif index == len(steps):
             return steps
-        worlds.append(rules.after(worlds[-1], steps[index]))
+        states.append(rules.after(states[-1], steps[index]))
 
 
 def _losses(rules: Rules, current: GlobalState, root: FairState) -> list[Step]:
@@ -97,10 +97,10 @@ def _losses(rules: Rules, current: GlobalState, root: FairState) -> list[Step]:
 
 def _first_failure(model: FairModel, rules: Rules, steps: list[Step], name: str) -> Failure:
     """Return the shortest beginning of ``steps`` that is stuck, closes a fair cycle or violates safety."""
-    worlds = [rules.first()]
-    while (stall := stall_at_end(model, worlds, steps[: len(worlds) - 1])) is None:
+    states = [rules.first()]
+    while (stall := stall_at_end(model, states, steps[: len(states) - 1])) is None:
         try:
-            worlds.append(rules.after(worlds[-1], steps[len(worlds) - 1]))
+            states.append(rules.after(states[-1], steps[len(states) - 1]))
         except ViolationFound as error:
-            return Failure(str(error), error.kind, steps[: len(worlds)])
+            return Failure(str(error), error.kind, steps[: len(states)])
     return Failure(stall.describe(name), "eventually", steps[: stall.length])

@@ -61,7 +61,7 @@ class CycleSearch:
     """Decides, for one state after another, whether every fair execution from it reaches the goal.
 
     ``undecided`` says why some state could not be decided, or is "". From then on, the search is ``shallow``.
-    ``worlds`` counts the visited states, and ``visit`` is called for each; it may raise an exception to end the search.
+    ``states`` counts the visited states, and ``visit`` is called for each; it may raise an exception to end the search.
     """
 
     def __init__(
@@ -70,7 +70,7 @@ class CycleSearch:
         self._fair_draws = fair_draws
         self.model, self.visit, self.shallow = model, visit, shallow
         self.undecided = ""
-        self.worlds = 0
+        self.states = 0
         self._passed: set[FairState] = set()
         self._failed: dict[FairState, list[Step]] = {}
         self._edges: dict[FairState, list[Edge]] = {}
@@ -96,7 +96,7 @@ class CycleSearch:
         edges, passed = self._edges, self._passed
         open_states, places, boundaries = [root], {root: 0}, [0]
         path: dict[FairState, Iterator[Edge]] = {root: self._expand(root, root)}
-        end, early_tests = self.worlds + SHALLOW_STATES, 0
+        end, early_tests = self.states + SHALLOW_STATES, 0
         while path:
             state = next(reversed(path))
             _, target = next(path[state], (None, None))
@@ -116,7 +116,7 @@ class CycleSearch:
                 if target in path and (early_tests := early_tests + 1) <= EARLY_TESTS_MAX:
                     states = list(path)
                     self._test(root, states[states.index(target) :])
-            elif target in passed or (self.shallow and (len(path) >= SHALLOW_DEPTH or self.worlds >= end)):
+            elif target in passed or (self.shallow and (len(path) >= SHALLOW_DEPTH or self.states >= end)):
                 continue
             elif len(path) >= DEPTH_MAX:
                 self._give_up(self._endless(list(path)))
@@ -126,7 +126,7 @@ class CycleSearch:
                 path[target] = self._expand(root, target)
 
     def _expand(self, root: FairState, state: FairState) -> Iterator[Edge]:
-        self.worlds += 1
+        self.states += 1
         self.visit()
         model, edges = self.model, self._edges.setdefault(state, [])
         steps = model.steps(state, circulating=self._circulating)

@@ -43,7 +43,7 @@ class FairModel(Continuations):
         self.has_seen_false = False
         self.is_exact = True
         self._goal = goal
-        self._judged: dict[tuple[int, ...], bool] = {}
+        self._results: dict[tuple[int, ...], bool] = {}
         self._orders: list[tuple[tuple[Timer, ...], TimerBounds]] = []
         self._order_numbers: dict[tuple[tuple[Timer, ...], TimerBounds], int] = {}
         self._next_orders: dict[tuple[int, Outcome], int] = {}
@@ -68,9 +68,9 @@ class FairModel(Continuations):
 
     def is_goal(self, nodes: tuple[int, ...]) -> bool:
         """Return whether all nodes are up and satisfy the goal."""
-        is_goal = self._judged.get(nodes)
+        is_goal = self._results.get(nodes)
         if is_goal is None:
-            is_goal = self._judged[nodes] = self._satisfies_goal(nodes)
+            is_goal = self._results[nodes] = self._satisfies_goal(nodes)
             self.has_seen_false |= not is_goal and self.are_up(nodes)
         return is_goal
 

@@ -30,16 +30,16 @@ from gostore.explore.search.selection import AnySearch, can_pack, unpacked_searc
 from gostore.explore.search.subsumption_search import Failure, Search
 from gostore.explore.search.turns import Race
 
-SLICE_WORLDS: Final = 200
+SLICE_STATES: Final = 200
 """The number of states that each search visits per turn. Each may start a search for cycles."""
 
 SLICE_CALLBACKS: Final = 20_000
 """The callbacks per turn after which the search with unlimited duplicates is given up: its responses never end."""
 
-CIRCULATION_WORLDS: Final = (SLICE_WORLDS, 4 * SLICE_WORLDS, 16 * SLICE_WORLDS)
+CIRCULATION_STATES: Final = (SLICE_STATES, 4 * SLICE_STATES, 16 * SLICE_STATES)
 """The numbers of states at which an unfinished search is examined for messages that circulate."""
 
-UNDECIDED_WORLDS: Final = 30_000
+UNDECIDED_STATES: Final = 30_000
 """The number of further states that are searched for a counterexample after a proof has become impossible."""
 
 
@@ -68,7 +68,7 @@ class LivenessSearch:
             self._checked[Search(rules.again(Network.ONCE, rules.budget._replace(doubles=DOUBLES)))] = 0
             if rules.steering.prune is None:
                 self._checked[DuplicatingSearch(rules.again(Network.GROWING, rules.budget))] = 0
-        self._race = Race(SLICE_WORLDS)
+        self._race = Race(SLICE_STATES)
         self._circulates = rules.rounds is not None  # rounds may go on for ever without any message
         self._seen: set[tuple[object, ...]] = set()
 
@@ -93,40 +93,40 @@ class LivenessSearch:
         exact = self.searches[0]
         if exact.failure is not None:
             return exact.rules, exact.failure
-        root = self._model.state_of(exact.state_at(0))  # a counterexample without any fault is the most telling
+        root = self._model.state_of(exact.state_at(0))  # a counterexample without any fault is the most visible
         if self.cycles.counterexample(root) is not None:
             return build_counterexample(self.cycles, [], root, self._name)
         self.has_passed_start = True
-        looks, end = list(CIRCULATION_WORLDS), math.inf
+        looks, end = list(CIRCULATION_STATES), math.inf
         while not self.covered and self._limits.states < end:
             for search in self.searches:
                 if search in self._checked and not self.covered and (found := self._take_turn(search, looks)):
                     return found
             if self.cycles.undecided:
-                end = min(end, self._limits.states + UNDECIDED_WORLDS)
+                end = min(end, self._limits.states + UNDECIDED_STATES)
         return None
 
     def _take_turn(self, search: AnySearch, looks: list[int]) -> tuple[Rules, Failure] | None:
         self._advance(search)
         if search.failure is not None:
             return search.rules, search.failure
-        if is_look := bool(looks) and search.worlds >= looks[0]:
+        if is_look := bool(looks) and search.states >= looks[0]:
             del looks[0]
         if (is_look or search.complete) and not self._circulates and not self.cycles.undecided:
             self._look_for_circulation()
         if search not in self._checked:
             return None
-        for index in range(self._checked[search], search.worlds):
+        for index in range(self._checked[search], search.states):
             for root in self._roots(search.state_at(index), search.rules):
                 if self.cycles.counterexample(root) is not None:
                     return build_counterexample(self.cycles, search.path_at(index), root, self._name)
-        self._checked[search] = search.worlds
+        self._checked[search] = search.states
         if search.complete:
             self.covered = search.rules.network
         return None
 
     def _advance(self, search: AnySearch) -> None:
-        transitions, before = search.rules.nodes, search.worlds
+        transitions, before = search.rules.nodes, search.states
         if isinstance(search, DuplicatingSearch):
             transitions.callbacks_max = transitions.callbacks + SLICE_CALLBACKS
         try:
@@ -135,7 +135,7 @@ class LivenessSearch:
             del self._checked[search]
         finally:
             transitions.callbacks_max = math.inf
-        self._limits.count(search.worlds - before)
+        self._limits.count(search.states - before)
 
     def _look_for_circulation(self) -> None:
         """If messages may circulate, check all states again with their messages, which needs them counted."""

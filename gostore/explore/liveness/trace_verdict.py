@@ -54,10 +54,10 @@ class Stall(NamedTuple):
 def stall_of(rules: Rules, goal: Predicate, token: Token) -> Stall | None:
     """Return how the steps of a replay token violate ``eventually=goal`` at their end, or None if they do not."""
     trace = FailureTrace.of(rules, token.steps)
-    is_complete = len(trace.worlds) > len(trace.steps)
+    is_complete = len(trace.states) > len(trace.steps)
     if is_complete and isinstance(rules.timing, ExactTime):
-        return timed_stall(FairModel(rules, goal), trace.worlds[-1], len(trace.steps))
-    return stall_at_end(FairModel(rules, goal), trace.worlds, trace.steps) if is_complete else None
+        return timed_stall(FairModel(rules, goal), trace.states[-1], len(trace.steps))
+    return stall_at_end(FairModel(rules, goal), trace.states, trace.steps) if is_complete else None
 
 
 def timed_stall(model: FairModel, last: GlobalState, length: int) -> Stall | None:
@@ -67,13 +67,13 @@ def timed_stall(model: FairModel, last: GlobalState, length: int) -> Stall | Non
     return Stall(length, 0, goes_on=bool(model.pending(model.state_of(last))))
 
 
-def stall_at_end(model: FairModel, worlds: Sequence[GlobalState], steps: Sequence[Step]) -> Stall | None:
+def stall_at_end(model: FairModel, states: Sequence[GlobalState], steps: Sequence[Step]) -> Stall | None:
     """Return how the execution violates ``eventually`` at its end, or None if it does not.
 
-    ``worlds`` holds the state before each of the ``steps`` and the final one, in the network model ``once`` or
+    ``states`` holds the state before each of the ``steps`` and the final one, in the network model ``once`` or
     ``fifo``.
     """
-    last = worlds[-1]
+    last = states[-1]
     if model.is_goal(last.nodes):
         return None
     end = model.state_of(last)
@@ -82,7 +82,7 @@ def stall_at_end(model: FairModel, worlds: Sequence[GlobalState], steps: Sequenc
     if not model.pending(end):
         return Stall(len(steps), 0)
     for index in reversed(range(len(steps))):
-        state, step = worlds[index], steps[index]
+        state, step = states[index], steps[index]
         is_fair = step.kind in (StepKind.MESSAGE, StepKind.TIMER) or model.rules.is_round_step(state, step)
         if not is_fair or step.cut or model.is_goal(state.nodes):
             break

@@ -49,9 +49,9 @@ class StateMerger:
 
     def __init__(self, exact: NodeTransitions) -> None:
         assert exact.local_callbacks is not None
-        self.exact, self._apps = exact, exact.local_callbacks
-        self.watcher = self._apps.watcher = AttributeWatcher()
-        self.callbacks = WatchedCallbacks(exact, self._apps, self.watcher)
+        self.exact, self._runner = exact, exact.local_callbacks
+        self.watcher = self._runner.watcher = AttributeWatcher()
+        self.callbacks = WatchedCallbacks(exact, self._runner, self.watcher)
         self._guesses: dict[int, list[DeadAttribute]] = {}
         self._refutations: Counter[str] = Counter()
         self._valuations: dict[int, Valuation] = {}
@@ -65,7 +65,7 @@ class StateMerger:
     def close(self) -> None:
         """Stop watching the protocol objects."""
         self.watcher.close()
-        self._apps.watcher = None
+        self._runner.watcher = None
 
     # guesses
 
@@ -100,7 +100,7 @@ class StateMerger:
     def _valuation(self, number: int) -> Valuation:
         if number not in self._valuations:
             state = self.exact.states[number]
-            held = getattr(self._apps.live(state.object_id).core.app, "__dict__", {})
+            held = getattr(self._runner.live(state.object_id).core.app, "__dict__", {})
             uses = unordered_dicts(self.exact.source_of(state.node).source)
             valuation = {name: _value_key(value, uses.get(name)) for name, value in held.items()}
             self._valuations[number] = {**valuation, SURROUNDINGS: self.exact.surroundings(number)}
@@ -119,7 +119,7 @@ class StateMerger:
 
     def _identity(self, number: int, unknown: Unknown) -> tuple[Unknown, Hashable]:
         state = self.exact.states[number]
-        instance, source = self._apps.live(state.object_id), self.exact.source_of(state.node).source
+        instance, source = self._runner.live(state.object_id), self.exact.source_of(state.node).source
         if instance.must_reload or not self.watcher.watch(type(instance.core.app), source):
             return unknown, number
         # A deleted attribute is known again, since deleting it once more would fail.
@@ -143,9 +143,11 @@ class StateMerger:
 
     def _projection(self, instance: NodeInstance, unknown: Unknown, source: str) -> Hashable | None:
         """Return the key of the live state without the attributes ``unknown`` and without unobservable orders."""
-        app = instance.core.app
-        known = {name: value for name, value in vars(app).items() if name not in unknown}
-        uses = {} if is_dataclass(app) else unordered_dicts(source)  # its generated methods are not in the source
+        node_object = instance.core.app
+        known = {name: value for name, value in vars(node_object).items() if name not in unknown}
+        uses = (
+            {} if is_dataclass(node_object) else unordered_dicts(source)
+        )  # its generated methods are not in the source
         replaced: list[Any] = []
         sorted_dicts = {
             name: result

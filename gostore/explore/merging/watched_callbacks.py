@@ -19,8 +19,8 @@ Watched = tuple[Outcome, Accesses]
 class WatchedCallbacks:
     """The ``exact`` transitions with their accesses. ``read`` has the names that any callback has read."""
 
-    def __init__(self, exact: NodeTransitions, apps: LocalCallbacks, watcher: AttributeWatcher) -> None:
-        self._exact, self._apps, self._watcher = exact, apps, watcher
+    def __init__(self, exact: NodeTransitions, runner: LocalCallbacks, watcher: AttributeWatcher) -> None:
+        self._exact, self._runner, self._watcher = exact, runner, watcher
         self.read: set[str] = set()
         self._known: dict[tuple[int, Event], Watched] = {}
         self._accesses: dict[Accesses, Accesses] = {}
@@ -73,16 +73,16 @@ class WatchedCallbacks:
 
     def _values_of(self, state: int, read: frozenset[str]) -> Hashable | None:
         """Return a key for the values of the names ``read``, or None if they do not determine a callback."""
-        app = self._exact.states[state].object_id
-        if (app, read) not in self._values:
-            key, numbers = self._watcher.record(self._key_of, app, read)[0], self._value_numbers
-            self._values[app, read] = None if key is None else numbers.setdefault(key, len(numbers))
-        number = self._values[app, read]
+        object_id = self._exact.states[state].object_id
+        if (object_id, read) not in self._values:
+            key, numbers = self._watcher.record(self._key_of, object_id, read)[0], self._value_numbers
+            self._values[object_id, read] = None if key is None else numbers.setdefault(key, len(numbers))
+        number = self._values[object_id, read]
         return (number, self._exact.surroundings(state)) if number is not None and SURROUNDINGS in read else number
 
-    def _key_of(self, app: int, read: frozenset[str]) -> Hashable | None:
-        if not EVERYTHING.isdisjoint(read) or self._apps.has_frames(app):
+    def _key_of(self, object_id: int, read: frozenset[str]) -> Hashable | None:
+        if not EVERYTHING.isdisjoint(read) or self._runner.has_frames(object_id):
             return None
-        instance = self._apps.live(app)
+        instance = self._runner.live(object_id)
         key = instance.key_with({name: value for name, value in vars(instance.core.app).items() if name in read}, ())
         return key and (instance.constant_values, instance.calls, key)

@@ -1,7 +1,7 @@
 """The safety part of the property "agreement": two nodes have decided differently, and will not agree later.
 
 Agreement requires that all learners deliver the same set of values; a *learner* is a node that delivers a value in any
-execution. A node may lag behind, so in general this can only be judged at the end of an execution without faults.
+execution. A node may lag behind, so in general this can only be checked at the end of an execution without faults.
 
 Two nodes *conflict* if each has delivered a value that the other has not. In consensus, a conflict is the violation,
 and it can be detected in every state. In a broadcast with two senders, it is normal and disappears when the messages
@@ -92,7 +92,7 @@ class AgreementRules(Rules):
         The continuation starts in the global state ``current``, and has no loss, duplicates or crashes.
         """
         model, choices, numbers = Continuations(self._tolerant()), random.Random(seed), count(1)
-        fronts = self.clients.states
+        client_states = self.clients.states
 
         def choose(state: FairState) -> Step | None:
             steps = model.urgent_steps(state)
@@ -100,8 +100,13 @@ class AgreementRules(Rules):
                 steps += model.expiries(state)
             return choices.choice(steps) if steps else None
 
-        run, before = model.random_run(model.state_of(current), choose, CONFLICT_STEPS), fronts[current.clients].known
+        run, before = (
+            model.random_run(model.state_of(current), choose, CONFLICT_STEPS),
+            client_states[current.clients].known,
+        )
         try:
-            return not any(self._monitor.has_caught_up(before, fronts[state.clients].known) for _, _, state in run)
+            return not any(
+                self._monitor.has_caught_up(before, client_states[state.clients].known) for _, _, state in run
+            )
         except ViolationFound:  # a node has failed, so this continuation proves nothing about the conflict
             return False

@@ -38,7 +38,7 @@ class AttributeWatcher:
     def __init__(self) -> None:
         self.read_outside: set[str] = set()
         self._read, self._assigned = self.read_outside, set[str]()
-        self._app: Any = None
+        self._node_object: Any = None
         self._runs: list[Accesses] = []
         self._classes: set[type] = set()
 
@@ -50,16 +50,16 @@ class AttributeWatcher:
             return False
         get, assign = object.__getattribute__, object.__setattr__
 
-        def read(app: Any, name: str) -> Any:
-            if name not in self._assigned or app is not self._app:
+        def read(node_object: Any, name: str) -> Any:
+            if name not in self._assigned or node_object is not self._node_object:
                 self._read.add(name)
-            return get(app, name)
+            return get(node_object, name)
 
-        def write(app: Any, name: str, value: Any) -> None:
-            assign(app, name, value)
+        def write(node_object: Any, name: str, value: Any) -> None:
+            assign(node_object, name, value)
             if name in ("__class__", "__dict__"):
                 self._read |= EVERYTHING
-            elif app is self._app:
+            elif node_object is self._node_object:
                 self._assigned.add(name)
 
         cls.__getattribute__, cls.__setattr__ = read, write
@@ -85,16 +85,20 @@ class AttributeWatcher:
         finally:
             self._read, self._runs = outer
 
-    def callback(self, app: Any, source: str, run: Callable[..., T], *args: Any) -> T:
-        """Return the result of ``run``, which runs one callback of the protocol object ``app``."""
+    def callback(self, node_object: Any, source: str, run: Callable[..., T], *args: Any) -> T:
+        """Return the result of ``run``, which runs one callback of the protocol object ``node_object``."""
         outer = self._read
-        self._read, self._assigned, self._app = set(() if self.watch(type(app), source) else EVERYTHING), set(), app
+        self._read, self._assigned, self._node_object = (
+            set(() if self.watch(type(node_object), source) else EVERYTHING),
+            set(),
+            node_object,
+        )
         try:
             result = run(*args)
             self._runs.append(Accesses(frozenset(self._read), frozenset(self._assigned)))
             return result
         finally:
-            self._read, self._app = outer, None
+            self._read, self._node_object = outer, None
 
 
 def combined(runs: list[Accesses]) -> Accesses:

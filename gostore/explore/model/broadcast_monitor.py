@@ -44,7 +44,7 @@ class BroadcastMonitor(DeliveryMonitor):
         self.asks = {number: ask for number, ask in asks.items() if ask.args and ask.kind not in (kinds or ())}
         """The requests that are broadcasts or proposals."""
         self.first = ((),) * len(names)
-        self.judges_end = self.judges_only_at_end = self.judges_crash_stop = check in RELIABLE_CHECKS
+        self.checks_end = self.checks_only_at_end = self.checks_crash_stop = check in RELIABLE_CHECKS
         self._stopped: tuple[int, ...] = ()
         """The nodes that have crashed for ever."""
         self._is_ordered = check in (FIFO, CAUSAL_ORDER)
@@ -56,7 +56,7 @@ class BroadcastMonitor(DeliveryMonitor):
             return known
         known = self._added(known, self.asks[request].node, ("request", request))
         # The first request can show that an earlier delivery was invented. The next reply or delivery reports that.
-        if isinstance(violation := self._judged_logs(known), Rejection):
+        if isinstance(violation := self._checked_logs(known), Rejection):
             self.observed.approximations.add(Cause.UNEVALUATED, f"{violation}, before any request had arrived")
         return known
 
@@ -67,11 +67,11 @@ class BroadcastMonitor(DeliveryMonitor):
         node, entry = self.asks[request].node, ("request", request)
         replacement = [("replied", request) if self._is_ordered else entry] if ok else []
         log = tuple(new for old in known[node] for new in (replacement if old == entry else [old]))
-        return self._judged_logs((*known[:node], log, *known[node + 1 :]))
+        return self._checked_logs((*known[:node], log, *known[node + 1 :]))
 
     def delivered(self, known: Any, node: int, data: bytes) -> Any:
         self.observed.delivered = True
-        return self._judged_logs(self._added(known, node, ("deliver", data)))
+        return self._checked_logs(self._added(known, node, ("deliver", data)))
 
     def crashed(self, known: Any, node: int) -> Any:
         return known if self._is_ordered or known[node][-1:] == (_CRASH,) else self._added(known, node, _CRASH)
@@ -97,7 +97,7 @@ class BroadcastMonitor(DeliveryMonitor):
                     submissions.append(Submission(name, self.asks[what].args, len(deliveries), kind == "replied"))
         return BroadcastRun(deliveries, submissions, restarts, self.byzantine)
 
-    def _judged_logs(self, known: Logs) -> Logs | Rejection:
+    def _checked_logs(self, known: Logs) -> Logs | Rejection:
         if known not in self._violations:
             run, observed = self._run(known), self.observed
             violation = run.violation(self.name)
@@ -109,7 +109,7 @@ class BroadcastMonitor(DeliveryMonitor):
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
         """Describe a broadcast value that a correct node has not delivered at the end of an execution, or return ""."""
-        if self.judges_end and known not in self._missing:
+        if self.checks_end and known not in self._missing:
             correct = [
                 name for node, name in enumerate(self._names) if node not in self._stopped and _CRASH not in known[node]
             ]
@@ -126,7 +126,7 @@ class BroadcastMonitor(DeliveryMonitor):
         return ", and ".join(filter(None, [unchecked_part(self.name, self.byzantine), self._scope_of_search()]))
 
     def _scope_of_search(self) -> str:
-        if self.judges_end:
+        if self.checks_end:
             return "missing deliveries were checked only in executions that lose no message between running nodes"
         if self.observed.related:
             return ""

@@ -91,11 +91,11 @@ class Clients:
         view.states, view._numbers, view.first = self.states, self._numbers, self.first
         return view
 
-    def _number(self, front: ClientState) -> int:
-        number = self._numbers.get(front)
+    def _number(self, client_state: ClientState) -> int:
+        number = self._numbers.get(client_state)
         if number is None:
-            number = self._numbers[front] = len(self.states)
-            self.states.append(front)
+            number = self._numbers[client_state] = len(self.states)
+            self.states.append(client_state)
         return number
 
     def can_ask(self, number: int) -> tuple[int, ...]:
@@ -184,7 +184,7 @@ class Clients:
         Return a description of the violation, such as a request that waits for ever, or "". The check is skipped if a
         message was lost or a node crashed before the search began.
         """
-        return self.unmet(number) if self._before.calm and self.monitor.judges_end else ""
+        return self.unmet(number) if self._before.calm and self.monitor.checks_end else ""
 
     @property
     def is_calm(self) -> bool:
@@ -194,7 +194,7 @@ class Clients:
     def unmet(self, number: int) -> str:
         """Describe the reply or delivery that is missing if an execution ends in the client state ``number``, or ""."""
         if number not in self._at_end:
-            front = self.states[number]
-            waiting = tuple(request for request in self.waiting(number) if request not in front.lost)
-            self._at_end[number] = self.monitor.at_end(front.known, waiting)
+            client_state = self.states[number]
+            waiting = tuple(request for request in self.waiting(number) if request not in client_state.lost)
+            self._at_end[number] = self.monitor.at_end(client_state.known, waiting)
         return self._at_end[number]

@@ -127,14 +127,14 @@ class Rules:
         return self._peek is not None
 
     @property
-    def judges_end(self) -> bool:
+    def checks_end(self) -> bool:
         """Whether the end of an execution can violate the property. Under a partition, every execution has losses."""
-        return self.clients.monitor.judges_end and self.steering.groups is None
+        return self.clients.monitor.checks_end and self.steering.groups is None
 
     @property
     def skipped_ending(self) -> str:
-        """Why the ends of executions are not judged although the property does that, or ""."""
-        if not self.clients.monitor.judges_end:
+        """Why the ends of executions are not checked although the property does that, or ""."""
+        if not self.clients.monitor.checks_end:
             return ""
         if self.steering.groups is not None:
             return "the partition loses messages"
@@ -152,7 +152,7 @@ class Rules:
             return False
         pruned = self._pruned.get(nodes)
         if pruned is None:
-            pruned = self._pruned[nodes] = not self.is_restarting(nodes) and bool(prune(self.objects(nodes)))
+            pruned = self._pruned[nodes] = not self.is_transient(nodes) and bool(prune(self.objects(nodes)))
         return pruned
 
     def prunes(self, state: GlobalState) -> bool:
@@ -162,7 +162,7 @@ class Rules:
             return self.is_pruned(state.nodes)
 
         def is_true() -> bool:
-            if self.is_restarting(state.nodes):
+            if self.is_transient(state.nodes):
                 return False
             if with_messages is not None:
                 return with_messages(self.objects(state.nodes), messages=self.messages_in(state))
@@ -563,7 +563,7 @@ class Rules:
 
         With rounds, crashes are final, so they do not count for a property that says what the survivors must deliver.
         """
-        if self.rounds is not None and self.clients.monitor.judges_crash_stop:
+        if self.rounds is not None and self.clients.monitor.checks_crash_stop:
             asked = (self.clients.next_request(state.clients, one).node for one in self.clients.can_ask(state.clients))
             return not any(self.nodes.states[state.nodes[node]].is_up for node in asked)
         if state.left.crashes != self.budget.crashes or self.clients.can_ask(state.clients):
@@ -604,7 +604,7 @@ class Rules:
                         return False
         return True
 
-    def is_restarting(self, nodes: Sequence[int]) -> bool:
+    def is_transient(self, nodes: Sequence[int]) -> bool:
         """Return whether a node of a lossy network is between a crash and its restart, where no invariant applies.
 
         A node that was already down when the search began does not count. A synchronous round is such an interval too.

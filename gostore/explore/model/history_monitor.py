@@ -1,6 +1,6 @@
 """Monitors a property that needs the whole history of requests: a weak consistency model, or a user's function.
 
-The monitor's state is the history so far, which the checker of ``gs.check`` judges after every reply. A consistency
+The monitor's state is the history so far, which the checker of ``gs.check`` checks after every reply. A consistency
 model that ignores real time needs only each client's own order, so executions that interleave the clients differently
 share one state.
 """
@@ -57,8 +57,8 @@ class HistoryMonitor(RequestMonitor):
         self._spec, self._asks = spec, asks
         self._consistency = spec.consistency or "serializable"
         self._is_timed = isinstance(spec.check, Replied) or spec.consistency in (LINEARIZABLE, STRICT_SERIALIZABLE)
-        self._judged: dict[tuple[Timelines, tuple[int, ...]], str] = {}
-        self.judges_end = spec.check in _NEVER_BLOCK
+        self._results: dict[tuple[Timelines, tuple[int, ...]], str] = {}
+        self.checks_end = spec.check in _NEVER_BLOCK
         planned = self._prepared([(number, None) for number in asks])
         numbers = list(asks)
         self.operations = {numbers[operation.id]: operation for operation in planned}
@@ -82,10 +82,10 @@ class HistoryMonitor(RequestMonitor):
             invoked.sort()
         known = known - {own} | {(*own, *((number, None) for number in invoked), (request, (ok, data if ok else b"")))}
         pending = tuple(sorted(set(new).difference(invoked)))
-        if (known, pending) not in self._judged:
+        if (known, pending) not in self._results:
             moments = [*chain.from_iterable(sorted(known)), *((number, None) for number in pending)]
-            self._judged[known, pending] = self._violation(self._prepared(moments))
-        return Rejection(violation) if (violation := self._judged[known, pending]) else known
+            self._results[known, pending] = self._violation(self._prepared(moments))
+        return Rejection(violation) if (violation := self._results[known, pending]) else known
 
     def _prepared(self, moments: list[Moment]) -> History:
         """Return the history with these moments, in the form that the property takes."""
@@ -119,5 +119,5 @@ class HistoryMonitor(RequestMonitor):
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
         """Describe a request that is still unanswered at the end of an execution, or return "" if there is none."""
-        due = [request for request in waiting if request in self.operations] if self.judges_end else []
+        due = [request for request in waiting if request in self.operations] if self.checks_end else []
         return describe_waiting(self._asks[min(due)]) if due else ""

@@ -52,8 +52,8 @@ for _names, _is_misuse in (
         setattr(_WatchedId, f"__{_name}__", _watching(f"__{_name}__", _is_misuse))
 
 
-def watch_ids(app: Any, ids: IdUses, on_misuse: Callable[[], None]) -> Any:
-    """Return a read-only copy ``app`` of a node's object, changed so that a misuse of its IDs calls ``on_misuse``."""
+def watch_ids(node_object: Any, ids: IdUses, on_misuse: Callable[[], None]) -> Any:
+    """Return a read-only copy of a node's object, changed so that a misuse of its IDs calls ``on_misuse``."""
 
     def stand_in(value: Any, where: str) -> Any:
         if type(value) is not int or value not in ids:
@@ -62,4 +62,4 @@ def watch_ids(app: Any, ids: IdUses, on_misuse: Callable[[], None]) -> Any:
         watched.ids, watched.on_misuse = ids, on_misuse
         return watched
 
-    return Substitution(stand_in).apply(app)
+    return Substitution(stand_in).apply(node_object)

@@ -1,4 +1,4 @@
-"""Monitors ("judges") that check a property incrementally, one step of an execution at a time.
+"""Monitors that check a property incrementally, one step of an execution at a time.
 
 A monitor's state is a small hashable value, so the search can merge executions that are equivalent for the property.
 
@@ -55,11 +55,11 @@ class PropertyMonitor:
     """
 
     first: Any = None
-    judges_end = False
+    checks_end = False
     """Whether :meth:`at_end` can report a violation."""
-    judges_crash_stop = False
-    """Whether the ends of executions in which nodes stay down are judged too; see :meth:`after_crash_stop`."""
-    judges_only_at_end = False
+    checks_crash_stop = False
+    """Whether the ends of executions in which nodes stay down are checked too; see :meth:`after_crash_stop`."""
+    checks_only_at_end = False
     """Whether a simulation can show a violation only if it is known that the execution has ended."""
     rejects_conflicts = False
     """Whether nodes with conflicting deliveries are a violation; see :mod:`gostore.explore.model.agreement`."""
@@ -67,7 +67,7 @@ class PropertyMonitor:
     """Whether a node that delivers in no execution need not deliver, which a single run cannot tell."""
     reads_submissions = False
     """Whether the property of deliveries also depends on requests and restarts."""
-    judges_requests = False
+    checks_requests = False
     """Whether the property is about replies rather than deliveries."""
     operations: Mapping[int, Operation] = {}
     """The requests as operations of the model, by number, without those that ``kinds`` omits."""
@@ -108,7 +108,7 @@ class PropertyMonitor:
         return ""
 
     def tolerant(self) -> PropertyMonitor:
-        """Return the monitor for deliveries whose conflicts are judged later, if at all."""
+        """Return the monitor for deliveries whose conflicts are checked later, if at all."""
         return self
 
     def inherit(self, known: Any, late_nodes: Collection[str]) -> None:
@@ -118,7 +118,7 @@ class PropertyMonitor:
         """
 
     def after_crash_stop(self, crashed: tuple[int, ...]) -> PropertyMonitor:
-        """Return the monitor that judges the ends of executions in which the nodes ``crashed`` stay down."""
+        """Return the monitor that checks the ends of executions in which the nodes ``crashed`` stay down."""
         return self
 
     def vacuity(self) -> str:
@@ -126,7 +126,7 @@ class PropertyMonitor:
         return ""
 
     def gap(self, *, crashes: bool) -> str:
-        """Return which ends of executions a complete search, with or without ``crashes``, has not judged; or ""."""
+        """Return which ends of executions a complete search, with or without ``crashes``, has not checked; or ""."""
         return ""
 
     def scope(self) -> str:
@@ -135,9 +135,9 @@ class PropertyMonitor:
 
 
 class RequestMonitor(PropertyMonitor):
-    """The base class of the monitors that judge requests and their replies."""
+    """The base class of the monitors that check requests and their replies."""
 
-    judges_requests = True
+    checks_requests = True
 
     def vacuity(self) -> str:
         return "" if self.observed.completed & self.operations.keys() else "no request is an operation of the model"
@@ -172,7 +172,7 @@ class LinearizabilityMonitor(RequestMonitor):
     covers all initial values, so that the first write merges them.
     """
 
-    judges_end = True
+    checks_end = True
 
     def __init__(
         self,
@@ -271,7 +271,7 @@ class LinearizabilityMonitor(RequestMonitor):
         return True
 
     def _settled(self, state: State, after: tuple[int | Call, ...]) -> PartialLinearization | None:
-        """Normalize a partial linearization: apply the completed calls at its front to its model state.
+        """Normalize a partial linearization: apply the completed calls at its beginning to its model state.
 
         Return the result, or None if the sequential specification does not allow this order of operations.
         """
@@ -330,7 +330,7 @@ class DeliveryMonitor(PropertyMonitor):
         super().__init__(observed)
         self._check = check
         self._names = names
-        self._judged: dict[DeliveryState, str] = {}
+        self._results: dict[DeliveryState, str] = {}
 
     def delivered(self, known: Any, node: int, data: bytes) -> Any:
         per_node = dict(known)
@@ -345,22 +345,22 @@ class DeliveryMonitor(PropertyMonitor):
 
     def _violation(self, known: DeliveryState) -> str:
         """Describe a violation that no later delivery can undo, or return ""."""
-        return self._judge(known)
+        return self._violation_in(known)
 
     def _deliveries(self, known: DeliveryState) -> list[DeliveredValue]:
         return [
             DeliveredValue(self._names[node], unpack(data, self.classes)) for node, values in known for data in values
         ]
 
-    def _judge(self, known: DeliveryState) -> str:
-        if known not in self._judged:
+    def _violation_in(self, known: DeliveryState) -> str:
+        if known not in self._results:
             delivered = self._deliveries(known)
             if isinstance(self._check, Delivered):
-                self._judged[known] = self._check(delivered)
+                self._results[known] = self._check(delivered)
             else:
                 violation = CHECKS[self._check](delivered)
-                self._judged[known] = violation.text if violation else ""
-        return self._judged[known]
+                self._results[known] = violation.text if violation else ""
+        return self._results[known]
 
 
 class AgreementMonitor(DeliveryMonitor):
@@ -371,7 +371,7 @@ class AgreementMonitor(DeliveryMonitor):
     whether conflicts are violations.
     """
 
-    judges_end = judges_only_at_end = exempts_silent_nodes = True
+    checks_end = checks_only_at_end = exempts_silent_nodes = True
 
     def __init__(self, names: list[str], observed: Observations | None = None) -> None:
         super().__init__("agreement", names, observed)
@@ -396,14 +396,14 @@ class AgreementMonitor(DeliveryMonitor):
         self.observed.deliveries.add(known)
         if new_learners := dict(known).keys() - self.observed.learners:
             self.observed.learners |= new_learners
-            if any(self._at_end):  # earlier ends with a delivery were judged without these nodes
+            if any(self._at_end):  # earlier ends with a delivery were checked without these nodes
                 raise AssumptionRevised
         return self.conflict(known) if self.rejects_conflicts else ""
 
     def conflict(self, known: DeliveryState) -> str:
         """Describe the disagreement if two nodes have each delivered a value that the other has not; else ""."""
         pairs = combinations(_value_sets(known).values(), 2)
-        return self._judge(known) if any(one - other and other - one for one, other in pairs) else ""
+        return self._violation_in(known) if any(one - other and other - one for one, other in pairs) else ""
 
     def has_caught_up(self, before: DeliveryState, now: DeliveryState) -> bool:
         """Return whether every node that had delivered a value in the state ``before`` has caught up by ``now``.
@@ -434,8 +434,8 @@ class AgreementMonitor(DeliveryMonitor):
     def gap(self, *, crashes: bool) -> str:
         """Return why the search could not fully evaluate agreement, or "".
 
-        Agreement is judged at the end of a fault-free execution. There is a gap if no such execution ends, or if the
-        nodes' deliveries differ in an execution whose end the search has not judged.
+        Agreement is checked at the end of a fault-free execution. There is a gap if no such execution ends, or if the
+        nodes' deliveries differ in an execution whose end the search has not checked.
         """
         observed = self.observed
         if len(observed.learners) == 1 < len(self._names):
@@ -470,9 +470,9 @@ class AgreementMonitor(DeliveryMonitor):
 
     def _open_difference(self, ends: Collection[DeliveryState]) -> str:
         """Describe a difference between delivering nodes that none of the final states ``ends`` resolves; else ""."""
-        agreed = {frozenset(_value_sets(end).items()) for end in ends if not self._judge(end)}
+        agreed = {frozenset(_value_sets(end).items()) for end in ends if not self._violation_in(end)}
         for known in sorted(self.observed.deliveries):
-            if difference := self._judge(known):
+            if difference := self._violation_in(known):
                 sets = _value_sets(known).items()
                 if not any(all(values <= end.get(node, set()) for node, values in sets) for end in map(dict, agreed)):
                     return difference

@@ -249,10 +249,10 @@ class NodeInstance:
 
     def explain(self, error: UncomparableValue) -> str:
         """Return an error message that names the attribute that cannot be copied, and suggests a remedy."""
-        app = self.core.app
-        attributes = getattr(app, "__dict__", {})
+        node_object = self.core.app
+        attributes = getattr(node_object, "__dict__", {})
         attribute = attribute_at_fault(attributes, lambda value: self.test(value, for_reading=True))
-        where = f"{type(app).__name__}.{attribute}" if attribute else type(app).__name__
+        where = f"{type(node_object).__name__}.{attribute}" if attribute else type(node_object).__name__
         kind = type(attributes[attribute]).__name__ if attribute else error.kind
         return _cannot_copy(where, kind, error)
 
@@ -298,10 +298,10 @@ class NodeInstance:
         """Restore the tracked global variables and class attributes from ``state``, and return its protocol object."""
         if not self._changing:
             return state
-        app, values = state
+        node_object, values = state
         for key, namespace in self._changing.items():
             namespace.assign(key[1], values.get(key, Unset))
-        return app
+        return node_object
 
     def compare_with(self, other: NodeInstance) -> None:
         """Raise :class:`HiddenStateFound` if another instance of the class differs in a supposed constant."""

@@ -12,7 +12,7 @@ DeliveryState = tuple[tuple[int, tuple[bytes, ...]], ...]
 
 
 class AssumptionRevised(HiddenStateFound):
-    """Raised when an observation changes how a monitor must judge states that it has seen. The search restarts."""
+    """Raised when an observation changes how a monitor must check states that it has seen. The search restarts."""
 
     def __init__(self) -> None:
         super().__init__(("", "observations"))

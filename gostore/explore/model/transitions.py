@@ -256,11 +256,11 @@ class NodeTransitions:
         self._known: dict[tuple[int, Event], Outcome] = {}
         self._restarts: dict[tuple[Draws, int, bytes | None, int, float], Outcome] = {}
         self._indexes = {name: index for index, name in enumerate(names)}
-        local_apps = self.callbacks_type(programs, self.answers, parts.shared, parts.clock)
-        remote_apps = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
+        local_runner = self.callbacks_type(programs, self.answers, parts.shared, parts.clock)
+        remote_runner = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
                      if isinstance(program, RemoteProgramHost)}  # fmt: skip
-        self._apps: list[Callbacks] = [remote_apps.get(id(program), local_apps) for program in programs]
-        self.local_callbacks = None if remote_apps else local_apps
+        self._runners: list[Callbacks] = [remote_runner.get(id(program), local_runner) for program in programs]
+        self.local_callbacks = None if remote_runner else local_runner
         """Runs the callbacks of all nodes, or is None if some run in another process."""
         parts.life = not parts.shared.isdisjoint((LIFE, NAMES, CALLS))
         self._views: dict[tuple[int, int, bytes | None, int], Any] = {}
@@ -284,7 +284,7 @@ class NodeTransitions:
         effects = _EffectCollector(node, core.saved, driver.life, core.clock())
         for name, seconds in driver.timers_left():
             effects.take(SetTimer(name, seconds))
-        return self._remember(effects, self._apps[node].adopt(node, core, effects.disk, driver.life))
+        return self._remember(effects, self._runners[node].adopt(node, core, effects.disk, driver.life))
 
     def after(self, state: int, event: Event) -> Outcome:
         """Return the outcome of ``event`` in the node state ``state``, running the callback only the first time.
@@ -401,11 +401,11 @@ class NodeTransitions:
         effects = _EffectCollector.continuing(before)
         args = self._arguments(effects, event)
         self._count()
-        apps, inputs = (
-            self._apps[before.node],
+        runner, inputs = (
+            self._runners[before.node],
             (before.object_id, before.disk, before.life, self._clock_argument(effects.clock_s)),
         )
-        result = apps.run(event.draws, *inputs, *args)
+        result = runner.run(event.draws, *inputs, *args)
         if (
             result.object_id == before.object_id
             and event.kind == "message"
@@ -451,7 +451,7 @@ class NodeTransitions:
         peers = tuple(name for name in self.names if name != self.names[node])
         peers = peers_for(self.names[node], peers, self.topology, SYNCHRONOUS if self.rounds else "")
         self._count()
-        result = self._apps[node].start(draws, node, self.names[node], peers, life, disk, clock_s)
+        result = self._runners[node].start(draws, node, self.names[node], peers, life, disk, clock_s)
         return self._perform_all(_EffectCollector(node, disk, life, clock_s), result, is_chosen=bool(draws))
 
     # outcomes
@@ -585,7 +585,9 @@ class NodeTransitions:
         effects = _EffectCollector.continuing(before)
         args = self._arguments(effects, event)
         draws = self.after(state, event).draws
-        return self._apps[before.node].acts(draws, before.object_id, before.disk, before.life, effects.clock_s, *args)
+        return self._runners[before.node].acts(
+            draws, before.object_id, before.disk, before.life, effects.clock_s, *args
+        )
 
     def without_call_numbers(self, numbers: tuple[int, ...]) -> Hashable | None:
         """Return a key for the states of all nodes that ignores how many calls they have made so far.
@@ -605,22 +607,22 @@ class NodeTransitions:
         """Return the source lines that ``event`` executes in ``state``; empty if the protocol runs remotely."""
         before = self.states[state]
         effects = _EffectCollector.continuing(before)
-        args, apps = self._arguments(effects, event), self._apps[before.node]
+        args, runner = self._arguments(effects, event), self._runners[before.node]
         draws = NodeTransitions.after(self, state, event).draws
         return trace_lines(
-            lambda: apps.run(draws, before.object_id, before.disk, before.life, effects.clock_s, *args),
+            lambda: runner.run(draws, before.object_id, before.disk, before.life, effects.clock_s, *args),
             self.source_of(before.node).filename,
         )[1]
 
     def attributes(self, number: int) -> list[list[str]]:
         """Return the name and shortened value of each attribute in a node state; empty while the node is down."""
         state = self.states[number]
-        return self._apps[state.node].attributes(state.object_id, state.disk, state.life) if state.is_up else []
+        return self._runners[state.node].attributes(state.object_id, state.disk, state.life) if state.is_up else []
 
     def remote_state(self, number: int) -> dict[str, str]:
         """Return the complete text of each attribute in the state of a running node whose object is in a sandbox."""
         state = self.states[number]
-        remote: Any = self._apps[state.node]
+        remote: Any = self._runners[state.node]
         return dict(remote.state_texts(state.object_id, state.disk, state.life))
 
     def source_of(self, node: int) -> PolicySource:
@@ -635,12 +637,12 @@ class NodeTransitions:
         state = self.states[number]
         if state.view is not None or not state.is_up:
             return state.view
-        apps, key = self._apps[state.node], (state.node, state.object_id, state.disk, state.life)
-        view = self._views[key] if key in self._views else apps.view(*key[1:])
-        if isinstance(apps, LocalCallbacks):
-            view = view if key in self._views else apps.with_watched_ids(view, self.approximations.add)
-            apps.clocks_s[state.node] = state.clock_s
-            if apps.has_variables(state.object_id):  # each view assigns the node's globals and class attributes anew
+        runner, key = self._runners[state.node], (state.node, state.object_id, state.disk, state.life)
+        view = self._views[key] if key in self._views else runner.view(*key[1:])
+        if isinstance(runner, LocalCallbacks):
+            view = view if key in self._views else runner.with_watched_ids(view, self.approximations.add)
+            runner.clocks_s[state.node] = state.clock_s
+            if runner.has_variables(state.object_id):  # each view assigns the node's globals and class attributes anew
                 return view
         self._views[key] = view
         if not self.reads_clock:

@@ -16,7 +16,7 @@ from gostore.core.events import Event
 from gostore.core.plural import plural
 from gostore.core.verdict import CheckCoverage
 from gostore.explore.counterexample_token import Token, hash_of
-from gostore.explore.diagnosis.turning_point import LIMIT_S, WORLDS_MAX, TurningPoint, turning_point
+from gostore.explore.diagnosis.turning_point import LIMIT_S, STATES_MAX, TurningPoint, turning_point
 from gostore.explore.liveness.trace_verdict import CYCLE_LANDMARK, REACHED_LANDMARK
 from gostore.explore.replay.director import Director
 from gostore.explore.replay.result import ReplayResult
@@ -113,7 +113,7 @@ class CounterexampleReplay(ReplayResult):
         return bool(self.violation or (self.token.what and self.step == len(self.token.steps)))
 
     @renamed_keywords(worlds_max="max_states")
-    def turning_point(self, *, max_states: int = WORLDS_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
+    def turning_point(self, *, max_states: int = STATES_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
         """Return the step of the counterexample after which every interleaving violates the property.
 
         After ``max_states`` states or ``limit_s`` seconds, the analysis falls back to sampling interleavings. Raises

@@ -252,7 +252,7 @@ class Director:
     async def _perform(self) -> None:
         await self._settle()
         self._set_clocks(None)
-        await self._judge(last=not self.token.steps)
+        await self._check_properties(last=not self.token.steps)
         self._observe(None)
         walk = self._walk
         for number, step in enumerate(walk.along(map(walk.step_of, () if self.violation else self._steps)), 1):
@@ -273,7 +273,7 @@ class Director:
             await self._settle()
             self._set_clocks(step)
             last = number == len(self.token.steps) or self._violates_peek(step)
-            await self._judge(last=last)
+            await self._check_properties(last=last)
             self._observe(step)
             if self.violation or last:
                 break
@@ -281,7 +281,7 @@ class Director:
         if is_stuck and not self.violation and not all(task.done() for task in self._asked):
             self.violation, self.violated = self.token.what, DEADLOCK_FREEDOM
             self.about = tuple(operation for operation in self.cluster.history if not operation.finished)
-        self._judge_stall()
+        self._check_stall()
         for task in self._asked:
             task.cancel()
         await asyncio.gather(*self._asked, return_exceptions=True)
@@ -292,7 +292,7 @@ class Director:
         with suppress(ViolationFound):
             nodes = (walk.rules.first() if step is None else walk.rules.after(walk.state, step)).nodes
             self.clocks |= zip(self.names, [walk.rules.nodes.states[one].clock_s for one in nodes], strict=True)
-            if self.cluster.is_within_round and not walk.rules.is_restarting(nodes):
+            if self.cluster.is_within_round and not walk.rules.is_transient(nodes):
                 self.cluster.note_round(has_ended=True)
 
     def _observe(self, step: Step | None) -> None:
@@ -302,7 +302,7 @@ class Director:
         rules, state = self._walk.rules, self._walk.state
         with suppress(ViolationFound):
             nodes = (state if step is None else rules.after(state, step)).nodes
-            if not rules.is_restarting(nodes):
+            if not rules.is_transient(nodes):
                 messages = self.cluster.messages_in_flight() if self.checks.spec.message_functions else None
                 self.checks.observe(rules.objects(nodes) if rules.peeks else self.cluster.running_instances(), messages)
 
@@ -310,7 +310,7 @@ class Director:
         token = self.token
         return stall_of(self.found.rules(token.network, budget_of(token.steps), token.answers), goal, token)
 
-    def _judge_stall(self) -> None:
+    def _check_stall(self) -> None:
         """Record the violation of ``eventually`` if the cluster has taken all steps of its counterexample."""
         goal = self._goal
         if self.stall is None or goal is None or self.violation or self.strayed or len(self.began) < self.stall.length:
@@ -413,7 +413,7 @@ class Director:
                 return
             await asyncio.sleep(STEP_S)
 
-    async def _judge(self, last: bool) -> None:
+    async def _check_properties(self, last: bool) -> None:
         """Check the cluster for a violation, as in any simulation. ``last`` is true after the final step."""
         cluster, kind = self.cluster, self.token.kind
         if cluster.failures:
@@ -422,12 +422,12 @@ class Director:
             return
         # Nodes may disagree for a while. Only the search knows whether the execution ends with its last step.
         monitor = self._walk.rules.clients.monitor
-        if not monitor.judges_only_at_end or (last and kind not in _OF_NODES):
+        if not monitor.checks_only_at_end or (last and kind not in _OF_NODES):
             answer = self.checks.find_violation(cluster, monitor if kind in ("check", "waits") else None)
             if answer is not None:
                 self.violation, self.about = answer.violation, answer.about
             elif monitor.exempts_silent_nodes and kind == "waits":
-                self._judge_silent_nodes()
+                self._check_silent_nodes()
         is_restarting = Network(self.token.network).is_lossy and not all(
             cluster.process_state(name).alive for name in self.names
         )
@@ -435,15 +435,15 @@ class Director:
             return
         messages = cluster.messages_in_flight() if self.found.invariants.reads_messages else None
         if self.found.peek is None:
-            self._judge_nodes(cluster.instances(), messages, {})
+            self._check_nodes(cluster.instances(), messages, {})
         elif last:
             answers, facts = {}, {}
             for name in self.names:
                 if cluster.process_state(name).alive:
                     answers[name], facts[name] = await self._ask(name), cluster.history.latest
-            self._judge_nodes(answers, messages, facts)
+            self._check_nodes(answers, messages, facts)
 
-    def _judge_silent_nodes(self) -> None:
+    def _check_silent_nodes(self) -> None:
         """Record a violation of agreement if a correct node has delivered nothing by the end, although others have.
 
         The search exempts nodes that deliver in no execution, so the node that it has named takes precedence.
@@ -456,7 +456,7 @@ class Director:
             violation = next((one for one in violations if one.text == self.token.what), violations[0])
             self.violation, self.about = violation.text, violation.about
 
-    def _judge_nodes(
+    def _check_nodes(
         self, nodes: Mapping[str, Any], messages: list[MessageInFlight] | None, facts: Mapping[str, Any]
     ) -> None:
         """Check the invariant on ``nodes``, and record the evidence for a violation.

@@ -54,7 +54,7 @@ class PropertyChecks:
         spec = self.spec
         if spec.check is None:
             return None
-        if ending is not None and ending.judges_only_at_end:
+        if ending is not None and ending.checks_only_at_end:
             run = None if ending.exempts_silent_nodes else cluster
             answer = check_deliveries(cluster.deliveries, run, spec, ended=True)
         else:

@@ -81,16 +81,16 @@ class RandomSearch:
     """Runs random executions of ``rules``, whose network model is ``once`` or ``fifo``.
 
     ``is_target`` receives the state numbers of the nodes, and ends an execution if it is true. It may be skipped
-    for a combination that it has rejected before. ``worlds`` counts the states that the executions have
+    for a combination that it has rejected before. ``states`` counts the states that the executions have
     visited, with repetitions. Raises :class:`ViolationFound` if the nodes cause a violation when they start.
     """
 
     def __init__(self, rules: Rules, rng: Random, is_target: Callable[[tuple[int, ...]], bool] | None) -> None:
         self.rules = rules
-        self.worlds = 0
+        self.states = 0
         self._rng, self._is_target = rng, is_target
         self._first = rules.first()
-        self._orderly_worlds = 0
+        self._orderly_states = 0
         self._phases: dict[bool, list[Phase]] = {False: [], True: []}
         self._harmless: set[tuple[int, ...]] = set()
         self._covered: dict[tuple[int, int], _Checkpoint] = {}
@@ -98,7 +98,7 @@ class RandomSearch:
 
     def sample(self) -> Execution:
         """Run one more execution, and return it."""
-        rng, is_orderly = self._rng, 2 * self._orderly_worlds < self.worlds
+        rng, is_orderly = self._rng, 2 * self._orderly_states < self.states
         if (self._orderly if is_orderly else self._chaotic).lists and rng.random() > FRESH_SHARE:
             execution = (self._choose_orderly() if is_orderly else self._choose_chaotic()).fork()
             before, is_over = len(execution.steps), False
@@ -112,9 +112,9 @@ class RandomSearch:
                 if not self.rules.clients.can_ask(execution.clients):
                     break
                 self._keep_orderly(execution)
-        worlds = len(execution.steps) - before + 1
-        self.worlds += worlds
-        self._orderly_worlds += worlds * is_orderly
+        states = len(execution.steps) - before + 1
+        self.states += states
+        self._orderly_states += states * is_orderly
         return execution
 
     def _begin(self) -> Execution:

@@ -15,7 +15,7 @@ class RoundExecution(Execution):
 
     def __init__(self, rules: Rules, state: GlobalState, steps: list[Step], *, is_wrong: bool = False) -> None:
         super().__init__(rules, state, steps, is_wrong=is_wrong)
-        self._world = state
+        self._state = state
 
     def run(self, phase: Phase, rng: Random, observe: Callable[[Execution, int], bool]) -> bool:
         rules = self._rules
@@ -24,21 +24,21 @@ class RoundExecution(Execution):
                 return False
             self.steps.append(step)
             try:
-                state = self._world = rules.after(self._world, step)
+                state = self._state = rules.after(self._state, step)
             except ViolationFound:
                 self.is_wrong = True
                 return False
             self.nodes, self.clients, self._in_flight = list(state.nodes), state.clients, rules.in_flight(state)
             self.is_calm = state.left.crashes == rules.budget.crashes
             self.cost = sum(rules.budget) - sum(state.left)
-            if not rules.is_restarting(state.nodes) and any(observe(self, node) for node in range(rules.count)):
+            if not rules.is_transient(state.nodes) and any(observe(self, node) for node in range(rules.count)):
                 return False
         return True
 
     def _choose(self, rng: Random) -> Step | None:
         """Choose a kind of step first, so that the number of nodes does not make crashes more likely than rounds."""
         by_kind: dict[tuple[str, bool], list[Step]] = {}
-        for step in self._rules.steps(self._world):
+        for step in self._rules.steps(self._state):
             by_kind.setdefault((step.kind, bool(step.cut)), []).append(step)
         # Every number of receivers of a crashed node is equally likely, since bugs often need just one.
         if (losses := by_kind.pop(("lose", False), None)) and (not by_kind or rng.randint(0, len(losses))):
@@ -48,4 +48,4 @@ class RoundExecution(Execution):
         step = rng.choice(rng.choice(list(by_kind.values())))
         if step.cut:
             return step
-        return step._replace(draws=self._rules.outcome(self._world, step._replace(draws=())).random_draws(rng))
+        return step._replace(draws=self._rules.outcome(self._state, step._replace(draws=())).random_draws(rng))

@@ -121,7 +121,7 @@ class RandomSession:
             found = self._simulate(rules, search.next_run(self._rng))
         else:
             execution = search.sample()
-            self._steps = search.worlds
+            self._steps = search.states
             found = self._violation(rules, execution) or self._stall(execution)
         if found is None:
             self._limits.count(self._steps - before)
@@ -140,7 +140,7 @@ class RandomSession:
                 self._note_witnesses([one for one in self._sought if is_reached_in(rules, one, state)], run.steps)
         except ViolationFound as error:
             return self._shortened(rules, run.steps, error.kind)
-        if run.is_calm and rules.judges_end and (run.is_idle or rules.timing is None) and rules.is_stuck(run.state):
+        if run.is_calm and rules.checks_end and (run.is_idle or rules.timing is None) and rules.is_stuck(run.state):
             return rules, Failure(rules.clients.at_end(run.state.clients), "waits", run.steps)
         if rules.timing is None:
             return self._stall(Execution(rules, run.state, run.steps))
@@ -185,7 +185,7 @@ class RandomSession:
 
     def _satisfies(self, predicate: Predicate, rules: Rules, nodes: tuple[int, ...]) -> bool:
         names = self._config.names
-        return not rules.is_restarting(nodes) and satisfies("sometimes", predicate, rules.objects(nodes), names)
+        return not rules.is_transient(nodes) and satisfies("sometimes", predicate, rules.objects(nodes), names)
 
     def _violation(self, rules: Rules, execution: Execution) -> Counterexample | None:
         """Return the shortened violation of safety in which an execution ends, if any. Note a witness."""
@@ -196,7 +196,7 @@ class RandomSession:
                 return self._shortened(rules, execution.steps, lambda state: self._is_unsafe(rules, state.nodes))
             reached = [one for one in self._sought if self._satisfies(one, rules, tuple(execution.nodes))]
             self._note_witnesses(reached, execution.steps)
-        elif execution.is_calm and not execution.in_flight and rules.judges_end:
+        elif execution.is_calm and not execution.in_flight and rules.checks_end:
             state = GlobalState(tuple(execution.nodes), execution.clients, _no_messages(rules), rules.budget)
             if rules.is_stuck(state):
                 steps = shorten(rules, execution.steps, lambda end: not rules.in_flight(end) and rules.is_stuck(end))
@@ -222,7 +222,7 @@ class RandomSession:
         These searches together get as many states as the executions.
         """
         for goal, cycles in self._cycles.items():
-            if cycles.worlds > self._steps:
+            if cycles.states > self._steps:
                 continue
             is_kept = not cycles.model.rules.network.is_lossy or self._rng.random() < 0.25
             root = cycles.model.state(execution.nodes, execution.clients, execution.in_flight if is_kept else ())

@@ -45,9 +45,11 @@ def always_retries(search: Search) -> bool:
     rules = search.rules
     clients, states = rules.clients, rules.nodes.states
     return all(
-        rules.rescue.retries(nodes, front)
-        for nodes, front in search.crash_free_keys()
-        if not clients.can_ask(front) and all(states[number].is_up for number in nodes) and clients.unmet(front)
+        rules.rescue.retries(nodes, client_state)
+        for nodes, client_state in search.crash_free_keys()
+        if not clients.can_ask(client_state)
+        and all(states[number].is_up for number in nodes)
+        and clients.unmet(client_state)
     )
 
 

@@ -38,7 +38,7 @@ class DuplicatingSearch(Search):
         """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""
         keys, masks, parents, seen, states = self._keys, self._masks, self._parents, self._seen, self._states
         top, inbox, nodes_only = self._top, self._inbox, self._nodes_only
-        asks, visible, enqueue, everyone = self._asks, self._told, self._enqueue, self._everyone
+        asks, visible, enqueue, everyone = self._asks, self._client_changes, self._enqueue, self._everyone
         position, commutes, prunes, touched_by = self._position, self._commutes, self._prunes, self._touched
         obsolete = self._obsolete is not None
         while position < len(waiting) and len(keys) < end and self.failure is None:
@@ -50,11 +50,11 @@ class DuplicatingSearch(Search):
                 continue  # subsumed by a state that was found later
             if prunes and self.rules.is_pruned(self._nodes_in(key)):
                 continue
-            last, before, told_before, visits, responded, is_closed = 0, 0, False, everyone, 0, False
+            last, before, was_visible, visits, responded, is_closed = 0, 0, False, everyone, 0, False
             if commutes and (parent := parents[index]) >= 0:
                 changed, before = key ^ keys[parent], masks[parent]
-                told_before = changed > nodes_only
-                last = ((changed & nodes_only if told_before else changed).bit_length() - 1) // NODE_BITS
+                was_visible = changed > nodes_only
+                last = ((changed & nodes_only if was_visible else changed).bit_length() - 1) // NODE_BITS
                 # The parent had all eager responses, so only the nodes that its step has touched can have new ones.
                 touched, visits = touched_by.get((last, mask ^ before)) or self._touched_by(last, mask ^ before)
                 for node, shift in touched:
@@ -73,14 +73,14 @@ class DuplicatingSearch(Search):
                 continue
             spends = self._has_free_moves or mask & self._spendable
             quiet = True
-            for node, shift in everyone if told_before or responded or spends else visits:
+            for node, shift in everyone if was_visible or responded or spends else visits:
                 state = states[key >> shift & NODE_MASK]
                 left = mask & state.moving
                 if left:
                     quiet = False
                     if node < last and not responded >> node & 1:
                         # Not if the node has just responded eagerly: after its next step it might not have done so.
-                        left &= ~(before & ~state.telling) if told_before else ~before
+                        left &= ~(before & ~state.visible) if was_visible else ~before
                 if left:
                     moves, costly = state.moves.get(left) or self._moves(state.number, state, left)
                     for added, sent, outcomes, _ in moves:
@@ -106,7 +106,7 @@ class DuplicatingSearch(Search):
             for node, request, asked in self._asks_of(key >> top) if asking is None else asking:
                 quiet = False
                 self._ask(key + asked, mask, index, node, request)
-            if quiet and self._judges_end and self.failure is None and self._is_quiet(key, mask):
+            if quiet and self._checks_end and self.failure is None and self._is_quiet(key, mask):
                 self.failure = self._deadlock(index)
         self._position = position
 
@@ -156,7 +156,7 @@ class DuplicatingSearch(Search):
 
         A message is added to ``state.moving`` if its handler changes the node's state, is externally visible (it
         replies to a client, delivers a value or raises), or writes to disk while the search injects crashes. An
-        externally visible message is also added to ``state.telling``. A message whose handler only sends messages is
+        externally visible message is also added to ``state.visible``. A message whose handler only sends messages is
         added to ``state.echoing``.
         """
         new = mask & self._inbox[state.node] & ~state.known
@@ -168,7 +168,7 @@ class DuplicatingSearch(Search):
                 continue
             if any(map(is_externally_visible, branches)):
                 state.moving |= bit
-                state.telling |= bit
+                state.visible |= bit
             elif any(outcome.state != state.number or (outcome.cuts and self._crashes) for outcome in branches):
                 state.moving |= bit
             elif any(outcome.sent for outcome in branches):

@@ -17,7 +17,7 @@ from gostore.explore.model.transitions import Outcome
 from gostore.explore.search.packed_transitions import NODE_BITS, NODE_MASK, FreeMove
 from gostore.explore.search.subsumption_search import Failure, Search
 
-FRONT_BITS: Final = 40
+CLIENT_BITS: Final = 40
 """The number of bits that the client state occupies in the key of a global state."""
 
 FastMove = tuple[int, int, Any, FreeMove]
@@ -38,7 +38,7 @@ class ExactlyOnceSearch(Search):
         self.waits: Failure | None = None
         """The first counterexample with an unanswered request. The search continues, as it may find a worse violation.
         """
-        self._worlds: list[int] = []
+        self._found: list[int] = []
         self._known: set[int] = set()
         self._distinct: set[int] = set()
         self._counted = 0
@@ -48,10 +48,10 @@ class ExactlyOnceSearch(Search):
         super().__init__(*args, **options)
 
     @property
-    def states(self) -> int:
-        key_bits = (1 << self._top + FRONT_BITS) - 1
-        self._distinct.update(state & key_bits for state in self._worlds[self._counted :])
-        self._counted = len(self._worlds)
+    def distinct_states(self) -> int:
+        key_bits = (1 << self._top + CLIENT_BITS) - 1
+        self._distinct.update(state & key_bits for state in self._found[self._counted :])
+        self._counted = len(self._found)
         return len(self._distinct)
 
     def stop_at_deadlock(self) -> None:
@@ -64,7 +64,7 @@ class ExactlyOnceSearch(Search):
 
     def visited(self) -> Iterator[GlobalState]:
         """Yield the states that the search has found."""
-        return map(self.state_at, range(self.worlds))
+        return map(self.state_at, range(self.states))
 
     def ignored(self) -> Iterator[tuple[int, int]]:
         """Yield the pairs of node state and message for which the search has taken no step, as there was no effect."""
@@ -75,50 +75,50 @@ class ExactlyOnceSearch(Search):
     def path_to(self, state: GlobalState) -> list[Step]:
         """Return the steps from the initial state to a state that the search has found."""
         key, mask = self._numbers_of(state)
-        return self.path_at(self._worlds.index(mask << self._top + FRONT_BITS | key))
+        return self.path_at(self._found.index(mask << self._top + CLIENT_BITS | key))
 
     def _is_useless(self, number: int, message: int, outcome: Outcome) -> bool:
         return super()._is_useless(number, message, outcome) and (number, message) not in self.consumed
 
     def _numbers_at(self, index: int) -> tuple[int, int]:
-        width = self._top + FRONT_BITS
-        state = self._worlds[index]
+        width = self._top + CLIENT_BITS
+        state = self._found[index]
         return state & (1 << width) - 1, state >> width
 
     def _enqueue(self, key: int, mask: int, index: int) -> bool:
         if self._reduce is not None and index >= 0:
             key, mask, _ = self._reduce(key, mask)
-        state = mask << self._top + FRONT_BITS | key
+        state = mask << self._top + CLIENT_BITS | key
         if state in self._known:
             return False
         self._known.add(state)
-        self._queue_for[mask & self._budget_bits](len(self._worlds))
-        self._worlds.append(state)
+        self._queue_for[mask & self._budget_bits](len(self._found))
+        self._found.append(state)
         self._parents.append(index)
-        return self._passed is not None and self._judge(key)
+        return self._passed is not None and self._violates_invariant(key)
 
     def _expand(self, waiting: MutableSequence[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls are slow
         """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""
-        worlds, parents, known, states, quick = self._worlds, self._parents, self._known, self._states, self._quick
+        found, parents, known, states, quick = self._found, self._parents, self._known, self._states, self._quick
         top, inbox, nodes_only, passed = self._top, self._inbox, self._nodes_only, self._passed
-        asks, visible, reduce, everyone = self._asks, self._told, self._reduce, self._everyone
+        asks, visible, reduce, everyone = self._asks, self._client_changes, self._reduce, self._everyone
         position, commutes, prunes = self._position, self._commutes, self._prunes
-        width, has_faults = top + FRONT_BITS, self._crashes | self._doubles
+        width, has_faults = top + CLIENT_BITS, self._crashes | self._doubles
         key_bits = (1 << width) - 1
         while position < len(waiting) and len(parents) < end and self.failure is None:
             index = waiting[position]
             position += 1
-            current = worlds[index]
+            current = found[index]
             key, mask = current & key_bits, current >> width
             if prunes and self.rules.is_pruned(self._nodes_in(key)):
                 continue
-            last, before, told_before, visits = 0, 0, False, everyone
+            last, before, was_visible, visits = 0, 0, False, everyone
             if commutes and (parent := parents[index]) >= 0:
-                came_from = worlds[parent]
+                came_from = found[parent]
                 changed, before = key ^ came_from & key_bits, came_from >> width
-                told_before = changed > nodes_only
-                last = ((changed & nodes_only if told_before else changed).bit_length() - 1) // NODE_BITS
-                if last > 0 and not (told_before or self._has_free_moves or mask & self._spendable):
+                was_visible = changed > nodes_only
+                last = ((changed & nodes_only if was_visible else changed).bit_length() - 1) // NODE_BITS
+                if last > 0 and not (was_visible or self._has_free_moves or mask & self._spendable):
                     visits = self._visits[last].get(mask & ~before) or self._visits_after(last, mask & ~before)
             quiet = True
             for node, shift in visits:
@@ -126,7 +126,7 @@ class ExactlyOnceSearch(Search):
                 state = states.get(number) or self._prepare_state(number, node)
                 left = mask & inbox[node] & ~state.useless
                 if left and node < last:
-                    left &= ~(before & ~state.telling) if told_before else ~before
+                    left &= ~(before & ~state.visible) if was_visible else ~before
                 if left:
                     fast_moves = quick[number].get(left)
                     if fast_moves is None:
@@ -152,9 +152,9 @@ class ExactlyOnceSearch(Search):
                             continue
                         known.add(after)
                         waiting.append(len(parents))
-                        worlds.append(after)
+                        found.append(after)
                         parents.append(index)
-                        if passed is not None and after & nodes_only not in passed and self._judge(after):
+                        if passed is not None and after & nodes_only not in passed and self._violates_invariant(after):
                             break
                     if has_faults:
                         self._apply_budgeted(key, mask, index, node, state.moves[left][1])
@@ -164,12 +164,12 @@ class ExactlyOnceSearch(Search):
             for node, request, asked in self._asks_of(key >> top) if asking is None else asking:
                 quiet = False
                 self._ask(key + asked, mask, index, node, request)
-            if quiet and self._judges_end and self.waits is None and self._is_quiet(key, mask):
+            if quiet and self._checks_end and self.waits is None and self._is_quiet(key, mask):
                 self.waits = self._deadlock(index)
                 if self._stops_at_deadlock:
                     self.failure = self.failure or self.waits
         self._position = position
 
     def _fast_moves(self, moves: list[FreeMove]) -> list[FastMove]:
-        width = self._top + FRONT_BITS
+        width = self._top + CLIENT_BITS
         return [(move[0] + (move[1] - move[3] << width), move[1], move[2], move) for move in moves]

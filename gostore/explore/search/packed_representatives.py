@@ -42,12 +42,12 @@ class _Renamer:
 
     shifts: range
     states: Table[int]
-    fronts: Table[int]
+    client_states: Table[int]
     masks: _SumOverBits
 
     def __call__(self, packed: Packed) -> Packed:
         (key, mask), shifts, states = packed, self.shifts, self.states
-        key = sum([states[key >> shift & NODE_MASK] for shift in shifts], self.fronts[key >> shifts.stop])
+        key = sum([states[key >> shift & NODE_MASK] for shift in shifts], self.client_states[key >> shifts.stop])
         return key, self.masks.of(mask)
 
 
@@ -115,5 +115,5 @@ class PackedRepresentatives:
                 bit += self._timer_bits[renamed_part(("node", node), renaming)][0] - self._timer_bits[node][0]
             return 1 << bit
 
-        fronts: Table[int] = Table(lambda number: renamed_part(("clients", number), renaming) << self._top)
-        return _Renamer(self._shifts, Table(state_field), fronts, _SumOverBits(mask_bit))
+        client_states: Table[int] = Table(lambda number: renamed_part(("clients", number), renaming) << self._top)
+        return _Renamer(self._shifts, Table(state_field), client_states, _SumOverBits(mask_bit))

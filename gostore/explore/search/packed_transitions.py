@@ -78,7 +78,7 @@ class NodeMoves:
     """
     echoing: int = 0
     moving: int = 0
-    telling: int = 0
+    visible: int = 0
     """The messages whose delivery has effects that clients observe."""
     echoes: dict[int, int] = field(default_factory=dict)
     """Maps a set of ``echoing`` messages to the set of messages that the node sends in response."""
@@ -238,7 +238,7 @@ class PackedTransitions:
             state.useless |= bit
             return []
         if any(map(is_externally_visible, branches)):
-            state.telling |= bit
+            state.visible |= bit
         moves = []
         for outcome in branches:
             moves.append(self._move(number, state.node, outcome, bit, 0))
@@ -272,14 +272,14 @@ class PackedTransitions:
             moves.append(SearchMove(added, sent, (cut, then), gone, self._crashes | cost, True, needs))
         return moves
 
-    def _asks_of(self, front: int) -> list[Ask]:
-        """Return and cache the requests that the clients can send in the client state ``front``."""
+    def _asks_of(self, client_state: int) -> list[Ask]:
+        """Return and cache the requests that the clients can send in the client state ``client_state``."""
         clients = self.rules.clients
-        asks = self._asks[front] = []
-        for client in clients.can_ask(front):
-            request = clients.request(front, client)
+        asks = self._asks[client_state] = []
+        for client in clients.can_ask(client_state):
+            request = clients.request(client_state, client)
             node = clients.asks[client][request % REQUESTS_MAX].node
-            asks.append((node, request, clients.asked(front, client) - front << self._top))
+            asks.append((node, request, clients.asked(client_state, client) - client_state << self._top))
         return asks
 
     def _request_moves(self, state: NodeMoves, request: int) -> list[SearchMove]:

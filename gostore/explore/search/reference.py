@@ -62,11 +62,11 @@ class ReferenceSearch:
             self.failure = Failure(str(error), error.kind, [])
 
     @property
-    def worlds(self) -> int:
+    def states(self) -> int:
         return len(self._from)
 
     @property
-    def states(self) -> int:
+    def distinct_states(self) -> int:
         """The number of distinct combinations of node states and client state that the search has reached."""
         return len({state[:2] for state in self._from})
 
@@ -75,10 +75,10 @@ class ReferenceSearch:
         """The number of states that are still to be expanded."""
         return sum(map(len, self._levels[self.level :])) - self._position
 
-    def advance(self, worlds: int) -> None:
-        """Continue until ``worlds`` more global states are found, a violation is found, or the search is complete."""
-        end = self.worlds + worlds
-        while self.failure is None and not self.complete and self.worlds < end:
+    def advance(self, count: int) -> None:
+        """Continue until ``count`` more global states are found, a violation is found, or the search is complete."""
+        end = self.states + count
+        while self.failure is None and not self.complete and self.states < end:
             waiting = self._levels[self.level]
             if self._opening and (self._below is not None or cuts_in(self._opening) <= self.level):
                 self._open()

@@ -41,7 +41,7 @@ def unpacked_searches(rules: Rules, checker: StateChecker) -> list[ReferenceSear
     if not rules.network.is_lossy:
         return [unpacked_search(rules, checker=checker)]
     once = unpacked_search(rules.again(Network.ONCE, rules.budget._replace(doubles=DOUBLES)), checker=checker)
-    if once.has_losses or rules.judges_end or rules.is_symbolic:  # these must know which messages have arrived
+    if once.has_losses or rules.checks_end or rules.is_symbolic:  # these must know which messages have arrived
         return [once]
     return [unpacked_search(rules.again(Network.GROWING, rules.budget), checker=checker), once]
 

@@ -104,7 +104,7 @@ class StateChecker:
         violation = violation_of_nodes(rules, invariants, numbers)
         # A node has no lasting view while it is down, or if its state includes global variables.
         views = [rules.nodes.states[number].view for number in numbers]
-        if not rules.peeks and not rules.is_restarting(numbers) and all(view is not None for view in views):
+        if not rules.peeks and not rules.is_transient(numbers) and all(view is not None for view in views):
             named, middle = list(zip(rules.nodes.names, views, strict=True)), rules.count // 2
             for cache in (self._low, self._high):
                 if len(cache) >= HALVES_MAX:
@@ -130,7 +130,7 @@ def invariant_test(rules: Rules, invariants: Invariants, state: GlobalState) -> 
 
 def is_reached_in(rules: Rules, predicate: Predicate, state: GlobalState) -> bool:
     """Return whether a predicate of ``sometimes`` is true in a global state whose clocks show plain numbers."""
-    if rules.is_restarting(state.nodes):
+    if rules.is_transient(state.nodes):
         return False
     messages = rules.messages_in(state) if reads_messages(predicate) else None
     names = rules.nodes.topology or rules.nodes.names
@@ -141,7 +141,7 @@ def violation_of_nodes(
     rules: Rules, invariants: Invariants, nodes: Sequence[int], messages: Sequence[MessageInFlight] | None = None
 ) -> str:
     """Evaluate the ``invariants`` on the states of the nodes; return the violation, or ""."""
-    return "" if not invariants or rules.is_restarting(nodes) else invariants.violation(rules.objects(nodes), messages)
+    return "" if not invariants or rules.is_transient(nodes) else invariants.violation(rules.objects(nodes), messages)
 
 
 def guilty_nodes(rules: Rules, invariants: Invariants, state: GlobalState) -> list[str]:

@@ -122,11 +122,11 @@ class Search(PackedTransitions):
             self._reduce = PackedRepresentatives(symmetry, self._head, self._node_timers, self._number_messages).of
         self._prunes = rules.steering.prune is not None
         self._commutes = symmetry is None and not self._prunes
-        self._judges_end = rules.judges_end
+        self._checks_end = rules.checks_end
         self._everyone: Visits = tuple((node, node * NODE_BITS) for node in range(rules.count))
         self._visits: list[dict[int, Visits]] = [{} for _ in range(rules.count)]
         """For the node of the latest step, maps the messages that it has added to the nodes to visit."""
-        self._told: dict[tuple[int, tuple[Outcome, ...]], int] = {}
+        self._client_changes: dict[tuple[int, tuple[Outcome, ...]], int] = {}
         """Maps (client state, observable outcomes) to the resulting change of the key."""
         self._ended: dict[tuple[int, int, tuple[Outcome, ...]], int] = {}
         """Maps (client state, node, observable outcomes) to the change of the key by a step with a crash."""
@@ -146,7 +146,7 @@ class Search(PackedTransitions):
         self._review_at = OBSOLETE_FROM / (10 if is_large else 1) if may_reduce and symmetry is None else math.inf
         self._set_aside = array("i")
         """The states that were not expanded because another one covers them, apart from obsolete messages."""
-        self._skips_refusals = is_large and not rules.clients.monitor.judges_end
+        self._skips_refusals = is_large and not rules.clients.monitor.checks_end
         self._openings = rules.openings()
         self._opening: tuple[Step, ...] = ()
         """The next sequence of cut starts, whose state is still to be queued."""
@@ -164,11 +164,11 @@ class Search(PackedTransitions):
         self._opening = next(self._openings, ())
 
     @property
-    def worlds(self) -> int:
+    def states(self) -> int:
         return len(self._parents)
 
     @property
-    def states(self) -> int:
+    def distinct_states(self) -> int:
         """The number of distinct combinations of node states and client state that the search has reached."""
         return len(self._seen)
 
@@ -185,7 +185,7 @@ class Search(PackedTransitions):
     def crash_free_keys(self) -> Iterator[tuple[tuple[int, ...], int]]:
         """Yield each combination of node states and client state that the search has reached without a crash."""
         crashes = self._crashes
-        numbers = map(self._numbers_at, range(self.worlds))
+        numbers = map(self._numbers_at, range(self.states))
         for key in dict.fromkeys(key for key, mask in numbers if mask & crashes == crashes):
             yield self._nodes_in(key), key >> self._top
 
@@ -210,15 +210,15 @@ class Search(PackedTransitions):
 
     # the search
 
-    def advance(self, worlds: int) -> None:
-        """Continue until ``worlds`` more global states are found, a violation is found, or the search is complete."""
-        end = self.worlds + worlds
-        while self.failure is None and not self.complete and self.worlds < end:
+    def advance(self, count: int) -> None:
+        """Continue until ``count`` more global states are found, a violation is found, or the search is complete."""
+        end = self.states + count
+        while self.failure is None and not self.complete and self.states < end:
             waiting = self._levels[self._level]
             if self._opening and (self._below is not None or cuts_in(self._opening) <= self.level):
                 self._open()
-            elif self.worlds >= self._review_at:
-                self._review_at = self.worlds * REVIEW_GROWTH
+            elif self.states >= self._review_at:
+                self._review_at = self.states * REVIEW_GROWTH
                 self._review()
                 self._reorder()
             elif self._position < len(waiting):
@@ -248,7 +248,7 @@ class Search(PackedTransitions):
 
     def _reorder(self) -> None:
         """Order the queue by the progress of the nodes, if keys have several masks that may subsume each other."""
-        if self._order is None and self.worlds >= REORDER_FROM * self.states:
+        if self._order is None and self.states >= REORDER_FROM * self.distinct_states:
             self._order = ProgressOrder(self._states, self._keys, self._parents, self.rules.count)
             self._redirect_queues()
         if self._order is not None:
@@ -298,7 +298,7 @@ class Search(PackedTransitions):
     def _open(self) -> None:
         """Queue the next alternative initial state, in which some nodes have crashed during their first start."""
         steps, self._opening = self._opening, next(self._openings, ())
-        self._opened[self.worlds] = steps
+        self._opened[self.states] = steps
         try:
             state = self.rules.after(self.state_at(0), steps[-1])
         except ViolationFound as error:
@@ -313,7 +313,7 @@ class Search(PackedTransitions):
         """
         keys, masks, parents, seen, states = self._keys, self._masks, self._parents, self._seen, self._states
         top, inbox, again, nodes_only = self._top, self._inbox, self._again, self._nodes_only
-        asks, visible, enqueue, everyone = self._asks, self._told, self._enqueue, self._everyone
+        asks, visible, enqueue, everyone = self._asks, self._client_changes, self._enqueue, self._everyone
         position, shortest, commutes, prunes = self._position, self._below is not None, self._commutes, self._prunes
         obsolete = self._obsolete is not None
         while position < len(waiting) and len(keys) < end and self.failure is None:
@@ -330,13 +330,13 @@ class Search(PackedTransitions):
                 continue
             if obsolete and known_masks.__class__ is not int and self._put_aside(key, mask, index):
                 continue
-            last, before, told_before, visits = 0, 0, False, everyone
+            last, before, was_visible, visits = 0, 0, False, everyone
             spends = self._has_free_moves or mask & self._spendable
             if commutes and (parent := parents[index]) >= 0:
                 changed, before = key ^ keys[parent], masks[parent]
-                told_before = changed > nodes_only
-                last = ((changed & nodes_only if told_before else changed).bit_length() - 1) // NODE_BITS
-                if last > 0 and not told_before and not spends:
+                was_visible = changed > nodes_only
+                last = ((changed & nodes_only if was_visible else changed).bit_length() - 1) // NODE_BITS
+                if last > 0 and not was_visible and not spends:
                     visits = self._visits[last].get(mask & ~before) or self._visits_after(last, mask & ~before)
             quiet = True
             for node, shift in visits:
@@ -344,7 +344,7 @@ class Search(PackedTransitions):
                 state = states.get(number) or self._prepare_state(number, node)
                 left = mask & inbox[node] & ~state.useless
                 if left and node < last:
-                    left &= ~(before & ~state.telling) if told_before else ~before
+                    left &= ~(before & ~state.visible) if was_visible else ~before
                 if left:
                     moves, costly = state.moves.get(left) or self._moves(number, state, left)
                     for added, sent, outcomes, gone in moves:
@@ -373,7 +373,7 @@ class Search(PackedTransitions):
             for node, request, asked in self._asks_of(key >> top) if asking is None else asking:
                 quiet = False
                 self._ask(key + asked, mask, index, node, request)
-            if quiet and self._judges_end and self.failure is None and self._is_quiet(key, mask):
+            if quiet and self._checks_end and self.failure is None and self._is_quiet(key, mask):
                 self.failure = self._deadlock(index)
         self._position = position
 
@@ -437,7 +437,7 @@ class Search(PackedTransitions):
         self._keys.append(key)
         self._masks.append(mask)
         self._parents.append(index)
-        return known_masks is None and self._passed is not None and self._judge(key)
+        return known_masks is None and self._passed is not None and self._violates_invariant(key)
 
     def _apply_budgeted(self, key: int, mask: int, index: int, node: int, moves: list[SearchMove]) -> None:
         """Queue the successor states for those transitions in ``moves`` that the remaining budget allows.
@@ -492,31 +492,31 @@ class Search(PackedTransitions):
         """
         clients = self.rules.clients
         first = key >> self._top
-        change = self._ended.get((first, node, outcomes)) if ends else self._told.get((first, outcomes))
+        change = self._ended.get((first, node, outcomes)) if ends else self._client_changes.get((first, outcomes))
         if change is not None:
             return change
-        front = clients.ended(first, node) if ends and len(outcomes) < 2 else first
+        client_state = clients.ended(first, node) if ends and len(outcomes) < 2 else first
         for position, outcome in enumerate(outcomes):
-            successor = clients.after_effects(front, node, outcome.visible)
+            successor = clients.after_effects(client_state, node, outcome.visible)
             if outcome.failed is not None or isinstance(successor, Rejection):
                 self._fail("", "broken", index)
                 return None
-            front = clients.ended(successor, node) if ends and position == 0 and len(outcomes) > 1 else successor
-        change = front - first << self._top
+            client_state = clients.ended(successor, node) if ends and position == 0 and len(outcomes) > 1 else successor
+        change = client_state - first << self._top
         if ends:
             self._ended[first, node, outcomes] = change
         else:
-            self._told[first, outcomes] = change
+            self._client_changes[first, outcomes] = change
         return change
 
-    def _judge(self, key: int) -> bool:
+    def _violates_invariant(self, key: int) -> bool:
         """Check the invariant in the state that was added last. If it is violated, record that and return True."""
         if key > self._nodes_only:  # otherwise the set of passed states shares the integer, which saves memory
             key &= self._nodes_only
         checker = self.checker
         if key in checker.passed or not (violation := checker.violation(key, recurs=self._nodes_recur)):
             return False
-        self._fail(violation, "always", self.worlds - 1)
+        self._fail(violation, "always", self.states - 1)
         return True
 
     def _fail(self, what: str, kind: str, index: int) -> None:

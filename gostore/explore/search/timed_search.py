@@ -39,7 +39,7 @@ class TimedSearch(ReferenceSearch):
         super().__init__(*args, **options)
 
     @property
-    def states(self) -> int:
+    def distinct_states(self) -> int:
         return len(self._distinct)
 
     def _enqueue(self, state: GlobalState, came_from: tuple[GlobalState, Step] | None) -> None:
@@ -53,7 +53,7 @@ class TimedSearch(ReferenceSearch):
 
     def _rivals(self, state: GlobalState) -> list[GlobalState]:
         # A further message can only add executions, unless it must arrive or an invariant can see it.
-        may_have_more = self.rules.network.is_lossy and not self.rules.judges_end and not self.has_losses
+        may_have_more = self.rules.network.is_lossy and not self.rules.checks_end and not self.has_losses
         return self._maximal[state.nodes, state.clients, None if may_have_more else state.messages]
 
     def _subsumes(self, one: GlobalState, other: GlobalState) -> bool:

@@ -15,7 +15,7 @@ from gostore.explore.search.message_idempotence import may_act_twice
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search.subsumption_search import Search
 
-SLICE_WORLDS: Final = 2_000
+SLICE_STATES: Final = 2_000
 """The number of states that each search visits per turn."""
 
 BEHIND_FACTOR: Final = 16
@@ -24,18 +24,18 @@ BEHIND_FACTOR: Final = 16
 If the other has reached still more times as many combinations of node states, that factor applies instead.
 """
 
-FIRST_WORLDS: Final = 50_000
+FIRST_STATES: Final = 50_000
 """Under a small limit, the search that is likely to finish first visits this many states before the turns begin.
 
 Two searches that share a small limit, as in a lab, would both stop at half the depth.
 """
 
-SMALL_LIMIT: Final = 4 * FIRST_WORLDS
+SMALL_LIMIT: Final = 4 * FIRST_STATES
 
-EXACT_WORLDS: Final = 100_000
+EXACT_STATES: Final = 100_000
 """The search that finds every deadlock keeps its full share for this many states, even if it is behind."""
 
-GLANCE_WORLDS: Final = 10_000
+GLANCE_STATES: Final = 10_000
 """The size of a brief search outside the turns: for a deadlock, or for a shorter counterexample."""
 
 _AnySearch = Search | ReferenceSearch
@@ -43,25 +43,25 @@ _AnySearch = Search | ReferenceSearch
 
 def turns(searches: Sequence[_AnySearch], max_states: int) -> Iterator[tuple[int, int]]:
     """Yield (index of a search, states to visit) for ever. The caller may replace a search between two turns."""
-    last, race = len(searches) - 1, Race(SLICE_WORLDS)
+    last, race = len(searches) - 1, Race(SLICE_STATES)
     if max_states < SMALL_LIMIT and searches[0].checker.symmetry is None:
         # Crashes multiply the states of the first search, whereas the one with unlimited duplicates may end at once.
         if isinstance(searches[last], DuplicatingSearch) and searches[0].rules.budget.crashes:
-            yield last, SLICE_WORLDS
-        yield 0, FIRST_WORLDS
-        yield last, SLICE_WORLDS
+            yield last, SLICE_STATES
+        yield 0, FIRST_STATES
+        yield last, SLICE_STATES
     while True:
         for index in (0, last):
             yield index, race.turn_of(searches[index], searches[last - index])
 
 
-def worlds_saved(searches: Sequence[_AnySearch], winner: _AnySearch, max_states: int) -> int:
-    """Return :data:`FIRST_WORLDS` if the second search has won an early turn, and otherwise 0.
+def states_saved(searches: Sequence[_AnySearch], winner: _AnySearch, max_states: int) -> int:
+    """Return :data:`FIRST_STATES` if the second search has won an early turn, and otherwise 0.
 
     The small size of such a search says little about that of a breadth-first search for the shortest counterexample.
     """
-    is_early = max_states >= SMALL_LIMIT and winner in searches[1:] and searches[0].worlds < FIRST_WORLDS
-    return FIRST_WORLDS if is_early else 0
+    is_early = max_states >= SMALL_LIMIT and winner in searches[1:] and searches[0].states < FIRST_STATES
+    return FIRST_STATES if is_early else 0
 
 
 class Race:
@@ -82,14 +82,14 @@ class Race:
         """Return the number of states that ``search`` may visit before ``other`` continues."""
         if not self._is_behind(search, other):
             return self._size
-        return max(1, self._size // max(BEHIND_FACTOR, other.states // search.states))
+        return max(1, self._size // max(BEHIND_FACTOR, other.distinct_states // search.distinct_states))
 
     def _is_behind(self, search: _AnySearch, other: _AnySearch) -> bool:
         if self._acts_twice or other.rules.network is not Network.GROWING:
             return False
-        if isinstance(search, ExactlyOnceSearch) and search.rules.judges_end and search.worlds < EXACT_WORLDS:
+        if isinstance(search, ExactlyOnceSearch) and search.rules.checks_end and search.states < EXACT_STATES:
             return False
-        if other.worlds == 1 or search.worlds * other.states <= other.worlds * search.states:
+        if other.states == 1 or search.states * other.distinct_states <= other.states * search.distinct_states:
             return False
         if (callbacks := search.rules.nodes.callbacks) > 1.5 * self._callbacks:
             self._callbacks, self._acts_twice = callbacks, may_act_twice(search.rules)

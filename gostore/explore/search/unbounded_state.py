@@ -64,12 +64,12 @@ def growing_attribute(rules: Rules) -> str:
     return max(candidates, default=(0.0, ""), key=lambda one: one[0])[1]
 
 
-def _sizes(apps: dict[str, Any]) -> dict[tuple[str, str], tuple[float, str]]:
+def _sizes(objects: dict[str, Any]) -> dict[tuple[str, str], tuple[float, str]]:
     """Return the size of each measurable attribute, as a number and as text, keyed by (node, attribute)."""
     return {
         (name, attribute): size
-        for name, app in apps.items()
-        for attribute, value in _attributes(type(app).__name__, app, 0)
+        for name, node_object in objects.items()
+        for attribute, value in _attributes(type(node_object).__name__, node_object, 0)
         if (size := _size(value)) is not None
     }
 

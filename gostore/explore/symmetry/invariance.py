@@ -78,7 +78,7 @@ class InvarianceCheck:
 
     def verify(self, nodes: tuple[int, ...]) -> None:
         """Verify the renamings of these node states. Raises :class:`ConfigError` if the verdicts differ."""
-        if self._rules.is_restarting(nodes):
+        if self._rules.is_transient(nodes):
             return None
         while True:  # each round adds an attribute of the nodes to those that are read
             try:
@@ -136,9 +136,9 @@ class InvarianceCheck:
         try:
             return dict(zip(self._rules.nodes.names, map(self._probes.__getitem__, arrangement), strict=True))
         except KeyError:
-            apps = self._rules.objects(self._examples[number] for number in arrangement)
+            objects = self._rules.objects(self._examples[number] for number in arrangement)
             probes = zip(self._rules.nodes.names, arrangement, strict=True)
-            return apps | {name: self._probes[number] for name, number in probes if number in self._probes}
+            return objects | {name: self._probes[number] for name, number in probes if number in self._probes}
 
     def _evaluate(self, arrangement: Arrangement) -> object:
         verdict = self._verdict(self._argument(arrangement))

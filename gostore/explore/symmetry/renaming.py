@@ -79,7 +79,7 @@ class Symmetry:
         """Caches the shapes of node states and packed values."""
         self.rules = rules.over(_VerifiedTransitions(rules.nodes, self), _VerifiedClients(rules.clients, self))
         for swap in self.swaps:
-            swap.fronts[rules.clients.first] = rules.clients.first
+            swap.client_states[rules.clients.first] = rules.clients.first
         for node in range(rules.count):
             self._close((-1 - node, _START), self._verified, self._node_twins)
 
@@ -108,8 +108,8 @@ class Symmetry:
         """Verify a transition of the clients and the property's monitor, and all its renamings."""
         if transition in self._verified_clients or not self.is_verifying:
             return
-        (front, method, argument), known = transition, self.swaps[0]
-        if front in known.fronts and (method != "after_effects" or argument in known.effects):
+        (client_state, method, argument), known = transition, self.swaps[0]
+        if client_state in known.client_states and (method != "after_effects" or argument in known.effects):
             self._close(transition, self._verified_clients, self._client_twins)
 
     def _close(self, first: T, verified: set[T], twins: Callable[[T, set[T]], list[T]]) -> None:
@@ -262,29 +262,33 @@ class Symmetry:
 
     # clients
 
-    def _client_result(self, front: int, method: str, argument: Any) -> int | str:
-        """Return the next client state, or a text: a violation, or "" if an execution may end in ``front``."""
+    def _client_result(self, client_state: int, method: str, argument: Any) -> int | str:
+        """Return the next client state, or a text: a violation, or "" if an execution may end in ``client_state``."""
         if method == "after_effects":
-            return self._clients.after_effects(front, *argument)
+            return self._clients.after_effects(client_state, *argument)
         if method == "at_end":
-            return self._clients.at_end(front)
-        return self._clients.asked(front, argument) if method == "asked" else self._clients.ended(front, argument)
+            return self._clients.at_end(client_state)
+        return (
+            self._clients.asked(client_state, argument)
+            if method == "asked"
+            else self._clients.ended(client_state, argument)
+        )
 
     def _client_twins(self, transition: ClientTransition, verified: set[ClientTransition]) -> list[ClientTransition]:
         """Compare a transition with its image under each swap, and return the images that are not verified yet."""
-        (front, method, argument), twins = transition, []
+        (client_state, method, argument), twins = transition, []
         result = self._client_result(*transition)
         for swap in self.swaps:
             if method == "after_effects":
                 renamed: Any = swap.effects[argument]
             else:
                 renamed = swap.clients[argument] if method == "asked" else swap.node(argument)
-            twin = (swap.fronts[front], method, renamed)
+            twin = (swap.client_states[client_state], method, renamed)
             if twin in verified:
                 continue
             image = self._client_result(*twin)
             if isinstance(result, int) and isinstance(image, int):
-                is_alike = _bind(swap.fronts, result, image)
+                is_alike = _bind(swap.client_states, result, image)
             else:
                 is_alike = isinstance(result, str) and isinstance(image, str) and bool(result) == bool(image)
             if not is_alike:

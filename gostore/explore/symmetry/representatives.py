@@ -178,7 +178,7 @@ class Representatives:
         channels = [sender * count + to for sender in sources for to in sources]
         states: Table[int] = Table(lambda number: renamed_part(("state", number), renaming))
         messages: Table[int] = Table(lambda number: renamed_part(("message", number), renaming))
-        fronts: Table[int] = Table(lambda number: renamed_part(("clients", number), renaming))
+        client_states: Table[int] = Table(lambda number: renamed_part(("clients", number), renaming))
 
         def rename(state: GlobalState) -> GlobalState:
             nodes, clients, in_flight, left, node_timers, _ = state
@@ -189,7 +189,7 @@ class Representatives:
                 in_flight = tuple([queue and tuple(map(messages.__getitem__, queue)) for queue in queues])
             node_timers = node_timers and tuple(node_timers[node] for node in sources)
             return GlobalState(
-                tuple([states[nodes[node]] for node in sources]), fronts[clients], in_flight, left, node_timers
+                tuple([states[nodes[node]] for node in sources]), client_states[clients], in_flight, left, node_timers
             )
 
         return rename

@@ -21,7 +21,7 @@ class Swap:
 
     ``clients`` holds the index of each client's counterpart. The dictionaries hold the images that
     :class:`~gostore.explore.symmetry.renaming.Symmetry` has verified so far: of node states, messages, client states
-    (``fronts``), and a node's replies and deliveries (``effects``).
+    (``client_states``), and a node's replies and deliveries (``effects``).
     """
 
     nodes: NodeTransitions
@@ -30,7 +30,7 @@ class Swap:
     clients: tuple[int, ...]
     states: dict[int, int] = field(default_factory=dict)
     messages: dict[int, int] = field(default_factory=dict)
-    fronts: dict[int, int] = field(default_factory=dict)
+    client_states: dict[int, int] = field(default_factory=dict)
     effects: dict[tuple[int, VisibleEffects], tuple[int, VisibleEffects]] = field(default_factory=dict)
 
     @property
@@ -62,7 +62,7 @@ class Swap:
         if kind == "state":
             return kind, self.states[number]
         if kind == "clients":
-            return kind, self.fronts[number]
+            return kind, self.client_states[number]
         return kind, self.message(number) if kind == "message" else self.node(number)
 
     def event(self, state: int, event: Event) -> Event:

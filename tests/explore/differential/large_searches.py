@@ -16,7 +16,7 @@ def reduce_early(monkeypatch, *, states=8, merges=True):
     """Let every reduction begin after a few states, and guess from so few examples that many guesses are wrong."""
     monkeypatch.setattr(subsumption_search, "OBSOLETE_FROM", 2)
     monkeypatch.setattr(turns, "SMALL_LIMIT", 0)
-    monkeypatch.setattr(turns, "SLICE_WORLDS", 16)
+    monkeypatch.setattr(turns, "SLICE_STATES", 16)
     monkeypatch.setattr(schedule, "FIRST_ATTEMPT", ((states, 0),) if merges else ())
     monkeypatch.setattr(merged_transitions, "KEPT_SHARE_MAX", 0.999)
     monkeypatch.setattr(dead_attributes, "SCORE_MIN", 1)

@@ -114,9 +114,9 @@ class FastCopier:
             attributes["me"] = core.me
         for name, *request in requests:
             attributes[name] = _request(*request)
-        app: Any = object.__new__(self._cls)
-        vars(app).update(attributes)
-        return app
+        node_object: Any = object.__new__(self._cls)
+        vars(node_object).update(attributes)
+        return node_object
 
 
 def _is_usual(cls: type) -> bool:
