@@ -13,6 +13,7 @@ from gostore.explore.model.network import Network
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.trace import Trace
 from gostore.explore.witness import Witness
+from gostore.sim.protocol_cluster import SimProtocolCluster
 
 Counterexample = tuple[Rules, Failure]
 """A violation in the model, and the rules that execute its steps."""
@@ -31,7 +32,10 @@ class FailureKind(StrEnum):
 
 
 class Violation(NamedTuple):
-    """A confirmed violation of the property ``name``. ``trace`` is None if a state for ``sometimes`` is unreachable."""
+    """A confirmed violation of the property ``name``.
+
+    ``trace`` is None if a state for ``sometimes`` is unreachable, or if only the simulator shows the violation.
+    """
 
     kind: FailureKind
     name: str
@@ -70,6 +74,8 @@ class Findings:
     """A violation in the model. :func:`~gostore.explore.confirmation.confirm` turns it into ``violation``."""
     violation: Violation | None = None
     witness: Witness | None = None
+    simulation: SimProtocolCluster | None = None
+    """The cluster of a simulation that has failed although the search found nothing."""
 
     def with_approximation(self, cause: Cause, text: str) -> Findings:
         """Return a copy with a further approximation, unless ``text`` is empty."""

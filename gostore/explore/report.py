@@ -68,6 +68,7 @@ def build_result(
         violation=violation.text if violation else "",
         reason=reason,
         remedies=remedies,
+        simulation=next((part.simulation for part in reversed(parts) if part.simulation is not None), None),
         checked=report.checked(),
         spec=spec,
         states=report.states,

@@ -22,6 +22,7 @@ from gostore.explore.search_config import Setup
 from gostore.explore.trace import Trace
 from gostore.explore.witness import Witness
 from gostore.lazy_views import load_view
+from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.tab_completion import hidden_members
 
 
@@ -70,6 +71,8 @@ class Exploration(Verdict):
     """Why a search that was cut off could not recognize some node states when they recurred, or ""."""
     remedies: tuple[Remedy, ...] = ()
     """The validated remedies that an inconclusive verdict names. Each has ``changes``, as keyword arguments."""
+    simulation: SimProtocolCluster | None = None
+    """The stopped cluster of a cross-check that has failed, with its ``history`` and ``space_time()``; or None."""
     _setup: Setup | None
     _budget: Budget
 
@@ -155,6 +158,8 @@ class Exploration(Verdict):
         """Draw the counterexample as a space-time diagram. Raises :class:`BadRequest` if there is none."""
         if not self.violation and self.witness is not None:
             return self.witness.space_time(**options)
+        if self.trace is None and self.simulation is not None:
+            return self.simulation.space_time(**options)
         title = {} if self.continued is None else {"title": self.violation}
         return self._shown("draw").space_time(**title | options)
 

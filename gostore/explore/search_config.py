@@ -106,9 +106,13 @@ class Setup:
         return bool(self.spec.message_functions) or self.spec.max_delay_s is not None
 
     @property
+    def is_local(self) -> bool:
+        """Whether all classes run in this process, rather than in a sandbox."""
+        return not any(isinstance(program, RemoteProgramHost) for program in self.programs)
+
+    @property
     def _can_be_symbolic(self) -> bool:
-        is_local = not any(isinstance(program, RemoteProgramHost) for program in self.programs)
-        return is_local and self.parts.clock and self.spec.is_timed and not self.spec.has_ticks
+        return self.is_local and self.parts.clock and self.spec.is_timed and not self.spec.has_ticks
 
     def rules(self, network: str, budget: Budget, answers: str = BRANCHING, *, all_times: bool = False) -> Rules:
         """Build the transition rules that the model checker searches, for a network model and a fault budget.

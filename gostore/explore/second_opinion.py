@@ -1,7 +1,11 @@
 """Tests a search that has found no violation against a few seeded simulations of the same scenario.
 
 The simulations keep the specification's assumptions about channels, crashes and time, but let any number of timers
-expire. They load the classes anew, and share no reduction, symbol or zone with the search.
+expire. They run in the simulator (:mod:`~gostore.explore.sampling.cluster_run`), which shares nothing with the search.
+
+A failure there has neither steps nor a token. Random runs of the model with plain numbers
+(:mod:`~gostore.explore.sampling.simulation`) then look for one that can be shortened and replayed. They also stand in
+where the simulator cannot run a scenario, and look for violations behind what the search could not follow.
 """
 
 from __future__ import annotations
@@ -18,7 +22,6 @@ from typing import Final, NamedTuple
 from gostore.check.predicates import Predicate, subject_of
 from gostore.check.specification import TIMERS_MAX
 from gostore.core.errors import PolicyError
-from gostore.core.plural import plural
 from gostore.explore.diagnosis.shortening import shrink_counterexample
 from gostore.explore.findings import Findings
 from gostore.explore.limits import SearchLimits
@@ -30,15 +33,13 @@ from gostore.explore.model.global_state import Budget, Rules, Step, ViolationFou
 from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.model.observations import Observations
 from gostore.explore.model.step import StepKind
+from gostore.explore.sampling.cluster_run import CALLBACKS_MAX, ClusterRun, can_simulate
 from gostore.explore.sampling.simulation import SeededRuns, SimulatedRun
 from gostore.explore.search.state_checker import violation_in
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search_config import Setup
 from gostore.explore.timing.running_clocks import needs_stopped_clocks
 from gostore.explore.walk import Walk
-
-RUN_STEPS: Final = 150
-"""The length of one simulation. It is twice as long if waits are steps too."""
 
 SHORTENING_STEPS: Final = 3_000
 
@@ -51,6 +52,9 @@ GRACE_S: Final = 1.0
 FALLBACK_RUNS: Final = 500
 FALLBACK_STEPS: Final = 10_000
 """The runs, and their steps in all, that look for a violation if the search could not follow a clock reading."""
+
+DRAWING_RUNS: Final = 20
+"""The same for a draw. Unlike the scale of times, its distribution is known, so few runs are enough."""
 
 
 class _FailedRun(NamedTuple):
@@ -71,38 +75,63 @@ def with_second_opinion(
     """
     runs = config.simulations
     spec = config.spec
-    is_unsure = spec.is_timed and any(cause is Cause.CLOCK for cause, _ in findings.approximations)
+    causes = {cause for cause, _ in findings.approximations}
+    further_runs = DRAWING_RUNS if Cause.RANDOMNESS in causes else 0
+    if spec.is_timed and Cause.CLOCK in causes:
+        further_runs = FALLBACK_RUNS
     is_large = findings.stopped and findings.states >= LARGE_STATES
     if not runs or findings.counterexample or limits.is_aborted:
         return findings
-    if findings.approximations and not (is_unsure or is_large):
+    if findings.approximations and not (further_runs or is_large):
         return findings
     limits.end_s = max(limits.end_s, time.monotonic() + GRACE_S)
     observed = Observations(learners=set(config.observed.learners), conflicts_last=config.observed.conflicts_last)
     own = replace(config, spec=spec.replace(timers=TIMERS_MAX), parts=copy.deepcopy(config.parts), observed=observed)
     simulations = _Simulations(own, config, goal, limits)
     with limits.applied():
-        own.settled(lambda: simulations.run(runs, FALLBACK_RUNS if is_unsure else 0))
+        # A witness needs steps, and a search that is inconclusive anyway gains only from a counterexample.
+        uses_simulator = can_simulate(config) and not config.seeks_witness and not findings.approximations
+        if uses_simulator:
+            simulations.run_clusters(runs)
+        if (run := simulations.failed_cluster) is not None and simulations.is_within_bounds(run.timeouts):
+            further_runs = FALLBACK_RUNS
+        if run is not None or not uses_simulator:
+            own.settled(lambda: simulations.run(runs, further_runs))
     findings = replace(findings, seen={**findings.seen, "simulations": simulations.count})
     if simulations.unevaluated:
         findings = findings.with_remark(f"Note: a simulation ended beyond the bounds with {simulations.unevaluated}.")
-    if (failed := simulations.failed) is None:
-        return findings
-    if simulations.is_within_bounds(failed.timeouts):
+    return _with_failure(findings, simulations, has_default_timers=spec.has_default_timers)
+
+
+def _with_failure(findings: Findings, simulations: _Simulations, *, has_default_timers: bool) -> Findings:
+    """Return ``findings`` with the failure of the ``simulations``, if there is one."""
+    failed, run = simulations.failed, simulations.failed_cluster
+    findings = replace(findings, simulation=run.cluster if run else None)
+    if failed is not None and simulations.is_within_bounds(failed.timeouts):
         return replace(findings, counterexample=(failed.rules, failed.failure))
-    needed, claim = failed.timeouts.total(), failed.failure.what.partition("\n")[0]
-    text = f"a simulation (seed {failed.seed}) fails after {plural(needed, 'timeout')}, beyond the bounds ({claim})"
+    if run is not None and run.violation is not None:
+        subject, claim = f"a simulation (seed {run.cluster.seed})", run.violation.text
+        if simulations.is_within_bounds(run.timeouts):
+            hint = f"Only {subject} shows this, so there are no steps; see result.simulation."
+            return replace(findings, violation=run.violation._replace(hint=hint), covered=None)
+    elif failed is not None:
+        subject, claim = f"a random execution (seed {failed.seed})", failed.failure.what
+    else:
+        return findings
+    needed = min(one.timeouts.total() for one in (failed, run) if one is not None)
+    text = f"{subject} fails beyond the bounds ({claim.splitlines()[0]})"
     findings = replace(findings, seen={**findings.seen, "timeouts_of_failed_simulation": needed})
-    if not spec.has_default_timers:
-        return findings.with_remark(f"Note: {text}; timers={needed} includes it.")
-    remedy = Remedy({"timers": needed}, "to include that execution")
+    if not has_default_timers:
+        return findings.with_remark(f"Note: {text}; timers={needed} includes a failure.")
+    remedy = Remedy({"timers": needed}, "to include a failure")
     return replace(findings, remedies=(remedy, *findings.remedies)).with_approximation(Cause.SIMULATION, text)
 
 
 class _Simulations:
     """Runs the configuration ``own``, which is ``searched`` without a bound on timers.
 
-    ``failed`` is a failure within the bounds, or else the first one beyond them.
+    ``failed`` is a run of the model that fails within the bounds, or else the first that fails beyond them.
+    ``failed_cluster`` is the same for the simulator.
     """
 
     def __init__(self, own: Setup, searched: Setup, goal: Predicate | None, limits: SearchLimits) -> None:
@@ -110,12 +139,33 @@ class _Simulations:
         self.unevaluated = ""
         """An error that has ended a simulation beyond the bounds, or ""."""
         self.failed: _FailedRun | None = None
+        self.failed_cluster: ClusterRun | None = None
         self._own, self._searched, self._goal, self._limits = own, searched, goal, limits
         self._budget = Budget(searched.spec.timer_budget, searched.spec.crashes)
 
     def is_within_bounds(self, timeouts: Counter[str]) -> bool:
         by_node = self._searched.spec.timers_by_node
         return timeouts.total() <= self._budget.timers and (by_node is None or timeouts <= Counter(by_node))
+
+    def run_clusters(self, runs: int) -> None:
+        durations_s: set[float] = set()
+        for seed in range(runs):
+            run = ClusterRun(self._own, self._goal, seed, durations_s)
+            run.perform(self._limits.check_time)
+            self.count = seed + 1
+            if run.error is not None:
+                self._excuse(run.error, run.timeouts)
+            elif run.violation is not None and self.is_within_bounds(run.timeouts):
+                self.failed_cluster = run
+                return
+            elif run.violation is not None:
+                self.failed_cluster = self.failed_cluster or run
+
+    def _excuse(self, error: Exception, timeouts: Counter[str]) -> None:
+        """Note ``error`` or raise it. A property need only be defined, and a state be copyable, within the bounds."""
+        if self.is_within_bounds(timeouts):
+            raise error
+        self.unevaluated = f"{type(error).__name__}: {error}"
 
     def run(self, runs: int, further_runs: int) -> None:
         network = Network.of(self._own.channels)
@@ -135,7 +185,7 @@ class _Simulations:
 
     def _failure_of(self, rules: Rules, run: SimulatedRun) -> Failure | None:
         try:
-            for state in islice(run.states(), RUN_STEPS * (1 + self._own.spec.is_timed)):
+            for state in islice(run.states(), CALLBACKS_MAX * (1 + self._own.spec.is_timed)):  # waits are steps too
                 self._limits.check_time()
                 if violation := violation_in(rules, self._own.invariants, state):
                     return Failure(violation, "always", run.steps)
@@ -143,10 +193,7 @@ class _Simulations:
         except ViolationFound as error:
             return Failure(str(error), error.kind, run.steps)
         except (PolicyError, LookupError, ArithmeticError, AttributeError, TypeError, ValueError) as error:
-            # A property need only be defined, and a state need only be copyable, within the bounds.
-            if self.is_within_bounds(_timeouts_in(rules, run.steps)):
-                raise
-            self.unevaluated = f"{type(error).__name__}: {error}"
+            self._excuse(error, _timeouts_in(rules, run.steps))
         return None
 
     def _failure_at_end(self, rules: Rules, run: SimulatedRun) -> Failure | None:

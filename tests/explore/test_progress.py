@@ -23,7 +23,7 @@ def test_a_terminal_shows_a_large_or_slow_search(monkeypatch, capsys, threshold)
     gs.explore(SPEC)
     assert not capsys.readouterr().err
     monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
-    gs.explore(SPEC)
+    gs.explore(SPEC, simulations=0)
     assert re.fullmatch(rf"(\r{LINE} *)+\r +\r", capsys.readouterr().err)
 
 

@@ -3,9 +3,13 @@
 import pytest
 
 import gostore as gs
+from gostore.explore.model.object_states import LocalCallbacks
 from gostore.explore.model.transitions import Outcome
+from gostore.explore.sampling.cluster_run import ClusterRun
 from gostore.explore.search.fifo_search import FifoSearch
 from gostore.explore.search.subsumption_search import Search
+from gostore.explore.search_config import setup_for
+from tests.explore.timing.leases import ClockHolder, ClockServer, lease
 from tests.explore.timing.textbook import bully
 
 
@@ -26,7 +30,8 @@ SPEC = gs.Specification(Counter, 2, always=lambda nodes: nodes["n1"].count < 5)
 def test_a_failure_beyond_the_default_bound_is_inconclusive():
     result = gs.explore(SPEC)
     assert (result.outcome, result.remedies[0].changes) == ("inconclusive", {"timers": 5})
-    assert "seed 0" in result.reason
+    assert f"seed {result.simulation.seed}" in result.reason
+    assert result.simulation.instances()["n1"].count == 5
     assert gs.explore(SPEC, timers=5).outcome == "violated"
     assert gs.explore(SPEC, simulations=0).outcome == "holds"
 
@@ -62,6 +67,58 @@ def test_a_failure_that_a_faulty_search_misses_is_a_violation(monkeypatch):
     assert gs.explore(spec, always=lambda nodes: nodes["n1"].face in faces).replay().reproduced
     assert gs.explore(spec, sometimes=lambda nodes: nodes["n1"].face not in faces).witness is not None
     assert gs.explore(spec, eventually=lambda nodes: nodes["n1"].face in faces - {None}).kind == "liveness"
+
+
+class Forgetful:
+    """A register that misbehaves at its third request, in the way that ``fault`` names."""
+
+    def __init__(self, me, fault):
+        self.me, self.fault, self.requests, self.value = me, fault, 0, None
+
+    def on_request(self, request):
+        self.requests += 1
+        fault = self.fault if self.requests == 3 else None
+        assert fault != "exception"
+        self.value = "wrong" if fault in ("invariant", "liveness") else None
+        if fault != "deadlock":
+            request.reply("wrong" if fault == "check" else 0)
+
+
+@pytest.mark.parametrize(
+    ("kind", "properties"),
+    [
+        ("invariant", {"always": lambda nodes: nodes["n1"].value is None}),
+        ("liveness", {"eventually": lambda nodes: nodes["n1"].value is None}),
+        *((kind, {"check": "register", "initial": 0}) for kind in ("check", "exception", "deadlock")),
+    ],
+)
+def test_the_simulator_finds_what_a_faulty_copy_of_states_hides(monkeypatch, kind, properties):
+    remember = LocalCallbacks._remember
+
+    def forgetting(self, instance, *args):
+        instance.core.app.requests = 1
+        return remember(self, instance, *args)
+
+    monkeypatch.setattr(LocalCallbacks, "_remember", forgetting)
+    spec = gs.Specification(gs.role(Forgetful, fault=kind), 1, ask={"n1": ["read"] * 3}, **properties)
+    assert gs.explore(spec, simulations=0).outcome == "holds"
+    result = gs.explore(spec)
+    assert (result.outcome, result.kind, result.token) == ("violated", kind, None)
+    assert len(result.simulation.history) == 3
+    assert result.space_time().svg()
+
+
+@pytest.mark.parametrize(
+    ("spec", "argument", "safe", "unsafe"),
+    [(bully(timers=3), "max_delay_s", 0.499, 2), (lease(ClockServer, ClockHolder), "clock_drift", 0.11, 0.8)],
+)
+def test_simulations_use_the_assumptions_and_do_not_exceed_them(spec, argument, safe, unsafe):
+    def fails(value):
+        config, durations_s = setup_for(spec.replace(**{argument: value})), {8.0}
+        runs = (ClusterRun(config, None, seed, durations_s) for seed in range(60))
+        return any(run.perform(lambda: None) or run.violation for run in runs)
+
+    assert (fails(safe), fails(unsafe)) == (False, True)
 
 
 @pytest.mark.parametrize("channels", ["lossy", "reliable", "fifo"])

@@ -19,7 +19,8 @@ from gostore.explore.model.continuation import FairState
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
-from gostore.explore.sampling.simulation import Conditions, SimulatedRun
+from gostore.explore.sampling.conditions import Conditions
+from gostore.explore.sampling.simulation import SimulatedRun
 from gostore.explore.timing.constraints import VariableKind, at_most, present_of
 from gostore.explore.timing.continuous_time import ContinuousTime, Guards
 from gostore.explore.timing.timed_continuations import TimedContinuations

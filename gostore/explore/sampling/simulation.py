@@ -1,69 +1,29 @@
 """A seeded discrete-event simulation of a specification's scenario, whose steps are those of the model.
 
 It uses none of the abstractions of a search: draws and clock readings are plain numbers, timers have exact deadlines,
-and each loss is a step. It serves as the second opinion, as the random mode for time and for predicates on messages,
-and to confirm a cycle over zones.
+and each loss is a step. It is the random mode for time and for predicates on messages, confirms a cycle over zones, and
+gives the second opinion its counterexamples.
 """
 
 from __future__ import annotations
 
 import heapq
 import math
-from collections.abc import Hashable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Hashable, Iterator
 from itertools import count
 from random import Random
-from typing import Final, Self
+from typing import Final
 
 from gostore.explore.model.durations import longest, shortest
 from gostore.explore.model.global_state import GlobalState, Rules, Step, opening_of
 from gostore.explore.model.network import Network
 from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Event, Outcome
-from gostore.explore.timing.exact_time import ExactTime
-
-QUANTUM_S: Final = 2.0**-20
-"""Times are multiples of this, so that adding whole seconds to a reading, even to ``time.time()``, is exact."""
-
-LATENCY_S: Final = 0.001
-"""The greatest delay of a message that is not slow."""
+from gostore.explore.sampling.conditions import QUANTUM_S, Conditions, DriftingClocks, quantized
+from gostore.explore.timing.exact_time import ExactTime, Instant
 
 OBSERVATIONS: Final = 4
 """The number of waits without an event, after which a property that reads a clock may have another result."""
-
-
-@dataclass(frozen=True, slots=True)
-class Conditions:
-    """The faults of one simulation. The defaults are a fast network without any.
-
-    A pause or a slow message takes up to ``scale_s``. ``slow``, ``loss`` and ``duplication`` are probabilities for each
-    message. From ``isolated_from_s`` on, the messages of the node ``isolated`` are lost, or as slow as they may be.
-    """
-
-    scale_s: float = LATENCY_S
-    slow: float = 0.0
-    loss: float = 0.0
-    duplication: float = 0.0
-    isolated: int | None = None
-    isolated_from_s: float = 0.0
-    has_drift: bool = False
-
-    @classmethod
-    def drawn(cls, rng: Random, nodes: int, durations_s: Sequence[float], *, isolates: bool) -> Self:
-        """Draw conditions whose scale is mostly near one of the protocol's ``durations_s``."""
-        if durations_s and rng.random() < 0.8:
-            scale_s = rng.choice(durations_s) * rng.choice((0.3, 1.5, 3.0))
-        else:
-            scale_s = 10 ** rng.uniform(-2, rng.choice((2, 4, 9)))
-        return cls(
-            scale_s,
-            slow=rng.choice((0.0, 0.3, 0.8)),
-            loss=rng.choice((0.0, 0.0, 0.3)),
-            duplication=rng.choice((0.0, 0.3)),
-            isolated=rng.randrange(nodes) if isolates else None,
-            isolated_from_s=scale_s * rng.random(),
-            has_drift=True,
-        )
 
 
 class SimulatedRun:
@@ -81,9 +41,8 @@ class SimulatedRun:
         self._is_from_start = state is None
         self._timing = rules.timing if isinstance(rules.timing, ExactTime) else None
         drift = self._timing.drift if self._timing and conditions.has_drift else 0
-        self._rates = [1 + drift * rng.choice((-0.99, 0.99, rng.uniform(-0.99, 0.99))) for _ in range(rules.count)]
-        self._now_s = self._first_s = self.state.time.now_s if self._timing else 0.0
-        self._clocks_s = self._first_clocks_s = self.state.time.clocks_s if self._timing else (0.0,) * rules.count
+        time = self.state.time or Instant(0.0, (0.0,) * rules.count)
+        self._clocks = DriftingClocks(rng, drift, time.now_s, time.clocks_s)
         self._deadlines_s: dict[tuple[int, Hashable], float] = {}
         self._agenda: list[tuple[float, int, Step]] = []
         """A heap of the planned steps other than timers, by time and then by the order of planning."""
@@ -129,26 +88,20 @@ class SimulatedRun:
     # planning
 
     def _pause_s(self) -> float:
-        return self._rng.random() * self._rng.choice((5 * LATENCY_S, *[self._conditions.scale_s] * 2))
+        return self._conditions.pause_s(self._rng)
 
     def _plan(self, step: Step, after_s: float) -> None:
-        heapq.heappush(self._agenda, (self._now_s + after_s, next(self._serials), step))
+        heapq.heappush(self._agenda, (self._clocks.now_s + after_s, next(self._serials), step))
 
     def _send(self, message: int, *, may_be_slow: bool = True) -> None:
-        rng, conditions, network = self._rng, self._conditions, self._rules.network
+        network, max_delay_s = self._rules.network, self._timing.max_delay_s if self._timing else None
         sender, to = self._rules.nodes.messages[message][:2]
-        is_cut = conditions.isolated in (sender, to) and sender != to and self._now_s >= conditions.isolated_from_s
-        if network.is_lossy and (is_cut or rng.random() < conditions.loss):
+        delays_s = self._conditions.delays_s(self._rng, network, (sender, to), self._clocks.now_s, max_delay_s)
+        if not delays_s:
             self._plan(Step(StepKind.LOSE, to, message), 0.0)
             return
-        delays_s = [rng.random() * LATENCY_S * may_be_slow]
-        if may_be_slow and (is_cut or rng.random() < conditions.slow):
-            delays_s = [conditions.scale_s * (100 if is_cut else rng.random())]
-        if network.is_lossy and rng.random() < conditions.duplication:
-            delays_s.append(delays_s[0] + self._pause_s())
-        longest_s = 0.99 * ((self._timing and self._timing.max_delay_s) or math.inf)
         for kind, delay_s in zip((StepKind.DOUBLE, StepKind.MESSAGE)[-len(delays_s) :], delays_s, strict=True):
-            arrival_s = self._now_s + min(delay_s, longest_s)
+            arrival_s = self._clocks.now_s + delay_s * may_be_slow
             if network is Network.FIFO:
                 arrival_s = self._arrivals_s[sender, to] = max(arrival_s, self._arrivals_s.get((sender, to), 0.0))
             heapq.heappush(self._agenda, (arrival_s, next(self._serials), Step(kind, to, message)))
@@ -179,7 +132,7 @@ class SimulatedRun:
     def _timed_steps(self) -> Iterator[Step]:
         while True:  # Each round takes a step, or shortens the agenda.
             self._plan_requests_and_restarts()
-            planned_s = _quantized(max(self._agenda[0][0], self._now_s)) + QUANTUM_S if self._agenda else math.inf
+            planned_s = quantized(max(self._agenda[0][0], self._clocks.now_s)) + QUANTUM_S if self._agenda else math.inf
             due_s, timer = min(self._expiries(), key=lambda expiry: expiry[0], default=(math.inf, None))
             if timer is not None and due_s <= planned_s:
                 yield from self._wait_until(due_s, timer)
@@ -198,8 +151,7 @@ class SimulatedRun:
         for node, number in enumerate(self.state.nodes):
             own = self._rules.nodes.states[number]
             for name in (own.timers[index][0] for index in own.due()):
-                seconds = (self._deadlines_s[node, name] - self._first_clocks_s[node]) / self._rates[node]
-                yield self._first_s + seconds, Step(StepKind.TIMER, node, name)
+                yield self._clocks.time_of(node, self._deadlines_s[node, name]), Step(StepKind.TIMER, node, name)
 
     def _adapted(self, step: Step) -> Step | None:
         """Return what becomes of a planned step in the present state, or None if it does not happen."""
@@ -219,17 +171,14 @@ class SimulatedRun:
         return step
 
     def _wait_until(self, time_s: float, step: Step) -> Iterator[Step]:
-        if time_s <= self._now_s:
+        if time_s <= self._clocks.now_s:
             return
-        clocks_s = []
-        for first_s, rate, latest_s in zip(self._first_clocks_s, self._rates, self._clocks_s, strict=True):
-            clock_s = first_s + rate * (time_s - self._first_s)
-            clocks_s.append(clock_s if rate == 1 else max(_quantized(clock_s), latest_s + QUANTUM_S / 4))
         if step.kind == StepKind.TIMER:
-            clocks_s[step.node] = max(self._deadlines_s[step.node, step.what], self._clocks_s[step.node])
-        self._now_s, self._clocks_s = time_s, tuple(clocks_s)
+            self._clocks.advance_to_deadline(step.node, self._deadlines_s[step.node, step.what])
+        else:
+            self._clocks.advance(time_s)
         if self._timing is not None:
-            yield Step(StepKind.WAIT, 0, (time_s, *clocks_s))
+            yield Step(StepKind.WAIT, 0, (time_s, *self._clocks.values_s))
 
     # taking steps
 
@@ -247,15 +196,10 @@ class SimulatedRun:
 
     def _plan_effects(self, node: int, outcome: Outcome) -> None:
         for name, seconds in outcome.timers_set:
-            self._deadlines_s[node, name] = self._clocks_s[node] + self._rng.uniform(
-                shortest(seconds), longest(seconds)
-            )
+            duration_s = self._rng.uniform(shortest(seconds), longest(seconds))
+            self._deadlines_s[node, name] = self._clocks.values_s[node] + duration_s
         for message in self._rules.travelling(outcome.sent):
             self._send(message)
-
-
-def _quantized(seconds: float) -> float:
-    return math.floor(seconds / QUANTUM_S) * QUANTUM_S
 
 
 class SeededRuns:

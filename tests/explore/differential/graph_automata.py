@@ -7,6 +7,11 @@ transition that sends or asks for a round costs fuel, so every execution ends.
 import zlib
 from itertools import product
 
+UNORDERED = ("reliable", "lossy")
+
+SPARE_DUPLICATE = ("", "", 0)
+"""Stays among the messages in flight until the network has made its one duplicate."""
+
 
 def react(salt, state, peers, event):
     """Return the next state, the (receiver, message) pairs to send, and whether another round is needed."""
@@ -67,10 +72,11 @@ class Reference:
 
     def __init__(self, graph, classes, channels, crashes, asked):
         self.graph, self.classes, self.channels, self.crashes, self.asked = graph, classes, channels, crashes, asked
+        self.duplicates = "unlimited" if channels == "lossy" else 0
 
     def reachable(self, limit):
         """Return each reachable combination of the nodes' states, or None if there are over ``limit`` global states."""
-        nodes, sent = {}, []
+        nodes, sent = {}, [SPARE_DUPLICATE] * (self.duplicates == 1)
         for name, data in self.graph.nodes(data=True):
             pending = ("timer",) * data["has_timer"] + ("request",) * (name in self.asked)
             nodes[name] = (0, data["fuel"]), "none" if self.classes[name] is OnMessage else "needs", pending
@@ -78,7 +84,8 @@ class Reference:
         queue, seen = [(nodes, sent)], set()
         while queue and len(seen) <= limit:
             nodes, sent = queue.pop()
-            sent = sorted(sent, key=None if self.channels == "reliable" else lambda message: message[:2])
+            sent = set(sent) if self.duplicates == "unlimited" else sent
+            sent = sorted(sent, key=None if self.channels in UNORDERED else lambda message: message[:2])
             if (key := (tuple(nodes.values()), tuple(sent))) not in seen:
                 seen.add(key)
                 queue += self.local_events(nodes, sent)
@@ -101,11 +108,16 @@ class Reference:
                     yield after
 
     def deliveries(self, nodes, sent):
+        """Yield the state after each delivery. A lost message is one that is never chosen."""
         for index, (sender, to, message) in enumerate(sent):
-            if self.channels == "reliable" or (sender, to) not in [earlier[:2] for earlier in sent[:index]]:
-                after = dict(nodes), sent[:index] + sent[index + 1 :]
-                self.step(*after, to, (sender, message))
-                yield after
+            if to and (self.channels in UNORDERED or (sender, to) not in [earlier[:2] for earlier in sent[:index]]):
+                remainders = [list(sent) if self.duplicates == "unlimited" else sent[:index] + sent[index + 1 :]]
+                if SPARE_DUPLICATE in sent:
+                    remainders.append([one for one in sent if one != SPARE_DUPLICATE])
+                for remainder in remainders:
+                    after = dict(nodes), remainder
+                    self.step(*after, to, (sender, message))
+                    yield after
 
     def rounds(self, nodes, sent):
         alive = [name for name in nodes if nodes[name]]

@@ -17,8 +17,9 @@ def generate(rng):
         data.update(salt=rng.randrange(1_000), fuel=rng.randint(1, 3), has_timer=rng.random() < 0.15)
     nx.set_edge_attributes(graph, {edge: rng.randrange(3) for edge in graph.edges}, "weight")
     asked = [name for name in graph if rng.random() < 0.15]
-    if rng.random() < 0.35:
-        return Reference(graph, dict.fromkeys(graph, OnMessage), rng.choice(["reliable", "fifo"]), 0, asked)
+    if rng.random() < 0.5:
+        channels = rng.choice(["reliable", "fifo", "lossy"])
+        return Reference(graph, dict.fromkeys(graph, OnMessage), channels, 0, asked)
     classes = {name: rng.choice([OnMessage, OnRound, OnBoth, Awaiting]) for name in graph}
     return Reference(graph, classes, "synchronous", rng.randint(0, 2), asked)
 
@@ -38,12 +39,21 @@ def compare(reference, expected, programs, rng):
         timers=len(graph),
         ask={name: ["go"] for name in reference.asked},
     )
-    assert gs.explore(spec, simulations=0, always=lambda nodes: seen.add(states(nodes))).complete
-    assert seen == expected
-    target = rng.choice(sorted(expected, key=repr))
+    result = gs.explore(spec, simulations=0, always=lambda nodes: seen.add(states(nodes)))
+    assert result.complete
+    required = expected
+    if result.checked.bounds["duplicates"] == 1:  # The search with unlimited duplicates has seen some further states.
+        reference.duplicates = 1
+        required = reference.reachable(1_000_000)
+    assert required <= seen <= expected
+    assert gs.explore(spec, always=lambda nodes: states(nodes) in expected).simulation is None
+    target = rng.choice(sorted(required, key=repr))
     assert gs.explore(spec, simulations=0, always=lambda nodes: states(nodes) != target).replay().reproduced
     with gs.simulate(spec, seed=rng.randrange(1_000)) as cluster:
         cluster.always(lambda nodes: states(nodes) in expected)
+        if reference.channels == "lossy":
+            cluster.faults.loss_sync(0.2)
+            cluster.faults.duplicate_sync(0.3)
         for name in reference.asked:
             cluster.ask_sync(name, "go")
         for name in rng.sample(list(graph), reference.crashes):
