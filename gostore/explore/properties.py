@@ -6,6 +6,7 @@ invariant "the predicate is false". ``eventually`` is checked by :mod:`gostore.e
 
 from __future__ import annotations
 
+import copy
 import math
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -71,6 +72,24 @@ def check_properties(
         yield findings
         if findings.violation is not None or findings.stopped == INTERRUPTED:
             return
+
+
+def with_all_id_orders(
+    config: Setup, first: list[Findings], check: Callable[[Setup], Iterator[Findings]]
+) -> list[Findings]:
+    """Return the findings ``first`` of ``config``, or better ones from a ``check`` with every order of its IDs."""
+    best = first
+    while orders := config.parts.id_orders.widened():  # The ranks grow in each round, and have a maximum.
+        if best[-1].violation or any(part.stopped for part in best) or not any(part.approximations for part in best):
+            break
+        parts = copy.deepcopy(config.parts)
+        parts.id_orders = orders
+        config = replace(config, parts=parts, observed=Observations())
+        found = list(check(config))
+        if found[-1].violation is None and any(part.stopped for part in found):
+            break  # The earlier findings name the line that orders the IDs.
+        best = found
+    return best
 
 
 def with_predicate(config: Setup, argument: str, predicate: Predicate) -> Setup:

@@ -29,7 +29,7 @@ from gostore.explore.model.approximations import Cause, Remedy
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.model.object_states import NAMES
-from gostore.explore.properties import check_properties, with_covered_time
+from gostore.explore.properties import check_properties, with_all_id_orders, with_covered_time
 from gostore.explore.remedies import SearchOptions
 from gostore.explore.report import build_result
 from gostore.explore.result import Exploration
@@ -110,6 +110,7 @@ def search(
 
     parts: list[Findings] = []
     config, stopped, end_s = None, "", started_s + limit_s
+    check = partial(check_properties, search=search_safety, end_s=end_s, limits_until=limits_until)
     with memory.applied(), fewer_collections():
         try:
             with interrupts.allowed():
@@ -117,9 +118,10 @@ def search(
                 if is_random:
                     parts = sample(config, budget, 0 if seed is None else seed, partial(limits_until, end_s))
                 else:
-                    for part in check_properties(config, search_safety, end_s, limits_until):
+                    for part in check(config):
                         parts.append(part)
                         latest = None
+                    parts = with_all_id_orders(config, parts, check)
                 latest = None
         except KeyboardInterrupt:  # between two searches, or while a counterexample is confirmed
             interrupts.has_occurred = True

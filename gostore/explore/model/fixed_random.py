@@ -18,6 +18,7 @@ from collections.abc import Callable, Container, Iterable
 from random import Random
 from typing import Any, Final, Protocol
 
+from gostore.explore.model.id_orders import IdOrders
 from gostore.explore.model.id_uses import ANY_ID, IdUses
 from gostore.explore.model.symbolic_draws import NAMES_MIN, Symbol
 from gostore.protocol.value_text import stable_repr
@@ -45,6 +46,8 @@ LOWEST: Final = -2
 HIGHEST: Final = -3
 """The draws of the extreme values. Those of different nodes differ slightly, if the range is large enough."""
 _IN_SEQUENCE: Final = -4
+_SHIFTS: Final = 12
+"""The draw ``_IN_SEQUENCE - n`` is the value of :data:`UNIQUE`, rotated by ``n`` twelfths of its range."""
 
 SHOWN_CHARACTERS: Final = 60
 
@@ -63,6 +66,11 @@ def first_unique_id(place: int, life: int) -> int:
     has its own range.
     """
     return (place << 20 | life) << 20
+
+
+def other_ranks(ranks: int) -> list[int]:
+    """Return the draws that move the value of :data:`UNIQUE` to each other one of ``ranks`` parts of its range."""
+    return [_IN_SEQUENCE - rank * _SHIFTS // ranks for rank in range(1, ranks)]
 
 
 class DrawChooser(Protocol):
@@ -103,7 +111,10 @@ def _shown(method: Callable[..., Any]) -> Any:
         finally:
             self.depth -= 1
         if self.ids is not None and type(result) is int and self.names["next"] != named:
-            self.ids.add(result, _range_of(method.__name__, () if options else args))
+            possible = _range_of(method.__name__, () if options else args)
+            self.ids.add(result, possible)
+            if possible is not ANY_ID:
+                self.orders.add(self.names["next"], result, possible)
         if not self.depth and not (self.chooser and self.chooser.has_symbols):
             value = args[0] if result is None and args else result  # shuffle works in place
             self.shown.append(f"{method.__name__}() = {stable_repr(value, SHOWN_CHARACTERS)}")
@@ -134,6 +145,7 @@ class FixedRandom(Random):
         self.chooser: DrawChooser | None = None
         self.ids: IdUses | None = None
         """Gets each unique ID that is drawn."""
+        self.orders = IdOrders()
         self.operand_hooks: dict[str, Any] = {}
         """The hooks of ``ids``, if the class that is loaded next is to call them."""
         super().__init__(0)
@@ -182,6 +194,10 @@ class FixedRandom(Random):
             return abs(_FIRST[self.kind] - self.place * _APART)
         return _ROW[(drawn * 7 + drawn // 256 + self.place * 37) % 256]
 
+    def next_id_ranks(self) -> int:
+        """Return the number of branches that the next unique ID needs."""
+        return self.orders.ranks_of(self.names["next"] + 1)
+
     def _unique(self) -> Random:
         self.names["next"] = name = self.names["next"] + 1
         return Random(name)
@@ -189,8 +205,9 @@ class FixedRandom(Random):
     def _integer(self, count: int, bits: int, *, is_seed: bool = False) -> Any:
         """Return an integer from ``range(count)``, or its symbol. A unique ID is made of ``bits`` random bits."""
         draw, symbol = self._next(min(count, TICKS), can_be_id=count >= NAMES_MIN, is_seed=is_seed)
-        if draw == UNIQUE:
-            return self._unique().getrandbits(bits) % count
+        if draw == UNIQUE or draw < _IN_SEQUENCE:
+            shift = max(_IN_SEQUENCE - draw, 0) * count // _SHIFTS
+            return (self._unique().getrandbits(bits) + shift) % count
         if draw < 0:
             return int(self._fraction(draw) * TICKS) * count // TICKS
         if count <= TICKS:

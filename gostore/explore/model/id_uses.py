@@ -5,6 +5,7 @@ equal. An ID may be stored or sent long before it is ordered, computed with or c
 recognized by its value: as the number that was drawn or one close to it, as a ``UUID``, or as text that contains its
 first digits. A value that is derived from an ID, such as a digest, a long slice or a sum, becomes an ID too.
 Passing an ID to a library function is a misuse, unless :mod:`gostore.explore.model.id_calls` lists it as harmless.
+So is ordering two IDs, unless :mod:`gostore.explore.model.id_orders` covers that.
 """
 
 from __future__ import annotations
@@ -15,15 +16,24 @@ import heapq
 import operator
 import re
 import sys
-import types
 import uuid
 from collections import deque
-from collections.abc import Callable, ItemsView, Iterable, KeysView, ValuesView
+from collections.abc import Callable, ItemsView, Iterable, Iterator, KeysView, ValuesView
 from functools import partial
 from typing import Any, Final
 
 from gostore.explore.model.id_calls import CallKind, kind_of_call
-from gostore.usercode.runtime.operand_hooks import CALLED, COMPARED, COMPUTED, DERIVED, LITERAL, SEARCHED
+from gostore.explore.model.id_orders import IdOrders
+from gostore.usercode.runtime.operand_hooks import (
+    APPLIED,
+    AUGMENTED,
+    CALLED,
+    COMPARED,
+    COMPUTED,
+    DERIVED,
+    LITERAL,
+    SEARCHED,
+)
 
 DIGITS: Final = 5
 """The number of first digits by which an ID is recognized in text."""
@@ -41,9 +51,9 @@ ZERO_SIZE_MAX: Final = 1 << 32
 """An ID from a range of at least this many values is assumed to differ from 0, as it does from other IDs."""
 
 NOT_AN_ID: Final = (
-    "a large random number is ordered, used in arithmetic or by a library, or compared with a constant, "
-    "but it was explored with one value, "
-    "as a unique ID; draw from a small range, compare it at once, or break ties by node name"
+    "a large random number is ordered, used in arithmetic or by a library, or compared with a constant{line}, "
+    "but it was explored with one value, as a unique ID; draw from a small range, compare it at once, "
+    "or use the node's name and a counter instead"
 )
 
 _DIGITS: Final = re.compile(r"[0-9a-fA-F-]+")
@@ -56,16 +66,23 @@ _CONVERTING_MODULES: Final = frozenset(
 class IdUses:
     """The IDs that a search has drawn, and the ``hooks`` that call ``on_misuse`` if the value of one matters."""
 
-    def __init__(self, on_misuse: Callable[[], None]) -> None:
+    def __init__(self, on_misuse: Callable[[], None], orders: IdOrders) -> None:
+        self._orders = orders
         self.on_misuse = on_misuse
         self._ranges: dict[int, range] = {}
         """The values that each ID stands for."""
         self._near: set[int] = set()
         self._prefixes: set[str] = set()
         self.hooks: dict[str, Any] = {
-            COMPARED: self._compared, COMPUTED: self._computed, CALLED: self._called, DERIVED: self._derived,
-            LITERAL: self._literal, SEARCHED: lambda container: _Searched(container, self),
-        }  # fmt: skip
+            COMPARED: self._compared,
+            COMPUTED: self._computed,
+            CALLED: self._called,
+            APPLIED: self._applied,
+            AUGMENTED: self._augmented,
+            DERIVED: self._derived,
+            LITERAL: self._literal,
+            SEARCHED: lambda container: _Searched(container, self),
+        }
 
     def add(self, number: int, possible: range = ANY_ID) -> None:
         """Note that ``number`` was drawn as an ID from the values ``possible``."""
@@ -96,7 +113,7 @@ class IdUses:
         if type(value) is int:  # a UUID replaces some bits in the middle of its draw
             is_uuid = value >> 64 > 0 and f"{value:032x}"[:DIGITS] in self._prefixes
             return is_uuid or value in self._ranges or value >> NEAR_BITS in self._near
-        if type(value) is str:
+        if isinstance(value, str):
             return self.position_in(value) is not None
         if type(value) is bytes:
             return value.hex() in self or value.decode("latin-1") in self
@@ -122,7 +139,7 @@ class IdUses:
             self.note_order(*differing)
         elif (one in self or other in self) and one != other and not _is_floor(one, other):
             is_same_id = type(one) is type(other) is int and abs(one - other) >> NEAR_BITS == 0 and one >= SMALL_MAX
-            if not is_same_id:
+            if not is_same_id and not self._orders.covers(one, other):
                 self.on_misuse()
 
     def note_equality(self, one: Any, other: Any) -> None:
@@ -159,6 +176,14 @@ class IdUses:
     def _derived(self, value: Any) -> Any:
         return _Source(value, self) if type(value) in (int, str, bytes) and value in self else value
 
+    def _augmented(self, operands: tuple[Any, Any, str]) -> Any:
+        value, target, sign = operands
+        if sign in ("Add", "BitOr") and type(value) is type(target) and (value in self or target in self):
+            self.add_derived(target + value if sign == "Add" else target | value)
+        else:
+            self._note_operands(value, target)
+        return value
+
     def _called(self, function: Any) -> Any:
         owner, name = getattr(function, "__self__", None), getattr(function, "__name__", None)
         if function in (sorted, min, max) or (type(owner) is list and name == "sort"):
@@ -192,14 +217,20 @@ class IdUses:
 
         return noting
 
+    def _applied(self, call: tuple[Any, tuple[Any, ...], dict[str, Any]]) -> Any:
+        function, args, options = call
+        return partial(self._called(function), *args, **options)
+
     def _ordering(self, function: Any, /, *args: Any, key: Any = None, **options: Any) -> Any:
         return function(*args, key=lambda item: self._compared(item if key is None else key(item)), **options)
 
     def _unknown(self, function: Any, /, *args: Any, **options: Any) -> Any:
         """Call a library function that may do anything with its arguments."""
         self._note_contents((getattr(function, "__self__", None), *args, *options.values()))
-        if not isinstance(function, type):  # An instance might keep the wrapped generator in the node's state.
-            args = tuple(map(self._note_contents, arg) if type(arg) is types.GeneratorType else arg for arg in args)
+        if not isinstance(function, type):  # An instance might keep the wrappers in the node's state.
+            args = tuple(map(self._note_contents, arg) if _is_plain_iterator(arg) else arg for arg in args)
+            if callable(key := options.get("key")):
+                options["key"] = lambda item: self._note_contents(key(item))
         return function(*args, **options)
 
     def _note_contents(self, value: Any) -> Any:
@@ -211,6 +242,7 @@ class IdUses:
                 self._computed(part)
                 is_view = isinstance(part, deque | KeysView | ValuesView | ItemsView)
                 waiting += part if is_view else _parts_of(part) or _members_of(part)
+                waiting += part.values() if isinstance(part, dict) else ()
         return value
 
     def _note_operands(self, *args: Any) -> None:
@@ -234,6 +266,11 @@ class IdUses:
         if has_id and type(result) is not bool:
             self.add_derived(owner if result is None and _is_hash(owner) else result)
         return result
+
+
+def _is_plain_iterator(value: Any) -> bool:
+    """Return whether ``value`` is an iterator that another can replace, unlike a file."""
+    return isinstance(value, Iterator) and type(value).__module__ in ("builtins", "itertools")
 
 
 def _module_of(function: Any) -> object:

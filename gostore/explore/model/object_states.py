@@ -30,6 +30,7 @@ from gostore.explore.model.id_uses import NOT_AN_ID, IdUses
 from gostore.explore.model.ids_in_properties import watch_ids
 from gostore.explore.model.node_instance import CALLS, CLOCK, LIFE, NAMES, HiddenStateFound, NodeInstance
 from gostore.explore.model.random_branches import RUNS_MAX, SAMPLING_RUNS_MAX, Batches, Probe, TimerRange, branches_of
+from gostore.explore.model.running_line import LineFinder
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
 from gostore.protocol.call_messages import answered_call
 from gostore.protocol.class_loading import Runnable
@@ -143,7 +144,10 @@ class LocalCallbacks:
         self._programs = programs
         self._answers = answers
         self._shared = shared
-        self._ids = IdUses(functools.partial(self.record, Cause.RANDOMNESS, NOT_AN_ID))
+        self.find_line = LineFinder(program.source for program in programs)
+        self._ids = IdUses(self._note_misused_id, answers.orders)
+        self._record_in_property: Callable[[Cause, str], None] | None = None
+        """The search's own record, once a property has a view. It may call the view's methods outside any callback."""
         self._uses_clock = clock
         self.clocks_s: dict[int, float] = {}
         """The clock of each node, as its running callback or a method of its latest view reads it."""
@@ -238,7 +242,8 @@ class LocalCallbacks:
         approximations: dict[Approximation, None] = {}
         runs_max = SAMPLING_RUNS_MAX if answers.kind == SAMPLING else RUNS_MAX
         only_durations = draws_only_durations(self._programs[node].source.source)
-        for result, timer_ranges, gap in branches_of(run, runs_max, only_durations=only_durations):
+        new_probe = functools.partial(Probe, find_line=self.find_line, next_id_ranks=answers.next_id_ranks)
+        for result, timer_ranges, gap in branches_of(run, runs_max, new_probe, only_durations=only_durations):
             if not result.draws:
                 return result
             gaps = [Approximation(Cause.RANDOMNESS, gap)] if gap else []
@@ -256,7 +261,7 @@ class LocalCallbacks:
         self._answers.names = {"next": first_unique_id(node, life)}
         self._begin(node, clock_s, draws)
         self._answers.ids = self._ids
-        self._answers.operand_hooks = self._ids.hooks if watches_ids and NAMES in self._shared else {}
+        self._answers.operand_hooks = self._operand_hooks(node) if watches_ids else {}
         clock = functools.partial(self._now, node)
         core = self._programs[node].core(name, peers, life=life, rng=self._answers, clock=clock, saved=saved, note=note)
         core.on_life_read = None if LIFE in self._shared else functools.partial(self._report_untracked, LIFE)
@@ -264,6 +269,10 @@ class LocalCallbacks:
         if isinstance(history := getattr(core, "history", None), InputHistory):
             history.drop()
         return core
+
+    def _operand_hooks(self, node: int) -> dict[str, Any]:
+        """Return the hooks with which the class of ``node`` is loaded."""
+        return self._ids.hooks if NAMES in self._shared else {}
 
     def _note_surroundings(self) -> None:
         if self.watcher is not None:
@@ -557,7 +566,14 @@ class LocalCallbacks:
         """Return a result of :meth:`view` whose unique IDs call ``record`` if a property depends on their values."""
         if NAMES not in self._shared:
             return view
-        return watch_ids(view, self._ids, functools.partial(record, Cause.RANDOMNESS, NOT_AN_ID))
+        self._record_in_property = record
+        return watch_ids(view, self._ids)
+
+    def _note_misused_id(self) -> None:
+        record: Callable[[Cause, str], None] = self.record  # A probe's run may be discarded with its approximations.
+        if self._answers.chooser is None and self._record_in_property is not None:
+            record = self._record_in_property
+        record(Cause.RANDOMNESS, NOT_AN_ID.format(line=self.find_line()))
 
     def _readable(self, instance: NodeInstance, recipe: Recipe) -> FrozenState:
         """Return the attributes of a state that has no copy, serialized for reading."""

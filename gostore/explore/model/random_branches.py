@@ -24,7 +24,8 @@ from functools import partial
 from typing import Final, Generic, NamedTuple, TypeVar
 
 from gostore.explore.model.copying.state_recipes import checksum_of
-from gostore.explore.model.fixed_random import HIGHEST, LOWEST, UNIQUE, Draws
+from gostore.explore.model.fixed_random import HIGHEST, LOWEST, UNIQUE, Draws, other_ranks
+from gostore.explore.model.running_line import LineFinder, RunningLine
 from gostore.explore.model.symbolic_draws import VALUES_MAX, Draw, Symbol, Use
 from gostore.protocol.node import Action, Failed, SetTimer
 
@@ -41,8 +42,9 @@ DRAWS_MAX: Final = 24
 """The number of draws in one callback that are choices. It ends a loop that draws until it likes the result."""
 
 SAMPLED: Final = (
-    "a random number from a large range is stored, sent or computed with, so only a few of its values were explored; "
-    "draw from a small range, compare it at once, pass it directly to a timer, or use getrandbits(64) for an ID"
+    "a random number from a large range{line} is stored, sent or computed with, so only a few of its values were "
+    "explored; draw from a small range, compare it at once, pass it directly to a timer, "
+    "or use getrandbits(64) for an ID"
 )
 TOO_MANY: Final = (
     "one callback has too many combinations of random draws to explore them all; draw from fewer values, and do not "
@@ -72,6 +74,8 @@ class Cell(NamedTuple):
     high: int
     is_plain: bool = False
     is_sample: bool = False
+    is_ranked: bool = False
+    """Whether the other ranks of this unique ID have paths already."""
 
     def only(self, draw: int, *, is_sample: bool) -> Cell:
         """Return the cell that has the single plain value ``draw``."""
@@ -92,7 +96,10 @@ class Branch(NamedTuple, Generic[T]):
 class Probe:
     """Chooses the draws of one run along ``path``, and collects the ``alternatives`` that branch off it."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, find_line: LineFinder, next_id_ranks: Callable[[], int]) -> None:
+        self._next_id_ranks = next_id_ranks
+        self._find_line = find_line
+        self._lines: dict[int, RunningLine] = {}
         self.alternatives: list[Path] = []
         self.values: list[int] = []
         self.gap = ""
@@ -114,14 +121,18 @@ class Probe:
         if index < len(self._path) and self._path[index].size == size:
             cell = self._path[index]
         if is_seed or (can_be_id and index >= DRAWS_MAX):
-            cell = cell.only(UNIQUE, is_sample=is_seed)
+            cell = cell.only(UNIQUE, is_sample=is_seed or self._next_id_ranks() > 1)
         value = cell.low + int(_FRACTIONS[index % len(_FRACTIONS)] * (cell.high - cell.low))
         self.values.append(value)
         self._cells.append(cell)
         if cell.is_sample:
-            self.gap = SAMPLED
+            self.gap = SAMPLED.format(line=self._find_line())
         if index >= DRAWS_MAX:
             self.gap = TOO_MANY if cell.high - cell.low > 1 else self.gap
+        elif value == UNIQUE and not (cell.is_ranked or cell.is_sample):
+            for code in other_ranks(self._next_id_ranks()):
+                self._cells[index] = cell._replace(is_ranked=True)
+                self._split(index, code, code + 1)
         elif cell.is_plain:
             for other in range(cell.low, cell.high):
                 if other != value:
@@ -131,6 +142,7 @@ class Probe:
             draw = self._draws[index] = Draw(
                 value, cell.low, cell.high, can_be_id, partial(self._split, index), ids, index
             )
+            self._lines[index] = self._find_line()
             return value, Symbol(draw, int)
         return value, None
 
@@ -158,7 +170,8 @@ class Probe:
             if len(draw.timers) > 1:  # their ranges would not be independent
                 draw.uses.add(Use.COMPUTED)
             if draw.timers and draw.uses == {Use.STORED} and draw.high - draw.low > VALUES_MAX:
-                self.gap = SAMPLED  # one stored value is enough to look for violations, as the timer has its range
+                # One stored value is enough to look for violations, as the timer has its range.
+                self.gap = SAMPLED.format(line=self._lines[index])
             elif draw.uses:
                 return self._made_plain(index)
         return []
@@ -202,7 +215,11 @@ def _has_failed(batches: Batches) -> bool:
 
 
 def branches_of(
-    run: Callable[[Probe | Draws], tuple[Batches, Callable[[], T]]], runs_max: int, *, only_durations: bool
+    run: Callable[[Probe | Draws], tuple[Batches, Callable[[], T]]],
+    runs_max: int,
+    new_probe: Callable[[Path], Probe],
+    *,
+    only_durations: bool,
 ) -> Iterator[Branch[T]]:
     """Yield the result of a callback for each way in which its draws can turn out. Results may repeat.
 
@@ -214,7 +231,7 @@ def branches_of(
     paths: deque[Path] = deque([()])
     runs = 0
     while paths:
-        probe, runs = Probe(paths.popleft()), runs + 1
+        probe, runs = new_probe(paths.popleft()), runs + 1
         batches, finish = run(probe)
         replacements = probe.replacements(batches) if probe.has_symbols else []
         is_only_path = runs == 1 and not probe.alternatives and not probe.gap

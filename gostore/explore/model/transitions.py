@@ -28,6 +28,7 @@ from gostore.explore.model.approximations import Approximations, Cause
 from gostore.explore.model.copying.set_order import SEND_ORDER
 from gostore.explore.model.durations import Duration
 from gostore.explore.model.fixed_random import BRANCHING, TICKS, UNIQUE, Draws, FixedRandom
+from gostore.explore.model.id_orders import IdOrders
 from gostore.explore.model.lock_step import LockStep, Turn
 from gostore.explore.model.object_states import (
     CALLS,
@@ -198,6 +199,7 @@ class TrackedStateParts:
     def __init__(self) -> None:
         self.clock = False
         self.life = False
+        self.id_orders = IdOrders()
         self.shared: set[tuple[str, str]] = set()
 
     def add(self, error: HiddenStateFound) -> None:
@@ -237,6 +239,7 @@ class NodeTransitions:
         self.callbacks = 0
         self.callbacks_max = float("inf")
         self.answers = FixedRandom(answers)
+        self.answers.orders = parts.id_orders
         self.source: random.Random | None = None
         """The generator of all draws within :meth:`drawing_from`."""
         self.redraws = 0
@@ -257,10 +260,10 @@ class NodeTransitions:
         self._restarts: dict[tuple[Draws, int, bytes | None, int, float], Outcome] = {}
         self._indexes = {name: index for index, name in enumerate(names)}
         local_runner = self.callbacks_type(programs, self.answers, parts.shared, parts.clock)
-        remote_runner = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
+        remote_runners = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
                      if isinstance(program, RemoteProgramHost)}  # fmt: skip
-        self._runners: list[Callbacks] = [remote_runner.get(id(program), local_runner) for program in programs]
-        self.local_callbacks = None if remote_runner else local_runner
+        self._runners: list[Callbacks] = [remote_runners.get(id(program), local_runner) for program in programs]
+        self.local_callbacks = None if remote_runners else local_runner
         """Runs the callbacks of all nodes, or is None if some run in another process."""
         parts.life = not parts.shared.isdisjoint((LIFE, NAMES, CALLS))
         self._views: dict[tuple[int, int, bytes | None, int], Any] = {}

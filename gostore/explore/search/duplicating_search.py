@@ -2,7 +2,8 @@
 
 In this model the set of messages only grows. If a node responds to a message without changing its state, that delivery
 can be applied eagerly: the state with the response in flight subsumes the state without it. For a typical protocol,
-this removes most of the state space.
+this removes most of the state space. It is sound because the response need not arrive, and no node or client can tell
+that it was sent.
 """
 
 from __future__ import annotations

@@ -144,7 +144,6 @@ class _LinearProgram:
         self.last: GlobalState = walk.state
         self._pass_time()
         self.moments.append(_Moment(None, None, self._real[self._presents[0]], self._values))
-        self._size = next(self._unknowns)
 
     def _take(self, walk: Walk, step: Step) -> None:
         rules, before, encoded = walk.rules, walk.state, walk.encode(step)
@@ -192,7 +191,7 @@ class _LinearProgram:
         final = map(self._row_of, (*ending, *self.timing.zones.time_limits(self._values)))
         for row, constraint in (*self._rows, *final):
             rows.append({**row, CONSTANT: row.get(CONSTANT, 0) - _margin_of(constraint, margins)})
-        return solve(rows, self._size)
+        return solve(rows, next(self._unknowns))
 
 
 def _margin_of(constraint: Constraint, margins: _Margins) -> Rational:

@@ -23,7 +23,7 @@ class VariableKind(IntEnum):
     READING = 2
     """An earlier result of ``me.now()`` that a node or a message still holds."""
     JITTERED = 3
-    """A reading plus a random duration."""
+    """A reading plus a random duration, or plus the error of rounding it."""
     DEADLINE = 4
     """The expiry of a pending timer."""
     SENT = 5

@@ -36,7 +36,9 @@ from gostore.explore.timing.symbolic_nodes import NO_USE, ClockInput, ClockUse, 
 from gostore.explore.timing.timed_continuations import TimedContinuations
 from gostore.explore.timing.zones import Zone, Zones, ZoneUpdate
 
-MODELLED_USES: Final = "which is not modelled; only store, send, add, subtract and compare the results of me.now()"
+MODELLED_USES: Final = (
+    "which is not modelled; only store, send, add, subtract, round and compare the results of me.now()"
+)
 
 T = TypeVar("T")
 
@@ -128,7 +130,7 @@ class ContinuousTime(Timing):
                         if other not in queue:
                             queue.append(other)
                     known = *known, guard
-                if not known or self.zones.allows(zone, known):
+                if not use.is_impossible and (not known or self.zones.allows(zone, known)):
                     self._note(use)
                     yield known, result
 
@@ -179,6 +181,7 @@ class ContinuousTime(Timing):
                 if mixes_clocks:
                     self.inexact = self.inexact or place
             self.longest_comparison = max(self.longest_comparison, (seconds, place))
+        self.inexact = self.inexact or use.rounding
         if use.unmodelled:
             self._nodes.approximations.add(Cause.CLOCK, f"{use.unmodelled}, {MODELLED_USES}")
         self._noted.add(use)
@@ -297,13 +300,13 @@ class ContinuousTime(Timing):
     def _evaluate(self, assumed: frozenset[Constraint], function: Callable[[], Any]) -> Evaluation:
         if self._symbolic is None:
             return Evaluation(function(), None, NO_USE)
-        run, result, error = ClockRun(assumed, self._symbolic.symbolic.sources), None, None
+        run, result, error = ClockRun(assumed, self._symbolic.symbolic.find_line), None, None
         try:
             with run.applied():
                 result = function()
         except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError, StopIteration) as raised:
             error = raised  # It counts only if some time gives these results of the comparisons.
-        return Evaluation(result, error, ClockUse(tuple(run.guards.items()), unmodelled=run.unmodelled))
+        return Evaluation(result, error, ClockUse.of(run))
 
     def peek(self, rules: Rules, state: int, event: Event) -> Outcome:
         """Make the comparisons of the request's callback a part of the property that is being evaluated."""
@@ -314,9 +317,10 @@ class ContinuousTime(Timing):
         for _, branch in outcome.branches():
             use = branch.clock or NO_USE
             run.guards.update(use.guards)
+            run.is_impossible |= use.is_impossible
             run.unmodelled = run.unmodelled or use.unmodelled
             replied = variables_in(data for _, _, data in branch.visible.replies)
-            if use.jittered or any(name in replied for _, name in use.names):
+            if use.definitions or any(name in replied for _, name in use.names):
                 run.unmodelled = "the reply to peek= contains the present time"
         return outcome
 

@@ -9,6 +9,8 @@ A :class:`Reading` is a linear function of points in time, such as ``present - r
 * It is compared. The active :class:`ClockRun` chooses the result, and records it as a constraint. The search runs the
   callback again for the other result if the zone allows that, as in concolic testing.
 * It is the duration of a timer.
+* It is rounded. The result is a new variable that may be anywhere within one step of it, which includes the true value.
+  Two whole numbers never differ by a fraction, so a run in which they do is discarded.
 
 Other arithmetic gives an *opaque* reading, which may still be stored, sent and printed. Every remaining use needs a
 plain number. It gets an arbitrary one, and is recorded as unmodelled with its line. A reading is no subclass of
@@ -23,15 +25,13 @@ import operator
 import re
 import struct
 import sys
-import traceback
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from fractions import Fraction
-from pathlib import Path
 from typing import Any, ClassVar, Final, NamedTuple
 
-from gostore.core.policy_slots import PolicySource
 from gostore.core.user_arguments import from_numpy_scalar
+from gostore.explore.model.running_line import LineFinder
 from gostore.explore.model.symbolic_draws import TIMER_MODULES, Draw, Symbol
 from gostore.explore.timing.constraints import (
     NANOSECONDS,
@@ -45,7 +45,6 @@ from gostore.explore.timing.constraints import (
     between,
 )
 from gostore.explore.timing.print_statements import printing_lines
-from gostore.usercode.module_origin import is_library
 from gostore.usercode.runtime.virtual_time import EPOCH_S, SymbolicTime
 
 COMPARISONS_MAX: Final = 64
@@ -63,6 +62,7 @@ _OPAQUE: Final[Terms] = ((ORIGIN, 1),)
 
 _TYPES: Final = {
     "float": float,
+    "whole": float,  # the result of //
     "int": int,
     "timedelta": datetime.timedelta,
     "datetime": datetime.datetime,
@@ -70,8 +70,18 @@ _TYPES: Final = {
 }
 """The type of the value for which each unit of a reading stands. All count seconds."""
 
-_NUMBERS: Final = ("float", "int")
+_WHOLE_NUMBERS: Final = ("whole", "int")
+_NUMBERS: Final = ("float", *_WHOLE_NUMBERS)
 _DATES: Final = ("datetime", "utc")
+
+
+Rounding = Callable[[Any], int]
+
+_ROUNDING_ERRORS: Final[dict[Rounding, tuple[Rational, Rational]]] = {
+    math.floor: (-1, 0),
+    math.ceil: (0, 1),
+    round: (Fraction(-1, 2), Fraction(1, 2)),
+}
 
 
 class Jitter(NamedTuple):
@@ -129,14 +139,20 @@ class ClockRun:
     def __init__(
         self,
         assumed: frozenset[Constraint],
-        sources: Sequence[PolicySource],
+        find_line: LineFinder,
         *,
         is_at_origin: bool = False,
         jitter_of: Callable[[Any], Jitter | None] = lambda number: None,
     ) -> None:
         self.guards: dict[Constraint, str] = {}
         """The results of the comparisons, in order, each with its place in the source."""
+        self.variables: list[TimeVariable] = []
+        """The variables for random and rounded times. ``definitions`` has their constraints."""
+        self.definitions: list[Constraint] = []
         self.jittered: list[JitteredTime] = []
+        self.rounding = ""
+        """The place at which a reading was first rounded, or ""."""
+        self.is_impossible = False
         self.durations: dict[float, tuple[Terms, Fraction]] = {}
         """The symbolic durations of timers, by their placeholders."""
         self.created: list[Reading] = []
@@ -145,8 +161,8 @@ class ClockRun:
         """Describes the first use that is not modelled, or is ""."""
         self.jitter_of = jitter_of
         self.assumed = assumed
-        self._sources = {source.filename: source for source in sources}
-        self._is_at_origin = is_at_origin
+        self._find_line = find_line
+        self.is_at_origin = is_at_origin
 
     @contextmanager
     def applied(self) -> Iterator[None]:
@@ -160,13 +176,13 @@ class ClockRun:
         """Return whether ``constraint`` is true in this run."""
         if constraint.terms[0][1] < 0:
             return not self.decide(constraint.negated())
-        if self._is_at_origin:
+        if self.is_at_origin:
             return self._decide_at_origin(constraint)
         if len(self.guards) >= COMPARISONS_MAX:
             self.note_unmodelled(f"is compared more than {COMPARISONS_MAX} times in one callback")
             raise OverflowError(self.unmodelled)
         is_true = constraint in self.assumed
-        self.guards.setdefault(constraint if is_true else constraint.negated(), self._place()[0])
+        self.guards.setdefault(constraint if is_true else constraint.negated(), str(self._find_line()))
         return is_true
 
     def _decide_at_origin(self, constraint: Constraint) -> bool:
@@ -181,25 +197,30 @@ class ClockRun:
             self.note_unmodelled("is compared with a random number while the node starts")
         return round(least_s * NANOSECONDS) <= bound_ns
 
-    def note_unmodelled(self, use: str) -> None:
-        place, only_prints = self._place()
-        if not self.unmodelled and not only_prints:
-            self.unmodelled = f"a clock reading {use}{place}"
+    def new_variable(self, base: TimeVariable) -> TimeVariable:
+        """Return a variable on the clock of ``base``, for which the caller adds the definitions."""
+        self.variables.append(TimeVariable(VariableKind.NEW_JITTERED, base.node, len(self.variables)))
+        return self.variables[-1]
 
-    def _place(self) -> tuple[str, bool]:
-        """Return the words for the innermost line of the user's code that is running, and whether it only prints."""
-        for frame, line in traceback.walk_stack(sys._getframe(1)):
-            code, module = frame.f_code, str(frame.f_globals.get("__name__"))
-            if module == "logging":
-                return "", True
-            if (source := self._sources.get(code.co_filename)) is not None:
-                text = source.source.split("\n")[line - 1].strip()
-                return f" in {source.place(line) or f'line {line}'} (`{text}`)", line in printing_lines(source.source)
-            if not is_library(module) and code.co_filename != "<string>":  # that is a method of a dataclass
-                return f" in line {line} of {Path(code.co_filename).name} ({code.co_name})", False
-            if module == "gostore.explore.model.object_states":
-                break
-        return "", False
+    def round_terms(self, terms: Terms, function: Rounding) -> Terms:
+        """Return ``terms`` with a new variable, which absorbs the error of rounding their sum with ``function``."""
+        *others, (base, factor) = terms
+        variable = self.new_variable(base)
+        least, most = sorted(error / Fraction(factor) for error in _ROUNDING_ERRORS[function])
+        for constraint in between(variable, base, float(least), float(most)):
+            is_whole_step = function is not round and constraint.bound_ns != 0
+            self.definitions.append(constraint._replace(is_strict=is_whole_step))
+        self.rounding = self.rounding or str(self._find_line())
+        return *others, (variable, factor)
+
+    def only_prints(self) -> bool:
+        """Return whether the running line of the user's code has no other effect than its output."""
+        line = self._find_line()
+        return line.is_logging or (line.source is not None and line.number in printing_lines(line.source.source))
+
+    def note_unmodelled(self, use: str) -> None:
+        if not self.unmodelled and not self.only_prints():
+            self.unmodelled = f"a clock reading {use}{self._find_line()}"
 
 
 def _comparison(operation: Callable[[Any, Any], bool]) -> Any:
@@ -275,8 +296,8 @@ class Reading(SymbolicTime):
         if type(other) is float and not math.isfinite(other):
             return self._example() + sign * other
         run = ClockRun.active
-        if run is not None and self._unit == "float" and self._terms != _OPAQUE and (jitter := run.jitter_of(other)):
-            return self._with_jitter(run, jitter, sign)
+        if run is not None and self._unit in _NUMBERS and self._terms != _OPAQUE and (jitter := run.jitter_of(other)):
+            return self._with_jitter(run, jitter, sign, self._unit if isinstance(other, int) else "float")
         addend = _reading_of(other)
         if addend is None or (unit := _unit_of_sum(self._unit, addend._unit, sign)) is None:
             return NotImplemented
@@ -286,12 +307,13 @@ class Reading(SymbolicTime):
         add_scaled(terms, addend._terms, sign)
         return _linear(terms, self._constant + sign * addend._constant, unit)
 
-    def _with_jitter(self, run: ClockRun, jitter: Jitter, sign: int) -> Any:
+    def _with_jitter(self, run: ClockRun, jitter: Jitter, sign: int, unit: str) -> Any:
         """Add a random number by replacing one variable with a new one, so that a difference remains a difference."""
         *others, (base, factor) = self._terms
-        variable = TimeVariable(VariableKind.NEW_JITTERED, base.node, len(run.jittered))
+        variable = run.new_variable(base)
         run.jittered.append(JitteredTime(variable, base, sign / Fraction(factor), jitter))
-        return _linear({**dict(others), variable: factor}, self._constant, self._unit)
+        run.definitions += run.jittered[-1].constraints()
+        return _linear({**dict(others), variable: factor}, self._constant, unit)
 
     def _scaled(self, factor: Rational, unit: str) -> Any:
         if self._terms == _OPAQUE:
@@ -335,14 +357,47 @@ class Reading(SymbolicTime):
             return +self
         return -self if self._compare_with_zero(operator.lt) else self
 
+    # rounding
+
+    def _rounded(self, function: Rounding, unit: str = "int") -> Any:
+        function(self._example())  # This raises TypeError for a date or a duration.
+        run = ClockRun.active
+        is_fine = all(abs(factor) >= NANOSECONDS for _, factor in self._terms)  # The model counts nanoseconds anyway.
+        if is_fine or self._unit in _WHOLE_NUMBERS:
+            return self._scaled(1, unit)
+        if run is None or self._terms == _OPAQUE or run.only_prints() or (run.is_at_origin and run.jittered):
+            return Reading(_OPAQUE, Fraction(0), unit)
+        if run.is_at_origin:
+            return _TYPES[unit](function(self._constant))
+        if function is math.trunc:
+            function = math.ceil if self < 0 else math.floor
+        return _linear(dict(run.round_terms(self._terms, function)), self._constant, unit)
+
     def __round__(self, digits: int | None = None) -> Any:
-        rounded = round(self._example(), digits)
-        if all(abs(factor) * 10 ** (digits or 0) >= NANOSECONDS for _, factor in self._terms):
-            return self._scaled(1, type(rounded).__name__)  # the model counts nanoseconds anyway
-        return _opaque(rounded)
+        if digits is None:
+            return self._rounded(round)
+        example, scale = round(self._example(), digits), Fraction(10) ** digits
+        steps = self._scaled(scale, "float")._rounded(round)
+        return steps._scaled(1 / scale, type(example).__name__) if type(steps) is Reading else example
 
     def __floor__(self) -> Any:
-        return round(self)
+        return self._rounded(math.floor)
+
+    def __ceil__(self) -> Any:
+        return self._rounded(math.ceil)
+
+    def __trunc__(self) -> Any:
+        return self._rounded(math.trunc)
+
+    def __floordiv__(self, other: Any) -> Any:
+        if self._unit not in _NUMBERS or type(other) not in (int, float) or not math.isfinite(other):
+            return _division(operator.floordiv)(self, other)
+        return (self / other)._rounded(math.floor, "int" if type(self._example() // other) is int else "whole")
+
+    def as_number(self, kind: type) -> Any:
+        """Return what stands for ``int(self)`` or ``float(self)``, which Python lets return only a plain number."""
+        kind(self._example())
+        return math.trunc(self) if kind is int else self._scaled(1, "float")
 
     def as_datetime(self, zone: datetime.tzinfo | None) -> Any:
         if zone not in (None, datetime.UTC):
@@ -354,15 +409,25 @@ class Reading(SymbolicTime):
     def _compare_with_zero(self, operation: Callable[[Any, Any], bool]) -> bool:
         run = ClockRun.active
         if run is None or self._terms == _OPAQUE:
-            self._plain("is compared after it was rounded or went through other nonlinear arithmetic")
+            self._plain("is compared after nonlinear arithmetic")
             return operation(0, 0)
         scale = abs(Fraction(self._terms[0][1]))
         terms = tuple((variable, _simplified(factor / scale)) for variable, factor in self._terms)
         at_most = Constraint(terms, round(-self._constant / scale * NANOSECONDS))
         less = at_most._replace(is_strict=True)
+        step_ns = NANOSECONDS / scale
+        has_gaps = self._unit in _WHOLE_NUMBERS and step_ns > 1 and step_ns.denominator == 1
+
+        def decide(constraint: Constraint) -> bool:
+            is_true = run.decide(constraint)
+            if has_gaps:  # A whole number that is less than 0 is at most -1, and one that is at most 0 is less than 1.
+                bound_ns = constraint.bound_ns + int(-step_ns if constraint.is_strict else step_ns)
+                run.is_impossible |= is_true != run.decide(Constraint(terms, bound_ns, not constraint.is_strict))
+            return is_true
+
         if operation is operator.eq:
-            return run.decide(at_most) and not run.decide(less)
-        is_below = run.decide(less if operation in (operator.lt, operator.ge) else at_most)
+            return decide(at_most) and not decide(less)
+        is_below = decide(less if operation in (operator.lt, operator.ge) else at_most)
         return is_below == (operation in (operator.lt, operator.le))
 
     def __bool__(self) -> bool:
@@ -408,11 +473,10 @@ class Reading(SymbolicTime):
     __gt__, __ge__ = _comparison(operator.gt), _comparison(operator.ge)
     __eq__ = _comparison(operator.eq)
     __radd__, __rmul__ = __add__, __mul__
-    __ceil__ = __trunc__ = __floor__
     __rtruediv__ = _division(operator.truediv, is_reflected=True)
-    __floordiv__, __rfloordiv__ = _division(operator.floordiv), _division(operator.floordiv, is_reflected=True)
+    __rfloordiv__ = _division(operator.floordiv, is_reflected=True)
     __mod__, __rmod__ = _division(operator.mod), _division(operator.mod, is_reflected=True)
-    __hash__ = _conversion(hash, "is hashed, as in a set or a dictionary key")
+    __hash__ = _conversion(hash, "is hashed (for a set or a dictionary key; a list would do)")
     __repr__, __str__ = _conversion(repr, "is converted to text"), _conversion(str, "is converted to text")
     __format__ = _conversion(format, "is converted to text")
 
@@ -450,7 +514,7 @@ def _reading_of(value: Any) -> Reading | None:
 def _unit_of_sum(one: str, other: str, sign: int) -> str | None:
     """Return the unit of a sum or difference, or None if Python has none for these types."""
     if one in _NUMBERS and other in _NUMBERS:
-        return one if one == other else "float"
+        return min(one, other, key=_NUMBERS.index)
     if one in _NUMBERS or other in _NUMBERS:
         return None
     if other == "timedelta":

@@ -8,10 +8,12 @@ holds. A node that overwrites one timestamp with the next therefore returns to t
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from fractions import Fraction
+from functools import partial
 from itertools import chain, count, product
 from typing import Any, Final, NamedTuple
 
@@ -39,10 +41,13 @@ from gostore.explore.timing.readings import (
 )
 from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write
 from gostore.protocol.values import register_symbol
+from gostore.usercode.runtime.operand_hooks import CALLED
 
 UNTIMED_ENDING: Final = (
     "whether a reply or a delivery is missing at the end depends on a clock reading, which this check does not follow"
 )
+
+_CONVERSION: Final = re.compile(r"\b(int|float)\(")
 
 _WITH_DATA: Final = (Send, Reply, Deliver, Write)
 
@@ -61,7 +66,7 @@ class ClockUse:
 
     guards: tuple[tuple[Constraint, str], ...] = ()
     definitions: tuple[Constraint, ...] = ()
-    """The constraints that define the ``jittered`` variables."""
+    """The constraints that define the variables for random and rounded times."""
     jittered: tuple[JitteredTime, ...] = field(default=(), compare=False)
     durations: tuple[tuple[float, tuple[Terms, Fraction]], ...] = ()
     random_timers: tuple[tuple[Hashable, Jitter], ...] = field(default=(), compare=False)
@@ -69,6 +74,21 @@ class ClockUse:
     names: tuple[tuple[TimeVariable, TimeVariable], ...] = ()
     has_read: bool = False
     unmodelled: str = ""
+    rounding: str = ""
+    is_impossible: bool = False
+
+    @classmethod
+    def of(cls, run: ClockRun, **others: Any) -> ClockUse:
+        return cls(
+            guards=tuple(run.guards.items()),
+            definitions=tuple(run.definitions),
+            jittered=tuple(run.jittered),
+            has_read=run.has_read,
+            unmodelled=run.unmodelled,
+            rounding=run.rounding,
+            is_impossible=run.is_impossible,
+            **others,
+        )
 
 
 NO_USE: Final = ClockUse()
@@ -88,7 +108,6 @@ class SymbolicCallbacks(LocalCallbacks):
         self.inputs = [ClockInput()]
         self.variables: dict[int, frozenset[TimeVariable]] = {-1: frozenset()}
         """The variables that each state of an object holds."""
-        self.sources = [program.source for program in self._programs]
         self._first_clocks_s: dict[int, float] = {}
         self._jitters: dict[tuple[Any, ...], Jitter] = {}
         self._instance: NodeInstance | None = None
@@ -97,6 +116,17 @@ class SymbolicCallbacks(LocalCallbacks):
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int:
         self._first_clocks_s[node] = core.clock()
         return super().adopt(node, core, saved, life)
+
+    def _operand_hooks(self, node: int) -> dict[str, Any]:
+        # Looking at the source only saves time: without the hook, a conversion is a use that is not modelled.
+        if not _CONVERSION.search(self._programs[node].source.source):
+            return super()._operand_hooks(node)
+
+        def called(function: Any) -> Any:
+            watched = self._ids.hooks[CALLED](function)
+            return partial(_convert, function, watched) if function is int or function is float else watched
+
+        return {**self._ids.hooks, CALLED: called}
 
     def _now(self, node: int) -> Any:
         if self._past_reads is not None:
@@ -116,12 +146,12 @@ class SymbolicCallbacks(LocalCallbacks):
         def jitter_of(number: Any) -> Jitter | None:
             return self._jitter_of(number, (node, callback, next(additions), *self._answers.draws))
 
-        run = ClockRun(given.assumed, self.sources, is_at_origin=given.is_at_origin, jitter_of=jitter_of)
+        run = ClockRun(given.assumed, self.find_line, is_at_origin=given.is_at_origin, jitter_of=jitter_of)
         chooser = self._answers.chooser
         with run.applied():
             batches = super()._batches(core, callback, *args)
         actions, names = list(chain(*batches)), {}
-        if run.has_read or run.jittered:
+        if run.has_read or run.variables:
             taken = given.reserved | variables_in(
                 [saved, *(one.data for one in actions if isinstance(one, _WITH_DATA))]
             )
@@ -133,15 +163,11 @@ class SymbolicCallbacks(LocalCallbacks):
         if not core.failed and run.durations.keys() - {one.seconds for one in actions if isinstance(one, SetTimer)}:
             run.unmodelled = "a clock reading is in the timeout of a call or a sleep that is not awaited at once"
         timers = self._random_timers(chooser, (node, callback, *self._answers.draws), actions)
-        self._use = ClockUse(
-            guards=tuple(run.guards.items()),
-            definitions=tuple(chain(*(one.constraints() for one in run.jittered))),
-            jittered=tuple(run.jittered),
+        self._use = ClockUse.of(
+            run,
             durations=(*run.durations.items(), *_shared_durations(run.jittered, timers)),
             random_timers=tuple((timer.name, jitter) for timer, jitter in timers.items()),
             names=tuple(names.items()),
-            has_read=run.has_read,
-            unmodelled=run.unmodelled,
         )
         return [[_finished(action, run, names) for action in batch] for batch in batches]
 
@@ -199,6 +225,12 @@ class SymbolicCallbacks(LocalCallbacks):
         return completed(result)._replace(others=tuple(map(completed, result.others)))
 
 
+def _convert(kind: type, otherwise: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
+    if len(args) == 1 and type(args[0]) is Reading and not options:
+        return args[0].as_number(kind)
+    return otherwise(*args, **options)
+
+
 def _shared_durations(
     jittered: Iterable[JitteredTime], timers: dict[SetTimer, Jitter]
 ) -> Iterator[tuple[float, tuple[Terms, Fraction]]]:
@@ -210,7 +242,7 @@ def _shared_durations(
 
 
 def _new_names(node: int, run: ClockRun, taken: Iterable[TimeVariable]) -> dict[TimeVariable, TimeVariable]:
-    kinds = {present_of(node): VariableKind.READING} | {one.variable: VariableKind.JITTERED for one in run.jittered}
+    kinds = {present_of(node): VariableKind.READING} | dict.fromkeys(run.variables, VariableKind.JITTERED)
     names: dict[TimeVariable, TimeVariable] = {}
     for variable, kind in kinds.items():
         candidates = (TimeVariable(kind, variable.node, number) for number in count(node, NODES_MAX))
@@ -267,9 +299,8 @@ class SymbolicTransitions(NodeTransitions):
         """Return the variables in a node's object and on its disk."""
         if number not in self._of_states:
             state = self.states[number]
-            self._of_states[number] = self.symbolic.variables[state.object_id] | variables_in([state.disk or b""]) - {
-                ORIGIN
-            }
+            on_disk = variables_in([state.disk or b""]) - {ORIGIN}
+            self._of_states[number] = self.symbolic.variables[state.object_id] | on_disk
         return self._of_states[number]
 
     def variables_of_message(self, number: int) -> frozenset[TimeVariable]:

@@ -107,7 +107,10 @@ class IsolatedModules:
                 within = {path: value for path, value in changes.values.items() if "." in path}
                 self.known[name] = code, within | assigned_in_module(original, self._assigned), {}
             code, overrides, is_shared = self.known[name]
-            code = module_code(original, has_hooks=True)[0] if self._hooks else code
+            if self._hooks:
+                if (hooked := f"{name} with hooks") not in self.known:
+                    self.known[hooked] = module_code(original, has_hooks=True)[0], overrides, is_shared
+                code = self.known[hooked][0]
             with loading(name):
                 exec(code, scope, _Names(scope, original, is_shared))
         except Exception as error:  # user code may raise anything, even though the program's own import succeeded

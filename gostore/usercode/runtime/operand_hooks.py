@@ -1,6 +1,7 @@
 """Rewrites user code so that the model checker sees which values it compares or computes with.
 
-Only a search in which the protocol draws unique IDs runs this variant of the code. It supplies the hooks as builtins.
+Only a search in which the protocol draws unique IDs or converts clock readings runs this variant of the code. It
+supplies the hooks as builtins.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ import ast
 import copy
 from typing import Final
 
-from gostore.usercode.syntax_trees import fill_locations, has_suspension, wrap_in_calls
+from gostore.usercode.syntax_trees import THEN, fill_locations, has_suspension, wrap_in_calls
 
 COMPARED: Final = "__compared__"
 """The hook for each operand of ``==``, ``!=``, ``<``, ``<=``, ``>`` and ``>=``."""
@@ -21,13 +22,16 @@ COMPUTED: Final = "__computed__"
 """The hook for each operand of an operation that depends on the digits of a value."""
 DERIVED: Final = "__derived__"
 """The hook for each operand of an operation that can keep different values apart, such as a sum or a slice."""
+AUGMENTED: Final = "__augmented__"
+"""The hook for ``target += value`` and the like. It gets (value, target, operator's name), and returns the value."""
 CALLED: Final = "__called__"
 """The hook for each function that is called. It gets the function, before the call."""
+APPLIED: Final = "__applied__"
+"""Replaces :data:`CALLED` if an argument suspends the frame. It binds (function, arguments, keywords)."""
 
 _COMPARISONS: Final = (ast.Eq, ast.NotEq, ast.Lt, ast.LtE, ast.Gt, ast.GtE)
 _ARITHMETIC: Final = (ast.Mod, ast.FloorDiv, ast.Div, ast.BitAnd, ast.BitXor, ast.RShift, ast.Sub, ast.Pow)
 _DERIVING: Final = (ast.Add, ast.Mult, ast.BitOr, ast.LShift)
-_COMPUTING: Final = ("min", "max", "hash", "abs", "float", "round", "divmod", "pow", "sum", "sorted")
 _UUID_FIELDS: Final = (
     "fields",
     "node",
@@ -45,6 +49,7 @@ _REWRITTEN: Final = ("range", "set", "frozenset", "isinstance", "super")
 def insert_operand_hooks(tree: ast.Module) -> ast.Module:
     """Pass the operands in a syntax tree through the hooks, and return the tree."""
     hooks: dict[ast.AST, str] = {}
+    deferred: list[ast.Call] = []
     # No ID exists yet while a module or a class is defined, and the loader recognizes some of their assignments.
     bodies = [tree.body, *(node.body for node in ast.walk(tree) if isinstance(node, ast.ClassDef))]
     skipped: set[ast.AST | None] = {
@@ -55,38 +60,52 @@ def insert_operand_hooks(tree: ast.Module) -> ast.Module:
         if node in skipped or isinstance(node, ast.pattern):
             skipped.update(ast.iter_child_nodes(node))
         elif isinstance(node, ast.AugAssign):
-            hooks |= _target_of(node)
+            hooks |= _augmented_operands(node)
+        elif isinstance(node, ast.Call) and any(map(has_suspension, (*node.args, *node.keywords))):
+            found = _operands_of(node)
+            deferred += [node] if found.pop(node.func, None) else []
+            hooks |= found
         elif found := _operands_of(node):
             hooks |= _around_suspensions(node, found) if has_suspension(node) else found
-    return wrap_in_calls(tree, hooks)
+    wrap_in_calls(tree, hooks)
+    for call in deferred:
+        _defer_hook(call)
+    return tree
+
+
+def _defer_hook(call: ast.Call) -> None:
+    """Rewrite ``f(await x)`` so that its hook runs after the arguments, and the suspended frame holds only ``f``."""
+    names = [None if keyword.arg is None else ast.Constant(keyword.arg) for keyword in call.keywords]
+    keywords = ast.Dict([*names], [keyword.value for keyword in call.keywords])
+    parts = ast.Tuple([call.func, ast.Tuple(call.args, ast.Load()), keywords], ast.Load())
+    hook = ast.Call(ast.Name(THEN, ast.Load()), [ast.Name(APPLIED, ast.Load())], [])
+    call.func, call.args, call.keywords = ast.BinOp(parts, ast.MatMult(), hook), [], []
+    fill_locations(call)
 
 
 def _around_suspensions(node: ast.AST, hooks: dict[ast.AST, str]) -> dict[ast.AST, str]:
     """Return the hooks whose results no suspended frame holds, because the search could not identify such a frame."""
-    match node:
-        case ast.Call(ast.Name(name), args):
-            return {arg: COMPUTED for arg in args if name in _COMPUTING and isinstance(arg, ast.Await)}
-        case ast.Call() | ast.Subscript(slice=ast.Slice(lower=ast.Await()) | ast.Slice(upper=ast.Await())):
-            return {}
     operands = list(hooks)
-    return {
-        operand: hooks[operand]
-        for index, operand in enumerate(operands, 1)
-        if hooks[operand] == COMPUTED or not any(map(has_suspension, operands[index:]))
-    }
+    if isinstance(node, ast.Subscript) and has_suspension(node.slice):
+        return dict.fromkeys(operands, COMPUTED)
+    held = [one for index, one in enumerate(operands, 1) if any(map(has_suspension, operands[index:]))]
+    kept = {operand: hook for operand, hook in hooks.items() if operand not in held}
+    if isinstance(node, ast.Compare) and all(isinstance(sign, ast.Eq | ast.NotEq) for sign in node.ops):
+        return kept
+    return kept | dict.fromkeys(held, COMPUTED)
 
 
-def _target_of(statement: ast.AugAssign) -> dict[ast.AST, str]:
-    """Let a statement such as ``self.number %= 2`` read its target once more, and return the hook for that operand."""
-    match statement.target:
-        case target if isinstance(statement.op, (*_ARITHMETIC, ast.Mult, ast.LShift)) and _is_plain_lookup(target):
-            operand = copy.deepcopy(target)
-            operand.ctx = ast.Load()
-            pair = ast.Tuple([statement.value, operand], ast.Load())
-            statement.value = ast.copy_location(ast.Subscript(pair, ast.Constant(0), ast.Load()), statement.value)
-            fill_locations(statement.value)
-            return {operand: COMPUTED}
-    return {}
+def _augmented_operands(statement: ast.AugAssign) -> dict[ast.AST, str]:
+    """Return the hooks for a statement such as ``self.number %= 2``, which may now read its target once more."""
+    target, value = statement.target, statement.value
+    if not _is_plain_lookup(target):
+        return {value: COMPUTED}
+    operand = copy.deepcopy(target)
+    operand.ctx = ast.Load()
+    sign = ast.Constant(type(statement.op).__name__)
+    statement.value = ast.copy_location(ast.Tuple([value, operand, sign], ast.Load()), value)
+    fill_locations(statement.value)
+    return {statement.value: AUGMENTED}
 
 
 def _is_plain_lookup(target: ast.expr) -> bool:
@@ -96,12 +115,8 @@ def _is_plain_lookup(target: ast.expr) -> bool:
 
 def _operands_of(node: ast.AST) -> dict[ast.AST, str]:
     match node:
-        case ast.Compare(value, [ast.Eq() | ast.NotEq()], [ast.Constant(0)]):
-            return {value: LITERAL}
-        case ast.Compare(left, signs, others) if all(isinstance(sign, _COMPARISONS) for sign in signs):
-            return dict.fromkeys((left, *others), COMPARED)
-        case ast.Compare(_, [ast.In() | ast.NotIn()], [container]):
-            return {container: SEARCHED}
+        case ast.Compare():
+            return _compared_operands(node)
         case ast.Match(subject, cases) if any(_is_number(case.pattern) for case in cases):
             return {subject: COMPUTED}
         case ast.For(iter=items) | ast.comprehension(iter=items) if _may_be_text(items):
@@ -124,6 +139,19 @@ def _operands_of(node: ast.AST) -> dict[ast.AST, str]:
             return {arg: COMPUTED for arg in args if not isinstance(arg, ast.Starred | ast.Constant)}
         case ast.Call(function) if getattr(function, "id", "") not in _REWRITTEN:
             return {function: CALLED}
+    return {}
+
+
+def _compared_operands(node: ast.Compare) -> dict[ast.AST, str]:
+    match node:
+        case ast.Compare(value, [ast.Eq() | ast.NotEq()], [ast.Constant(0)]):
+            return {value: LITERAL}
+        case ast.Compare(left, signs, others) if all(isinstance(sign, _COMPARISONS) for sign in signs):
+            return dict.fromkeys((left, *others), COMPARED)
+        case ast.Compare(_, [ast.In() | ast.NotIn()], [container]):
+            return {container: SEARCHED}
+        case ast.Compare(left, signs, others) if not all(isinstance(sign, ast.Is | ast.IsNot) for sign in signs):
+            return dict.fromkeys((left, *others), COMPUTED)
     return {}
 
 

@@ -50,22 +50,16 @@ def candidate(tmp_path, monkeypatch):
 
 
 def search(protocol, **options):
-    return gs.explore(protocol, 2, ask={"n1": ["elect"]}, always=lambda nodes: True, channels="fifo", **options)
+    options = {"always": lambda nodes: True, "simulations": 0} | options
+    return gs.explore(protocol, 2, ask={"n1": ["elect"]}, channels="fifo", **options)
 
 
 @pytest.mark.parametrize(
     ("draw", "use"),
     [
-        (BITS, "own > other"),
-        (BITS, "rules.wins(own, other)"),
-        (BITS, "Ballot(1, own) < Ballot(1, other)"),
-        (BITS, "heapq.heappush([(1, own)], (1, other))"),
-        (BITS, "[own, other].sort()"),
         ("random.randint(10**6, 10**7)", "other % 2"),
         ("random.randrange(10**6)", "other < 500_000"),
-        (UUID, "max((1, own), (1, other))"),
         (UUID, "hash(other)"),
-        ("uuid.uuid4().hex[:8]", "sorted({'a': own, 'b': other}.items(), key=lambda item: item[1])"),
         (UUID, "uuid.UUID(other).int & 1"),
         ("secrets.token_hex(8)", "other[0]"),
         (TICKET, "other == 7"),
@@ -80,9 +74,7 @@ def search(protocol, **options):
         (TICKET, "math.isqrt(other)"),
         (TICKET, "own; self.result %= 2"),
         (BITS, "random.Random(other).random()"),
-        (BITS, "await self.me.call('n2', 'id?') > own"),
         (BITS, "5 < await self.me.call('n2', 'id?')"),
-        (BITS, "max(own, await self.me.call('n2', 'id?'))"),
         (UUID, "sum(ord(character) for character in other) % 2"),
         (f"{BITS} == 7", "own"),
         (UUID, "other[:2] == 'ab'"),
@@ -102,6 +94,15 @@ def search(protocol, **options):
         (BITS, "statistics.median(one for one in (own, other))"),
         (BITS, "heapq.nlargest(1, {'a': own, 'b': other}.values())"),
         (BITS, "other.bit_count()"),
+        (TICKET, "str(own) < str(other)"),
+        ("random.getrandbits(32 * int(self.me.name[1]))", "own < other"),
+        (BITS, "math.isqrt(await self.me.call('n2', 'id?'))"),
+        (BITS, "own < len([await self.me.call('n2', 'id?')]) << 63"),
+        (BITS, "own; self.result += other; self.result = self.result % 2"),
+        (BITS, "1 << 40; self.result ^= other"),
+        (BITS, "heapq.nlargest(1, zip([own, other], 'ab'))"),
+        (BITS, "heapq.nlargest(1, 'ab', key={'a': own, 'b': other}.get)"),
+        (BITS, "own < other in [other]"),
         (BITS, "-own < -other"),
         (BITS, "[own]; self.result[0] %= 2"),
         (TICKET, "len(str(other))"),
@@ -117,6 +118,7 @@ def test_an_id_whose_value_matters_later_is_inconclusive(candidate, draw, use):
     result = search(candidate(draw, use))
     assert result.outcome == "inconclusive"
     assert "explored with one value" in result.reason
+    assert any(line in result.reason for line in (f"`self.result = {use}`", f"`self.own = {draw}`"))
 
 
 @pytest.mark.parametrize(
@@ -135,6 +137,8 @@ def test_an_id_whose_value_matters_later_is_inconclusive(candidate, draw, use):
         (UUID, "json.loads(json.dumps([own])), len([own]), list(zip([own], [other])), f'n1:{own}'.split(':')[0]"),
         (BITS, "[].append(own), {}.setdefault(own, 1), print(own), dataclasses.replace(Ballot(1, 2), owner=own)"),
         (BITS, "own == await self.me.call('n2', 'id?')"),
+        (BITS, "[].append(await self.me.call('n2', 'id?')), dict(a=own, b=await self.me.call('n2', 'id?'), **{})"),
+        (BITS, "own; self.result += 1; self.result = [own]; self.result += [other]"),
         (BITS, "own == 0, random.getrandbits(64) == own, random.randrange(10**6) in {own}, (own << 4 | 1) == other"),
         (UUID, "own == 'ping', ':' in own, own.startswith('n1'), own[-8:] == other[-8:], own + '/1' == other"),
         (UUID, "hashlib.sha256(own.encode()).hexdigest()[:12] == hashlib.sha256(other.encode()).hexdigest()[:12]"),
@@ -187,9 +191,65 @@ def test_a_property_that_depends_on_the_value_of_an_id_is_inconclusive(candidate
         return bool(holds(nodes["n1"].own, nodes["n2"].own))
 
     protocol, ask = candidate(TICKET, "None"), {"n1": ["elect"]}
-    assert gs.explore(protocol, 2, ask=ask, always=is_true).outcome == outcome
-    unreachable = gs.explore(protocol, 2, ask=ask, sometimes=lambda nodes: not is_true(nodes))
+    assert gs.explore(protocol, 2, ask=ask, always=is_true, simulations=0).outcome == outcome
+    unreachable = gs.explore(protocol, 2, ask=ask, sometimes=lambda nodes: not is_true(nodes), simulations=0)
     assert unreachable.outcome == ("violated" if outcome == "holds" else outcome)
+
+
+@pytest.mark.parametrize("draw", [BITS, UUID])
+@pytest.mark.parametrize("winner", ["n1", "n2"])
+def test_a_property_that_orders_ids_sees_both_orders(candidate, draw, winner):
+    result = search(candidate(draw, "None"), always=lambda nodes: max(nodes, key=lambda one: nodes[one].own) == winner)
+    assert result.replay().reproduced
+
+
+def test_a_method_that_a_property_calls_is_watched(candidate):
+    protocol = candidate(f"{UUID}; self.is_odd = lambda: self.own.count('z')", "None")
+    assert search(protocol, always=lambda nodes: not nodes["n1"].is_odd()).outcome == "inconclusive"
+
+
+@pytest.mark.parametrize("use", ["own % 2", "not own % 2"])
+def test_random_executions_try_other_values_of_a_misused_id(candidate, use):
+    assert search(candidate(BITS, use), always=lambda nodes: not nodes["n1"].result, simulations=1).replay().reproduced
+
+
+@pytest.mark.parametrize(
+    ("draw", "use"),
+    [
+        (BITS, "own > other"),
+        (BITS, "rules.wins(own, other)"),
+        (BITS, "Ballot(1, own) < Ballot(1, other)"),
+        (BITS, "heapq.heappush([(1, own)], (1, other))"),
+        (BITS, "[own, other].sort()"),
+        (UUID, "max((1, own), (1, other))"),
+        ("uuid.uuid4().hex[:8]", "sorted({'a': own, 'b': other}.items(), key=lambda item: item[1])"),
+        (BITS, "await self.me.call('n2', 'id?') > own"),
+        (BITS, "max(own, await self.me.call('n2', 'id?'))"),
+        (BITS, "max((await self.me.quorum('id?')).values())"),
+    ],
+)
+def test_ids_that_are_ordered_occur_in_both_orders(candidate, draw, use):
+    pairs = set()
+    assert search(candidate(draw, use), always=lambda nodes: pairs.add((nodes["n1"].own, nodes["n2"].own)))
+    assert {one < other for one, other in pairs} == {False, True}
+
+
+@pytest.mark.parametrize("draw", [TICKET, UUID])
+def test_four_ids_occur_in_every_order_and_more_are_inconclusive(candidate, draw):
+    protocol = candidate(f"[{draw}, {draw}]", "tuple(sorted(range(4), key=(own + other).__getitem__))")
+    orders = set()
+    assert search(protocol, always=lambda nodes: orders.add(nodes["n1"].result))
+    assert len(orders - {None}) == 24
+    result = search(protocol, always=lambda nodes: nodes["n1"].result != (2, 0, 3, 1))
+    assert gs.replay(result.token, result.spec).outcome == "violated"
+    three = {"n1": ["elect"], "n3": ["elect"]}
+    assert (
+        gs.explore(result.spec, nodes=3, ask=three, always=lambda nodes: True, simulations=0).outcome == "inconclusive"
+    )
+
+
+def test_a_stored_draw_names_its_line(candidate):
+    assert "`self.own = random.random()`" in search(candidate("random.random()", "None")).reason
 
 
 class CommonCoin:

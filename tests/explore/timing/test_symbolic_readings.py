@@ -1,7 +1,9 @@
 """Clock readings are symbolic: verdicts agree with arithmetic, and a use that is not modelled names its line."""
 
+import math
 from fractions import Fraction
 from itertools import product
+from random import Random
 
 import pytest
 
@@ -90,6 +92,8 @@ def stopwatch(statement, **options):
     "statement",
     [
         "self.result = now - began != 2",
+        "self.result = int(now) - int(began) != 2 or float(now) < 2 or now // 1 != math.floor(now)",
+        "self.result = time.time_ns() // 10**6 != int(time.time() * 1000) or round(now, 1) > now + 0.05",
         "self.result = (now - began) * 1000 > 2000 or sorted([now, began])[0] is now or now > math.inf",
         "self.result = copy.deepcopy([now]) != [now] or not isinstance(now, float) or now == 'text'",
         "me.save({'at': (began, 1)}); self.result = me.saved['at'][0] + 2 < now",
@@ -124,7 +128,7 @@ def test_modelled_uses_give_counterexamples_that_replay(statement):
 
 @pytest.mark.parametrize(
     "use",
-    ["int(now)", "math.sqrt(now)", "now % 60", "round(now, 1)", "now * now", "now**2", "len(str(now))", "len({now})"],
+    ["int(now) % 2", "math.sqrt(now)", "now % 60", "now * now", "now**2", "len(str(now))", "len({now})"],
 )
 def test_other_uses_are_inconclusive_and_name_their_line(use):
     result = stopwatch(f"self.result = {use} < 0")
@@ -133,7 +137,7 @@ def test_other_uses_are_inconclusive_and_name_their_line(use):
 
 
 @pytest.mark.parametrize(
-    "statement", ["json.dumps(now)", "if int(now) < 0: print(now)", "while began < now: began += 0.001"]
+    "statement", ["json.dumps(now)", "if math.sqrt(now) < 0: print(now)", "while began < now: began += 0.001"]
 )
 def test_a_failure_that_only_a_symbol_causes_is_no_violation(statement):
     assert stopwatch(statement).outcome == "inconclusive"
@@ -148,6 +152,22 @@ def test_a_conversion_in_an_invariant_names_its_function():
         return int(nodes["n1"].me.now()) >= 0
 
     assert "(is_positive)" in stopwatch("pass", always=is_positive).reason
+
+
+ROUNDINGS = ["int({})", "math.floor({})", "math.ceil({})", "round({})", "({}) // 0.5", "round({}, 1)", "int({}) // 2"]
+
+
+@pytest.mark.parametrize("rounding", ROUNDINGS)
+@pytest.mark.parametrize("count", [3, pytest.param(25, marks=pytest.mark.slow)])
+def test_rounded_readings_hide_no_time_at_which_a_comparison_is_true(rounding, count):
+    rng = Random(rounding)
+    for _ in range(count):
+        began = rng.randrange(1, 24) / 8
+        operands = rng.choices(["now", "began", "3 - now", "2 * began - 1.25", "now + began"], k=2)
+        expression = " - ".join(map(rounding.format, operands[: rng.randint(1, 2)]))
+        value = round(eval(expression, {"math": math, "began": began, "now": began + 2}), 9)
+        statement = f"self.result = began == {began} and {expression} {rng.choice(['==', '<=', '>='])} {value}"
+        assert stopwatch(statement).outcome != "holds", statement
 
 
 class PeekedHolder(ClockHolder):

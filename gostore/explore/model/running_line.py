@@ -1,0 +1,51 @@
+"""Names the line of the user's code that is running, for a verdict about a use that the model cannot follow."""
+
+from __future__ import annotations
+
+import sys
+import traceback
+from collections.abc import Iterable
+from pathlib import Path
+from typing import NamedTuple
+
+from gostore.core.policy_slots import PolicySource
+from gostore.usercode.module_origin import is_library
+
+
+class RunningLine(NamedTuple):
+    """A line of a protocol's ``source``, or else of the user's ``function`` in ``file``. It is 0 if none is running.
+
+    Its ``str`` can follow a verb, as in " in line 7 (`x = 1`)". ``is_logging`` says that the line has called a logger.
+    """
+
+    number: int = 0
+    source: PolicySource | None = None
+    file: str = ""
+    function: str = ""
+    is_logging: bool = False
+
+    def __str__(self) -> str:
+        if self.source is not None:
+            text = self.source.source.split("\n")[self.number - 1].strip()
+            return f" in {self.source.place(self.number) or f'line {self.number}'} (`{text}`)"
+        return f" in line {self.number} of {Path(self.file).name} ({self.function})" if self.number else ""
+
+
+class LineFinder:
+    """Finds the innermost running line of the protocols' ``sources``, of the user's modules, or of a property."""
+
+    def __init__(self, sources: Iterable[PolicySource]) -> None:
+        self._sources = {source.filename: source for source in sources}
+
+    def __call__(self) -> RunningLine:
+        is_logging = False
+        for frame, line in traceback.walk_stack(sys._getframe(1)):
+            code, module = frame.f_code, str(frame.f_globals.get("__name__"))
+            is_logging |= module == "logging"
+            source = self._sources.get(code.co_filename)
+            # The generated methods of a dataclass are in the file "<string>".
+            if source is not None or not (is_library(module) or code.co_filename == "<string>"):
+                return RunningLine(line, source, code.co_filename, code.co_name, is_logging)
+            if module == "gostore.explore.model.object_states" and code.co_name == "_batches":
+                break
+        return RunningLine()

@@ -1,0 +1,40 @@
+"""A class in the grader's sandbox has neither symbolic readings nor twins, so no search that needs them holds."""
+
+from contextlib import closing
+
+import pytest
+
+import gostore as gs
+from gostore.core.errors import ConfigError
+from gostore.core.policy_slots import PolicySource
+from gostore.lab.class_under_test import ProtocolSubject
+
+SOURCE = """
+class Window:
+    is_hit = False
+
+    def on_request(self, request):
+        if request.kind == "go":
+            self.is_hit = 7.301 < self.me.now() < 7.302
+        return self.is_hit
+"""
+
+
+@pytest.fixture(scope="module")
+def spec():
+    with closing(ProtocolSubject(PolicySource("Window", SOURCE))) as subject:
+        yield gs.Specification(subject.program(), 1, ask={"n1": ["go"]}, peek="hit?")
+
+
+@pytest.mark.parametrize("time", [{}, {"clock_drift": 0.1}, {"max_delay_s": 1}])
+@pytest.mark.parametrize("argument", ["always", "sometimes", "eventually"])
+def test_a_sample_of_times_is_no_proof(spec, time, argument):
+    function = {argument: lambda hits: hits["n1"] == (argument == "sometimes")}
+    result = gs.explore(spec, simulations=0, max_states=200, **time, **function)
+    assert result.outcome == "inconclusive"
+    assert "clock" in dict(result.checked.approximations) or result.stopped
+
+
+def test_twins_are_refused(spec):
+    with pytest.raises(ConfigError, match="no twins"):
+        gs.explore(spec, byzantine={"n1": "twins"}, always=lambda hits: True)
