@@ -21,7 +21,7 @@ _MANUAL_FOLDERS: Final = ("start", "protocols", "teaching", "applications", "ope
 
 OF_TEACHER: Final = (
     "reference.py", "second.py", "third.py", "with_calls.py", "wrong.py", "hidden.py", "break_it.py", "mutants.json",
-    "demands.md", "diagram.py",
+    "demands.md", "diagram.py", "at_limits.py",
 )  # fmt: skip
 """The files of a lab that are for instructors only, because they contain or reveal solutions."""
 

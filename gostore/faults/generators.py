@@ -267,6 +267,8 @@ class FaultModel:
     delay of every message, and ``outlier_delay_s`` that of a few messages, which others overtake. ``max_down`` limits
     the nodes that are without power at a time, and ``max_partitioned`` the nodes on the smaller side of a partition.
     With ``restarts=False``, a crashed node stays down (the crash-stop model).
+
+    ``pauses``, ``disk_loss`` and ``clock_skew`` matter only in a lab's ``SYSTEM_MODEL``, where they allow these faults.
     """
 
     loss: Sequence[float] = (0.0,)
@@ -276,6 +278,14 @@ class FaultModel:
     max_down: int = 0
     max_partitioned: int = 0
     restarts: bool = True
+    pauses: bool = False
+    disk_loss: bool = False
+    clock_skew: bool = False
+
+    @property
+    def has_delays(self) -> bool:
+        """Whether messages may be late. Only a model with losses but no delays promises that the others are prompt."""
+        return any(self.delay_s) or any(self.outlier_delay_s) or not any(self.loss)
 
 
 @renamed_members(begin="start", strike="inject_fault", end="heal")

@@ -93,7 +93,7 @@ def unknown_fault(word: str) -> UnknownFault:
     return UnknownFault(f"fault {word!r} does not exist; {hint}existing faults: {', '.join(WORDS)}")
 
 
-@hidden_members("name_of", "plain_messages")
+@hidden_members("guard", "name_of", "plain_messages")
 class Faults(SyncTwins):
     """Injects faults into a cluster: ``cluster.faults``.
 
@@ -113,6 +113,8 @@ class Faults(SyncTwins):
         self._publish = publish
         self.name_of: Callable[[Any], Any] = lambda node: node
         """Replaces a label of the cluster's graph by the name of its node."""
+        self.guard: Callable[[str, Mapping[str, Any]], None] = lambda kind, arguments: None
+        """Gets the kind and the arguments of each fault before it is injected, and refuses it by raising."""
         self._rules: dict[Fault, LinkRule] = {}
         self._applied: dict[Link, LinkFault] = {}
         """The faulty links as :meth:`_set_links` has received them."""
@@ -354,6 +356,7 @@ class Faults(SyncTwins):
         perform = getattr(self, f"_{kind}", None)
         if perform is None:
             raise NotSupported(f"faults.{kind}: {self._why_not(kind)}")
+        self.guard(kind, {"node": name, **arguments})
         if kind in _NOTICED:  # publish first, so that the fault precedes its effects in the journal
             self._check(kind, name)
             self._publish(kind, {"node": name, **arguments})
@@ -411,6 +414,7 @@ class Faults(SyncTwins):
     ) -> Fault:
         if len(self._rules) >= FAULTS_MAX:
             raise BadRequest(f"{FAULTS_MAX} network faults are already active; heal some first")
+        self.guard(kind, arguments)
         nodes = dict.fromkeys((*self._names(), *groups))  # a group may name the client of simulated hosts
         latest = next(reversed(self._rules.values()), None)
         if latest is not None and latest.nodes == nodes:

@@ -12,7 +12,7 @@ import random
 import traceback
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final, TypeVar
@@ -25,6 +25,7 @@ from gostore.protocol.values import pack
 
 if TYPE_CHECKING:
     from gostore.check.result import CheckResult
+    from gostore.faults.generators import FaultModel
 
 T = TypeVar("T")
 
@@ -66,6 +67,8 @@ class Wrong(AssertionError):
         self.lost = ""
         """What the nodes lost in the restarts before the failure. The grader fills it in."""
         self.is_minimized = False
+        self.exception = ""
+        """The callback, the error and the line, if the failure is an exception of the student's class."""
 
 
 class Inconclusive(Wrong):
@@ -159,6 +162,8 @@ class Check:
     stage: str = ""
     alias: str = ""
     """The name that users type and see, if it differs from ``name``, under which grades are stored."""
+    system_model: FaultModel | None = field(default=None, compare=False)
+    """The faults that the check may inject, or None if its lab declares no ``SYSTEM_MODEL``."""
 
     @property
     def shown_name(self) -> str:

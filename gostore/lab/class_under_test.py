@@ -16,8 +16,10 @@ from gostore.compat.renames import renamed_keywords, renamed_members
 from gostore.core.errors import GoStoreError
 from gostore.core.plural import plural
 from gostore.core.policy_slots import PolicySource
+from gostore.faults.generators import FaultModel
 from gostore.lab.check_coverage import CheckEvidence
 from gostore.lab.checks import UNANSWERED, Draws, Inconclusive, Wrong
+from gostore.lab.fault_gate import FaultGate
 from gostore.lab.sandbox import client as remote
 from gostore.lab.sandbox.client import RemoteObject, RemoteProgram, SandboxProcess
 from gostore.lab.sandbox.node_proxy import source_for_nodes
@@ -78,6 +80,8 @@ class Subject:
         """Whether the adversary minimizes every step of a failure, which takes seconds, or only its faults."""
         self.minimized: Any = None
         """The cluster of the adversary's latest failure. It is recorded, unless it is very long."""
+        self.system_model: FaultModel | None = None
+        """The faults that the running check may inject, or None for any."""
         self.evidence = CheckEvidence()
         """What the searches of the running check have covered."""
         self.withheld: Inconclusive | None = None
@@ -305,6 +309,10 @@ class ProtocolSubject(Subject):
             scenario = {"nodes": nodes if isinstance(nodes, int) else len(nodes), "protocol": program}
         options.setdefault("callbacks_max", CALLBACKS_MAX)
         cluster = simulate(**scenario, seed=seed, hashed=self.hashed, **options)
+        if self.system_model is not None:
+            cluster.faults.guard = FaultGate(self.system_model)
+        if clocks_differ:
+            cluster.faults.guard("skew", {})
         if not self.shown:
             cluster.disable_recording()
         cluster.step_within(partial(_pin_to_one_cpu, self._students))
@@ -348,7 +356,7 @@ class ProtocolSubject(Subject):
 
     def simulate_scenario(self, spec: Specification, seed: int) -> Any:
         """Simulate the student's class with a specification's nodes, other classes and channels; return the cluster."""
-        return self.simulate(
+        cluster = self.simulate(
             spec.protocol if spec.roles else spec.nodes,
             seed,
             graph=topology_in(spec.names),
@@ -356,6 +364,8 @@ class ProtocolSubject(Subject):
             others=spec.others,
             byzantine=spec.byzantine,
         )
+        cluster.faults.guard = lambda kind, arguments: None  # the specification's budgets limit these faults
+        return cluster
 
     def on_one_cpu(self) -> contextlib.AbstractContextManager[None]:
         """Pin the grader and the sandbox processes to one CPU, for a block in which they only take turns."""
@@ -418,8 +428,12 @@ class ProtocolSubject(Subject):
                 )
                 if remote.FLOOD in first.error:
                     hint = "Follow one chain of messages in the diagram. Does it ever stop?"
-                return Wrong(f"{first.node} failed in {first.callback}: {first.error}{where}", time_s=first.time_s,
-                             hint=hint, about=[first.event])  # fmt: skip
+                exception = f"{first.callback}: {first.error}{where}"
+                wrong = Wrong(
+                    f"{first.node} failed in {exception}", time_s=first.time_s, hint=hint, about=[first.event]
+                )
+                wrong.exception = exception
+                return wrong
         return None
 
     def silence(self) -> Inconclusive | None:

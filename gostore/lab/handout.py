@@ -17,7 +17,7 @@ from urllib.parse import unquote
 
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.lab.grading.grader import grade
-from gostore.lab.known_bugs import SOLUTIONS, WITH_CALLS
+from gostore.lab.known_bugs import AT_LIMITS, SOLUTIONS, WITH_CALLS
 from gostore.lab.labs import Lab, load_lab
 from gostore.lab.submissions import extract_class_source, read_submission
 from gostore.system.process.command_line import quote_argument
@@ -25,7 +25,7 @@ from gostore.system.process.command_line import quote_argument
 PUBLIC: Final = ("README.md", "diagram.svg", "lab.toml", "checks.py")
 
 TEACHER_ONLY: Final = (
-    *(f"{name}.py" for name in (*SOLUTIONS, WITH_CALLS, "wrong", "hidden", "break_it", "diagram")),
+    *(f"{name}.py" for name in (*SOLUTIONS, WITH_CALLS, AT_LIMITS, "wrong", "hidden", "break_it", "diagram")),
     "demands.md",
     "mutants.json",
 )

@@ -24,6 +24,9 @@ SOLUTIONS: Final = ("reference", "second", "third")
 WITH_CALLS: Final = "with_calls"
 """The name of an optional further solution, which is written with awaitable calls and typed messages."""
 
+AT_LIMITS: Final = "at_limits"
+"""The name of an optional solution that uses up the deadlines of the text; see :mod:`gostore.lab.stated_limits`."""
+
 _DOCUMENTED: Final = (ast.Module, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
 
 

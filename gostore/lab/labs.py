@@ -35,6 +35,7 @@ from typing import Any, Final
 from gostore.check.specification import Specification
 from gostore.compat.lab_names import check_names, current_lab_name, released_lab_name
 from gostore.core.errors import BadRequest, NotFound
+from gostore.faults.generators import FaultModel
 from gostore.lab.checks import Check, checks_of, place_in
 from gostore.materials import folder
 from gostore.protocol.roles import roles_in
@@ -241,6 +242,8 @@ def load_lab(folder: Path, name: str) -> Lab:
         checks += tuple(checks_of(load_module(lab, "hidden"), hidden=True))
     if not any(check.points > 0 for check in checks):
         raise BadRequest(f"{lab / 'checks.py'}: no function is marked with @check(points=1, hint=...) or more points")
+    if isinstance(model := getattr(module, "SYSTEM_MODEL", None), FaultModel):
+        checks = tuple(replace(check, system_model=model) for check in checks)
     settings = about["title"], about["slot"], about["class_name"], checks, about["kind"], about["seeds"]
     general_check = getattr(module, "GENERAL_CHECK", None)
     names, requires, public = (tuple(about[key]) for key in ("names", "requires", "public"))

@@ -10,11 +10,12 @@ from gostore.core.errors import BadRequest
 from gostore.core.verdict import VIOLATED
 from gostore.lab.grading.break_it import find_unexposed_bugs
 from gostore.lab.grading.grader import SETS, grade
-from gostore.lab.known_bugs import Mistake, mistakes_of, solutions_of
+from gostore.lab.known_bugs import AT_LIMITS, Mistake, mistakes_of, solutions_of
 from gostore.lab.labs import Lab
 from gostore.lab.results import Grade, GradedCheck
 from gostore.lab.search_bounds import describe_sufficient_limits, find_wider_bounds, searches_of
-from gostore.lab.submissions import Submission
+from gostore.lab.stated_limits import find_unstated_limits, solution_at_limits
+from gostore.lab.submissions import Submission, cells_of
 
 __all__ = ["Mistake", "MistakeResult", "Proof", "inconclusive_checks", "mistakes_of", "prove", "report", "solutions_of"]
 
@@ -78,8 +79,10 @@ def prove(
     """
     seeds = lab.seeds if seeds is None else seeds
     solutions = solutions_of(lab)
+    if (slowest := solution_at_limits(lab)) is not None:
+        solutions[AT_LIMITS] = cells_of(slowest)
     fine: dict[str, bool] = {}
-    failures: list[str] = []
+    failures = list(find_unstated_limits(lab))
     checks: dict[str, tuple[GradedCheck, ...]] = {}
     for name, source in solutions.items():
         result = _grade_many(lab, source, seed, seeds)

@@ -51,6 +51,8 @@ class GradedCheck(Verdict):
     """Runs the check again and draws that run. Only results that ``gs.lab(...)`` returns have it."""
     lost: str = field(default="", compare=False)
     """What the nodes lost in the restarts before the failure, or an empty string."""
+    exception: str = field(default="", compare=False)
+    """The callback, the error and the line, if the failure is an exception of the student's class."""
 
     def __post_init__(self) -> None:
         if not self.title:

@@ -85,6 +85,10 @@ class ScriptedNetwork:
         """Return the virtual time since a message was sent."""
         return float(self._cluster.sim.now - self._manual.sent_s[message.sender][message.number])
 
+    def label_of(self, message: Message) -> str:
+        """Return the label of a message, such as the name of its class."""
+        return cast(SimProtocolMessage, self._manual.sent[message.sender][message.number][2]).parts[3]
+
     def drop(self, senders: Collection[str] | None = None, receivers: Collection[str] | None = None) -> None:
         """Lose the selected messages. Diagrams show them as lost."""
         self.lose(self.take(senders, receivers))
@@ -92,6 +96,8 @@ class ScriptedNetwork:
     def lose(self, messages: Iterable[Message]) -> None:
         """Lose messages from :meth:`take`."""
         for message in messages:
+            if message.sender != message.receiver:  # those to itself end with a node's crash
+                self._cluster.faults.guard("loss", {})
             self._lose(message, "loss")
 
     def deliver(self, messages: Iterable[Message]) -> None:
@@ -101,6 +107,8 @@ class ScriptedNetwork:
         that is down is lost.
         """
         for message in messages:
+            if (message.sender, message.number) in self._manual.consumed:
+                self._cluster.faults.guard("duplicate", {})
             if self._cluster.process_state(message.receiver).alive:
                 self._manual.deliver(message.sender, message.number)
             else:

@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import suppress
+from dataclasses import replace
 
 import gostore as gs
 from gostore.check import Outcome
@@ -22,6 +23,7 @@ FORGOTTEN = "The sender stopped retransmitting this text. Did it misread another
 UNANSWERED = "Call request.reply() as soon as you have stored the text, without waiting for the receiver."
 QUIET_S = 20.0
 LONG_S = 60.0
+LOAD_S = 0.25  # between two texts that keep arriving
 TROUBLE = FaultModel(
     loss=[0.0, 0.1, 0.3], duplicate=[0.0, 0.3], delay_s=[0.0, 0.02, 0.3], outlier_delay_s=[0.0, 3.0], max_partitioned=2
 )
@@ -31,6 +33,9 @@ ODD = ["", " a, b: 1; [2] ", "two\nlines", "Two\nlines", "7", "ack", "ACK", "Non
 
 OTHER = "Call me.deliver(text) only at the receiver, with the text exactly as it was sent."
 ELSEWHERE = "This text was meant for another node. Do you keep the pending texts of each receiver apart?"
+
+SYSTEM_MODEL = replace(TROUBLE, clock_skew=True)
+STATED_LIMITS = [f"{QUIET_S:g} seconds after the last fault", f"a new text every {LOAD_S:g} s"]
 
 
 class Letters:
@@ -419,6 +424,7 @@ class Texts(Target):
     """The clients during the adversary's attacks. Each request sends a new text to a random node."""
 
     faults, timeout_s, has_quorums, phases, requests_max = TROUBLE, 1.0, False, 4, 12
+    load_interval_s, has_repeated_values, long_run = LOAD_S, True, 270
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
@@ -426,8 +432,20 @@ class Texts(Target):
 
     async def request(self, node):
         receiver = self.rng.choice([other for other in self.nodes if other != node])
-        await self.letters.send(node, receiver, f"text {len(self.letters.asking)}")
+        text = f"again from {node}" if self.repeats_values else f"text {len(self.letters.asking)}"
+        await self.letters.send(node, receiver, text)
         return True
+
+    async def keep_up(self):
+        waiting = [(*link, texts[-1]) for link, texts in self.letters.sent.items()]
+        deadline_s = self.cluster.sim.now + QUIET_S
+        for source, target, text in waiting:
+            while text not in self.cluster.delivered(target):
+                if self.cluster.sim.now > deadline_s:
+                    about = self.letters.facts(source, target, text)
+                    late = f"{QUIET_S:g} s after the last fault, {target} has not delivered {text!r}"
+                    raise Wrong(late, time_s=self.cluster.sim.now, about=about)
+                await self.cluster.sleep(LOAD_S)
 
     async def finish(self):
         await self.cluster.sleep(QUIET_S)

@@ -4,6 +4,7 @@ import asyncio
 import functools
 from collections import Counter
 from contextlib import suppress
+from dataclasses import replace
 
 import gostore as gs
 from gostore.core.errors import GoStoreError
@@ -31,6 +32,9 @@ ODD = [
 LONG_S = 130.0
 SOON_S = 10.0  # after the last cut has healed, everybody has heard everything
 
+SYSTEM_MODEL = replace(TROUBLE, max_down=1, restarts=False, max_partitioned=NODES // 2, clock_skew=True)
+STATED_LIMITS = [f"{SOON_S:g} seconds after the last fault"]
+
 
 def start(rumour, rng, nodes=NODES, **options):
     return rumour.simulate(nodes, rng, net=SLOW, **options)
@@ -48,8 +52,8 @@ async def tell(cluster, node, text, patience_s=5.0, hint="Who calls request.repl
                     about=[cluster.history.latest]) from None  # fmt: skip
 
 
-async def compare(cluster, told, nodes, hint=""):
-    """Fail unless each of these nodes lists every text once, and no other text."""
+async def compare(cluster, told, nodes, hint="", optional=()):
+    """Fail unless each of these nodes lists every text once, and no other text but ``optional`` ones."""
     for node in nodes:
         heard = await cluster.ask(node, "heard", timeout_s=5.0)
         answer = cluster.history.latest
@@ -62,7 +66,7 @@ async def compare(cluster, told, nodes, hint=""):
             raise Wrong(f"{node} has not received {missing[0]!r:.80} ({len(missing)} of {len(told)} are missing)",
                         time_s=cluster.sim.now, hint=hint,
                         about=[*request_events(cluster, asked(cluster, None, "tell", missing[0])), answer])  # fmt: skip
-        invented = [text for text in counts if text not in told]
+        invented = [text for text in counts if text not in told and text not in optional]
         if invented:
             raise Wrong(f"{node} lists {invented[0]!r}, which no client broadcast", about=[answer])
         twice = [text for text, count in counts.items() if count > 1]
@@ -309,25 +313,44 @@ GAP = "Some node still has this text. Can your anti-entropy overlook a gap in a 
 class Texts(Target):
     """The clients during the adversary's attacks. Each request tells a new text."""
 
-    faults, latency_s, has_quorums, phases, requests_max = TROUBLE, 0.1, False, 3, 8
+    faults, latency_s, has_quorums, phases, requests_max = SYSTEM_MODEL, 0.1, False, 3, 8
+    load_interval_s = 0.05
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
-        self.told = []
+        self.told = {}  # text -> the node that was told it
+
+    def is_running(self, node):
+        return self.cluster.process_state(node).alive
 
     async def request(self, node):
-        self.told.append(text := f"text {len(self.told)}")
-        await tell(self.cluster, node, text, 2.0, CUT)
+        text = f"text {len(self.told)}"
+        self.told[text] = node
+        try:
+            await tell(self.cluster, node, text, 2.0, CUT)
+        except Wrong:
+            if self.is_running(node):
+                raise
         return True
 
     async def finish(self):
-        deadline_s = self.cluster.sim.now + SOON_S
-        while self.cluster.sim.now < deadline_s:
+        texts, deadline_s = list(self.told), self.cluster.sim.now + SOON_S
+        while self.cluster.sim.now + 1.0 < deadline_s:
             await self.cluster.sleep(1.0)
             with suppress(Wrong):
-                await compare(self.cluster, self.told, self.nodes)
+                await self.compare_running(texts)
                 return
-        await compare(self.cluster, self.told, self.nodes, GAP)
+        await self.cluster.sleep(max(0.0, deadline_s - self.cluster.sim.now))
+        await self.compare_running(texts)
+
+    async def compare_running(self, texts):
+        """A text of a crashed node is required only if some running node has it."""
+        running = list(filter(self.is_running, self.nodes))
+        required = {text for text in texts if self.told[text] in running}
+        for node in running if len(required) < len(texts) else ():
+            heard = await self.cluster.ask(node, "heard", timeout_s=5.0)
+            required.update(text for text in texts if isinstance(heard, list | tuple) and text in heard)
+        await compare(self.cluster, [text for text in texts if text in required], running, GAP, optional=self.told)
 
     def judge(self):
         """The lists are judged only when all texts have spread."""

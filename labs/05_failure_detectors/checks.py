@@ -15,6 +15,13 @@ CALLBACKS_MAX = 300_000  # for the run that lasts LONG_S
 NOTICE = "A crashed node sends nothing. Which node notices that, and how does the news reach all others in time?"
 ALARM = "This node is running. Which node declared it dead, and after how long a silence?"
 
+SYSTEM_MODEL = FaultModel(loss=[0.1], max_down=25, max_partitioned=12, pauses=True, disk_loss=True, clock_skew=True)
+STATED_LIMITS = [
+    f"{SOON_S:g} seconds after a node has crashed",
+    f"{SOON_S:g} seconds after a node has come back",
+    f"{SOON_S:g} seconds after a partition begins or heals",
+]
+
 
 async def lists(cluster, nodes):
     """Return a dictionary from each of these nodes to the names on its list, including its own."""
@@ -388,8 +395,9 @@ NEWS = "Open the diagram. When did this node last get news of the other one, and
 class Outages(Target):
     """The adversary's attacks, during which a list may be wrong. Five seconds after them, all lists are complete."""
 
-    faults, pauses, latency_s = FaultModel(loss=[0.1], max_down=NODES), True, 0.0
+    faults, pauses, latency_s = SYSTEM_MODEL, True, 0.0
     timeout_s, has_quorums, phases = 3.0, False, 2
+    has_outages = True
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
@@ -397,6 +405,10 @@ class Outages(Target):
 
     async def request(self, node):
         return False
+
+    async def fail_over(self, nodes):
+        await self.cluster.sleep(SOON_S)
+        await compare(self.cluster, [nodes], f"the last crash was {SOON_S:g} s ago", NOTICE)
 
     async def finish(self):
         await self.cluster.sleep(SOON_S)

@@ -7,7 +7,7 @@ import gostore as gs
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, simplest
-from gostore.lab.adversary import Target, attack
+from gostore.lab.adversary import FaultModel, Target, attack
 from gostore.sim.links import Link
 from gostore.sim.net import NetConfig
 
@@ -16,6 +16,9 @@ PATIENCE_S = 30.0
 PAYMENTS_SHOWN = 3  # in a diagram
 STEADY = NetConfig(link=Link(sigma=0.0))  # requests that are sent together arrive at the same instant, in order
 AT_REST = "No payment is in flight. Does the snapshot show the current balance of each node?"
+
+SYSTEM_MODEL = FaultModel(outlier_delay_s=[3.0], clock_skew=True)
+STATED_LIMITS = [f"a snapshot within {PATIENCE_S:g} seconds"]
 
 
 class Books:
@@ -436,6 +439,7 @@ class PaymentsAndAudits(Target):
     """The clients during the adversary's attacks. A request is a payment or, less often, a snapshot."""
 
     timeout_s, has_quorums, phases, requests_max, awaits_requests = 0.3, False, 4, 12, True
+    has_repeated_values = True
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
@@ -446,7 +450,7 @@ class PaymentsAndAudits(Target):
             await self.books.picture(node, MISCOUNTED)
         else:
             payee = self.rng.choice([other for other in self.nodes if other != node])
-            await self.books.pay(node, payee, self.rng.randrange(1, 30))
+            await self.books.pay(node, payee, 7 if self.repeats_values else self.rng.randrange(1, 30))
         return True
 
     async def finish(self):

@@ -1,6 +1,7 @@
 """The public checks of lab 07. Each check receives your class and a seeded random generator."""
 
 import asyncio
+from dataclasses import replace
 
 import gostore as gs
 from gostore.core.errors import GoStoreError
@@ -27,6 +28,8 @@ BOTH = "Open the diagram. Which node granted both requests?"
 VISIT = ["enter", "leave"]
 SPECIFICATION = gs.Specification(nodes=3, ask={"n1": VISIT * 2, "n2": VISIT * 2, "n3": VISIT * 2}, check="lock")
 NOT_SPECIFIED = "how long a client waits, and how many messages an entry takes"
+
+SYSTEM_MODEL = replace(TROUBLE, clock_skew=True)
 
 
 async def turn(cluster, node, inside_s=0.002, **options):
@@ -293,6 +296,7 @@ class Visits(Target):
     """The clients during the adversary's attacks. A request enters and leaves, unless its node has a visitor."""
 
     faults, timeout_s, has_quorums, phases, awaits_requests = TROUBLE, 0.3, False, 6, True
+    load_interval_s, long_run = 0.05, 70
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
@@ -305,6 +309,10 @@ class Visits(Target):
         await turn(self.cluster, node, self.rng.choice([0.002, 0.02, 0.2]))
         self.visited.remove(node)
         return True
+
+    async def keep_up(self):
+        """Each node gets a turn while others ask again and again."""
+        await asyncio.gather(*map(self.request, self.nodes))
 
     async def finish(self):
         await asyncio.gather(*(turn(self.cluster, node) for node in self.nodes))

@@ -4,6 +4,7 @@ A directed check runs fixed schedules of requests and faults. A random check gen
 """
 
 import asyncio
+from contextlib import suppress
 from dataclasses import replace
 
 import gostore as gs
@@ -41,6 +42,9 @@ SPECIFICATION = gs.Specification(
     check="register",
 )
 NOT_SPECIFIED = "whether any majority answers in time, and how many messages an operation takes"
+
+SYSTEM_MODEL = replace(TROUBLE, max_down=len(NODES), clock_skew=True)
+STATED_LIMITS = [f"answers within {PATIENCE_S:g} seconds"]
 
 
 def play(register, rng, script, **options):
@@ -586,22 +590,44 @@ def model_checking_finds_no_violation(register, rng):
 
 
 class ReadsAndWrites(Target):
-    """The clients during the adversary's attacks. They use one key, and write different values."""
+    """The clients during the adversary's attacks. They use one key."""
 
-    faults = replace(TROUBLE, max_down=5)  # all nodes may be down at once
+    faults = SYSTEM_MODEL
+    load_interval_s, has_outages, has_repeated_values, long_run = 0.05, True, True, 40
 
     async def request(self, node):
         if sum(not operation.known for operation in self.cluster.history) >= 8:  # each multiplies the orders to check
             return False
-        operation = READ if self.rng.random() < 0.5 else ("write", "x", len(self.cluster.history))
+        value = self.rng.randrange(2) if self.repeats_values else len(self.cluster.history)
+        operation = READ if self.rng.random() < 0.5 else ("write", "x", value)
         try:
             await self.cluster.ask(node, *operation, timeout_s=10 * PATIENCE_S)
         except GoStoreError:
             return False
         return True
 
+    async def fail_over(self, nodes):
+        for node in nodes:
+            await ask(self.cluster, node, *READ)
+
+    async def keep_up(self):
+        """The operations that wait for lost messages complete."""
+        waiting = [operation for operation in self.cluster.history if not (operation.known or operation.error)]
+        deadline_s = self.cluster.sim.now + PATIENCE_S
+        for operation in waiting:
+            while not (operation.known or operation.error):
+                if self.cluster.sim.now > deadline_s:
+                    text = f"{PATIENCE_S:g} s after the last fault, {operation.argument['node']} has not replied"
+                    raise Wrong(text, time_s=self.cluster.sim.now, hint=WAITS, about=[operation])
+                await self.cluster.sleep(0.1)
+
+    async def add_load(self, node):
+        with suppress(GoStoreError):
+            await self.cluster.ask(node, "write", f"key {len(self.cluster.history) % 50}", 0, timeout_s=PATIENCE_S)
+
     async def finish(self):
-        for node in self.entry_nodes:
+        """One change of the value can be a pending write, so every node reads twice."""
+        for node in [*self.entry_nodes] * 2:
             await ask(self.cluster, node, *READ)
 
     def judge(self):

@@ -30,6 +30,12 @@ TROUBLE = FaultModel(
     max_partitioned=2,
 )
 
+SYSTEM_MODEL = replace(TROUBLE, max_down=NODES, clock_skew=True)
+STATED_LIMITS = [
+    f"replies to a transfer within {PATIENCE_S:g} seconds",
+    f"{SETTLED_S:g} seconds after all nodes are up",
+]
+
 
 class Transfer:
     """One that was asked for. ``answer``: True, False, or None when the client got none; ``time_s``: when, or asked."""
@@ -609,19 +615,37 @@ def a_transfer_counts_once(bank, rng):
 class Transfers(Target):
     """The clients during the adversary's attacks. Each balance shows which of their six transfers it includes."""
 
-    faults = replace(TROUBLE, max_down=3)  # all nodes may be down at once
+    faults = SYSTEM_MODEL
     timeout_s, has_quorums, phases, requests_max = 3.0, False, 3, 6
+    load_interval_s, has_outages, has_repeated_values = 0.25, True, True
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
         self.client = Client(cluster)
 
     async def request(self, node):
-        amount = 3 ** len(self.client.transfers)
+        amount = 1 if self.repeats_values else 3 ** len(self.client.transfers)
         payer, payee = self.rng.sample(self.entry_nodes, 2)
+        if self.repeats_values:
+            payer, payee = "n2", "n3"
         if payer == "n1":
             amount += 729  # it cannot pay this twice
         return await self.client.transfer(node, {payer: -amount, payee: amount}) is not None
+
+    async def fail_over(self, nodes):
+        """A coordinator replies although a participant is down."""
+        await self.client.decided(nodes[0], self.overdraft())
+
+    def overdraft(self):
+        """Return a transfer that involves all nodes and must abort, so that it changes no balance."""
+        payer, *payees = self.rng.sample(self.nodes, len(self.nodes))
+        return {payer: -10 * START * len(payees)} | dict.fromkeys(payees, 10 * START)
+
+    async def add_load(self, node):
+        await Client(self.cluster).transfer(node, self.overdraft())
+
+    async def keep_up(self):
+        await self.client.settle()
 
     async def finish(self):
         await self.client.settle()

@@ -15,6 +15,9 @@ from gostore.lab.attacks.search import FORGOTTEN
 
 NODES = 5
 IMPATIENT_S = 0.2
+WITHIN_S = 3.0
+FAILOVER_S = 1.5
+IDLE_MESSAGES_MAX = 40  # per second
 TROUBLE = FaultModel(
     loss=[0.0, 0.1],
     duplicate=[0.0, 0.2],
@@ -46,6 +49,13 @@ TWICE = "One reply was duplicated. Do you count messages, or distinct senders?"
 EXPECTED = "; expected [term, name]"
 FORM = "request.reply([term, name]); the name is None while you know no leader."
 OTHERWISE = (" itself is in term ", " itself names nobody")
+
+SYSTEM_MODEL = replace(TROUBLE, max_down=NODES, pauses=True, clock_skew=True)
+STATED_LIMITS = [
+    f"{WITHIN_S:g} seconds after a majority",
+    f"a new one within {FAILOVER_S:g} seconds",
+    f"at most {IDLE_MESSAGES_MAX} messages per second",
+]
 
 
 class Observer:
@@ -114,7 +124,7 @@ class Observer:
         self.calm = False
         return found
 
-    async def agreed(self, nodes, hint="", within_s=3.0, unknown=""):
+    async def agreed(self, nodes, hint="", within_s=WITHIN_S, unknown=""):
         """Wait until all these nodes name the same leader, one of them; its [term, name].
 
         ``unknown``: the hint if there is a leader that not all know.
@@ -611,8 +621,9 @@ def any_order_of_a_later_election(leader, rng):
 class Elections(Target):
     """The observer during the adversary's attacks. A request succeeds at a node that names itself as the leader."""
 
-    faults = replace(TROUBLE, max_down=5)  # all nodes may be down at once
+    faults = SYSTEM_MODEL
     pauses, hint = True, VOTED
+    has_outages = True
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
@@ -622,8 +633,11 @@ class Elections(Target):
         answer = await self.observer.ask(node)
         return answer is not None and answer[1] == node
 
+    async def fail_over(self, nodes):
+        await self.observer.agreed(nodes, within_s=2 * WITHIN_S)
+
     async def finish(self):
-        await self.observer.agreed(self.entry_nodes, within_s=6.0)
+        await self.observer.agreed(self.entry_nodes, within_s=2 * WITHIN_S)
 
     def judge(self):
         """The observer compares each reply with the earlier ones."""
@@ -686,8 +700,8 @@ def idle_messages_per_second(leader, rng):
 
     figures, facts = [], []
     play(leader, rng, script, hint=VOTED)
-    if figures[0] > 40:
-        raise Wrong(f"{figures[0]:.0f} messages per second while idle; the limit is 40", about=facts)
+    if figures[0] > IDLE_MESSAGES_MAX:
+        raise Wrong(f"{figures[0]:.0f} messages per second while idle; the limit is {IDLE_MESSAGES_MAX}", about=facts)
     return figures[0]
 
 
@@ -714,6 +728,6 @@ def seconds_without_a_leader(leader, rng):
     taken = []
     play(leader, rng, script, hint=VOTED)
     median, _, facts = sorted(taken)[len(taken) // 2]
-    if median > 1.5:
-        raise Wrong(f"{median:.2f} s without a leader after a crash; the limit is 1.5 s", about=facts)
+    if median > FAILOVER_S:
+        raise Wrong(f"{median:.2f} s without a leader after a crash; the limit is {FAILOVER_S} s", about=facts)
     return round(median, 3)

@@ -14,7 +14,8 @@ from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competi
 
 NODES = 5
 IMPATIENT_S = 0.4
-PATIENT_S = 16.0
+WITHIN_S = 8.0
+PATIENT_S = 2 * WITHIN_S
 TROUBLE = FaultModel(
     loss=[0.0, 0.1],
     duplicate=[0.0, 0.2],
@@ -29,6 +30,9 @@ CALM = "No fault has occurred. Which node replies to the client, when, and with 
 DEPOSED = "A leader learns of a later term. Does it become a follower that votes and times out again?"
 ANY_TEXT = "A command may be empty, and may contain any characters."
 UNUSUAL = ("noop", "no-op", "NOOP", "None", "grüße ✓", "long " * 60 + "a", "long " * 60 + "b")
+
+SYSTEM_MODEL = replace(TROUBLE, max_down=NODES, pauses=True, clock_skew=True)
+STATED_LIMITS = [f"answered within {WITHIN_S:g} seconds"]
 
 
 class Client:
@@ -59,7 +63,7 @@ class Client:
         self.answers[command] = self.cluster.history.latest
         return number
 
-    async def append(self, command, nodes, within_s=8.0, hint=""):
+    async def append(self, command, nodes, within_s=WITHIN_S, hint=""):
         """Ask one node after the other until one answers."""
         begin = self.cluster.sim.now
         while self.cluster.sim.now < begin + within_s:
@@ -158,7 +162,7 @@ def once(log, rng, script, hint="", nodes=NODES, answers=True, **options):
     return cluster
 
 
-async def arrived(cluster, node, command, within_s=8.0):
+async def arrived(cluster, node, command, within_s=WITHIN_S):
     """Wait until a node has delivered a command that was answered."""
     begin = cluster.sim.now
     while repr(command) not in repr(cluster.delivered(node)):
@@ -600,8 +604,9 @@ def a_repeated_command_counts_once(log, rng):
 class Appends(Target):
     """The clients during the adversary's attacks. They append new commands, and retry some earlier ones."""
 
-    faults = replace(TROUBLE, max_down=5)  # all nodes may be down at once
+    faults = SYSTEM_MODEL
     pauses = True
+    load_interval_s, has_outages = 0.1, True
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)

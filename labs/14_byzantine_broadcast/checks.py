@@ -32,6 +32,9 @@ LATE_S = 3.0  # some messages take so long
 PAUSE_S = 40.0  # between speakers that take turns
 LONG = "the bridge " * 8
 
+SYSTEM_MODEL = FaultModel(duplicate=[0.3], outlier_delay_s=[LATE_S], max_down=1, restarts=False, clock_skew=True)
+STATED_LIMITS = [f"{QUIET_S:g} seconds after the last message"]
+
 
 @dataclass
 class Face:
@@ -356,7 +359,7 @@ def random_faces(rng):
 class Speakers(Target):
     """The clients during the adversary's attacks. The liar speaks first, and then a few honest nodes do."""
 
-    faults = FaultModel(duplicate=[0.3], outlier_delay_s=[LATE_S])
+    faults = replace(SYSTEM_MODEL, max_down=0)  # the liar is the one faulty node
     timeout_s, has_quorums, phases, requests_max = 0.3, False, 4, 2
 
     def __init__(self, cluster, rng):

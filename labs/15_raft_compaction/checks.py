@@ -18,7 +18,7 @@ from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competi
 NODES = 5
 IMPATIENT_S = 0.25
 WITHIN_S = 8.0
-PATIENT_S = 16.0
+PATIENT_S = 2 * WITHIN_S
 TROUBLE = FaultModel(
     loss=[0.0, 0.1],
     duplicate=[0.0, 0.2],
@@ -47,6 +47,14 @@ OUTAGE = "Two of three nodes are connected after two minutes. Are they a majorit
 TRUNCATED = "An old message of the leader arrives late. Does it remove newer entries from the log?"
 HELD = "The count includes the variables of coroutines that are suspended in an await."
 REPLACED = "The entry of this request was replaced. Does a table or a waiting client still refer to it?"
+
+SYSTEM_MODEL = replace(TROUBLE, max_down=NODES, pauses=True, clock_skew=True)
+STATED_LIMITS = [
+    f"answered within {WITHIN_S:g} seconds",
+    f"{WITHIN_S:g} seconds after a node can reach the others",
+    f"larger than {SIZE_MAX:,} bytes",
+    f"more than {HELD_MAX:,} values",
+]
 
 
 class Clients:
@@ -716,8 +724,9 @@ def new_leader_continues(store, rng):
 class Adds(Target):
     """The clients during the adversary's attacks. Each adds 1 to one key once, and some retry later."""
 
-    faults = replace(TROUBLE, max_down=5)  # all nodes may be down at once
+    faults = SYSTEM_MODEL
     pauses, backlog = True, 90
+    load_interval_s, has_outages = 0.1, True
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
@@ -731,6 +740,9 @@ class Adds(Target):
 
     async def fail_over(self, nodes):
         await self.clients.repeat(self.clients.request("the last client"), nodes, within_s=PATIENT_S)
+
+    async def keep_up(self):
+        await self.add_everywhere()
 
     async def finish(self):
         """A snapshot may bring a node the first of two more requests. Only then the oldest request is retried."""

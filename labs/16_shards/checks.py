@@ -19,7 +19,7 @@ from gostore.lab.adversary import Adversary, FaultModel, Target, attack
 GROUPS = {1: ["n1", "n2", "n3"], 2: ["n4", "n5", "n6"]}
 IMPATIENT_S = 0.25
 WITHIN_S = 8.0
-PATIENT_S = 16.0
+PATIENT_S = 2 * WITHIN_S
 TROUBLE = FaultModel(
     loss=[0.0, 0.1],
     duplicate=[0.0, 0.2],
@@ -33,6 +33,9 @@ CALM = "No fault has occurred, and no shard moves. Which node replies to the cli
 UNCOMMITTED = "A leader was cut off and has entries that were never committed. Do they count, or win an election?"
 STALE = "The new leader lacks a committed entry. Do voters compare the candidate's log with theirs?"
 AGAIN = "All faults have ended. Which node is still waiting, and for which message?"
+
+SYSTEM_MODEL = replace(TROUBLE, max_down=6, max_partitioned=3, pauses=True, clock_skew=True)
+STATED_LIMITS = [f"answered within {WITHIN_S:g} seconds"]
 
 
 class Clients:
@@ -736,8 +739,9 @@ def any_majority_makes_progress(store, rng):
 class AddsAndMoves(Target):
     """The clients during the adversary's attacks. In some runs, the administrator moves their shard back and forth."""
 
-    faults = replace(TROUBLE, max_down=6)  # all nodes may be down at once
+    faults = SYSTEM_MODEL
     pauses, backlog = True, 90
+    load_interval_s, has_outages = 0.1, True
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
@@ -763,6 +767,17 @@ class AddsAndMoves(Target):
         with suppress(GoStoreError):
             if await self.cluster.ask(node, "move", *move, timeout_s=IMPATIENT_S) is True and self.move == move:
                 self.move = None
+
+    async def add_load(self, node):
+        await self.clients.try_once(node, self.clients.request(f"c{len(self.clients.begun)}"), PATIENT_S)
+
+    async def keep_up(self):
+        if self.move is not None:
+            await self.clients.repeat_move(*self.move)
+        await self.clients.add("bob")
+
+    async def fail_over(self, nodes):
+        await self.keep_up()
 
     async def finish(self):
         """An owner that has had two leaders must go on without its present one, so a node that is stuck is needed."""

@@ -66,6 +66,9 @@ REFUSED = "Do not call request.fail. Keep the request, and try again until the n
 
 # Judging a run
 
+SYSTEM_MODEL = replace(FAULTS, max_down=7, max_partitioned=3, clock_skew=True)
+STATED_LIMITS = [f"a stable majority for {LIMIT_S:g} s"]
+
 
 def judge(cluster, hint=""):
     """Check agreement, validity and integrity of the deliveries and replies. ``hint`` explains a disagreement."""
@@ -880,16 +883,28 @@ RANDOM = "Open the diagram. Which ballot chose the first value, and why did a la
 
 
 class Proposals(Target):
-    """The clients during the adversary's attacks. Each proposes a value of its own."""
+    """The clients during the adversary's attacks. Each proposes one value."""
 
-    faults = replace(FAULTS, max_down=5)  # all nodes may be down at once
+    faults = SYSTEM_MODEL
     phases = 3
+    load_interval_s, has_outages, has_repeated_values = 0.05, True, True
 
     async def request(self, node):
+        value = self.rng.choice([None, 0]) if self.repeats_values else f"value {len(self.cluster.history)}"
         with suppress(GoStoreError):
-            await self.cluster.ask(node, "propose", f"value {len(self.cluster.history)}", timeout_s=FOREVER_S)
+            await self.cluster.ask(node, "propose", value, timeout_s=FOREVER_S)
             return True
         return False
+
+    async def fail_over(self, nodes):
+        waiting = [(node, propose(self.cluster, node, "without the others")) for node in nodes]
+        await expect_replies(self.cluster, waiting, "A minority stays down. Which replies does this node wait for?")
+
+    async def keep_up(self):
+        """Only the nodes with clients propose, so that no other node decides for them."""
+        await self.cluster.sleep(0.01)
+        for node in [operation.argument["node"] for operation in self.cluster.history][-1:]:
+            await expect_replies(self.cluster, [(node, propose(self.cluster, node, "under load"))], RETRY)
 
     async def finish(self):
         await finish_everywhere(self.cluster, [])

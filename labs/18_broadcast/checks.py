@@ -7,6 +7,7 @@ therefore earns no points for an order unless it is a reliable broadcast too.
 import asyncio
 from collections import Counter
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from itertools import pairwise, permutations
 from typing import NamedTuple
@@ -113,6 +114,10 @@ RELIABLE_SEARCH = "Step through the counterexample. Every node must deliver and 
 FIFO_SEARCH = f"{FIFO} {ANY_TIME}"
 CAUSAL_SEARCH = f"{CAUSAL} {ANY_TIME}"
 TOTAL_SEARCH = f"Step through the counterexample. What did the node know about the order when it delivered? {ANY_TIME}"
+
+# Only the messages of a node that crashes are lost.
+SYSTEM_MODEL = replace(NETWORK, loss=[1.0], max_down=5, restarts=False, clock_skew=True)
+STATED_LIMITS = [f"within {PATIENCE_S} s after the last delayed message", f"at most {MESSAGES_MAX} messages"]
 
 
 class Stage(NamedTuple):
@@ -480,13 +485,15 @@ def attack_stage(cls, rng, stage):
 
     class Broadcasts(Target):
         faults, timeout_s, has_quorums, phases, requests_max = NETWORK, 0.3, False, 3, 8
+        has_repeated_values, long_run = True, 40
 
         def __init__(self, cluster, rng):
             super().__init__(cluster, rng)
             self.run = Run(cluster, stage, missing=STUCK if stage is STAGE_4 else UNBLOCKED)
 
         async def request(self, node):
-            await self.run.broadcast(node, f"m{len(self.run.requests) + 1}", 0.02)
+            payload = self.rng.choice("ab") if self.repeats_values else f"m{len(self.run.requests) + 1}"
+            await self.run.broadcast(node, payload, 0.02)
             return True
 
         async def finish(self):

@@ -41,6 +41,16 @@ BACKLOG = "Calls are queueing up at a worker. A busy worker should not start a t
 
 # The application
 
+SYSTEM_MODEL = FaultModel(
+    loss=[0.3], duplicate=[0.5], outlier_delay_s=[8.0], max_down=7, max_partitioned=4, clock_skew=True
+)
+STATED_LIMITS = [
+    f"A normal call takes at most {NORMAL_S:g} s",
+    f"takes up to {SLOW_S:g} s",
+    f"wait {PATIENCE_S:g} s for each",
+    f"adds at most {PENALTY_S:g} s",
+]
+
 
 def map_words(text):
     return [(word, 1) for word in text.split()]
@@ -755,8 +765,9 @@ UNFINISHED = (
 class Jobs(Target):
     """The clients during the adversary's attacks. Each request is a random job, and only workers crash."""
 
-    faults = FaultModel(loss=[0.3], duplicate=[0.5], outlier_delay_s=[8.0], max_down=7)
+    faults = SYSTEM_MODEL
     timeout_s, has_quorums, phases, requests_max = 6.0, False, 3, 3
+    has_outages = True
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
@@ -768,6 +779,9 @@ class Jobs(Target):
         self.jobs.append(job := Submitted(self.cluster, random_job(self.rng, "abc"[len(self.jobs)])))
         await asyncio.wait([job.task])
         return True
+
+    async def fail_over(self, nodes):
+        await self.finish()
 
     async def finish(self):
         for job in self.jobs:

@@ -71,6 +71,10 @@ DELTA = "Send the whole state once in each view. After that, forward only the op
 WHICH_VIEW = "Open the diagram. Which view did each server have when it handled these operations?"
 ANY_ORDER = f"{WHICH_VIEW} A timer may expire arbitrarily late, so it cannot make a reply safe."
 
+MESSAGE_FAULTS = FaultModel(loss=[0.0, 0.1], duplicate=[0.0, 0.2], delay_s=[0.0, 0.05, 0.2], outlier_delay_s=[0.0, 4.0])
+SYSTEM_MODEL = replace(MESSAGE_FAULTS, max_down=8, max_partitioned=4, pauses=True, disk_loss=True, clock_skew=True)
+STATED_LIMITS = [f"answered within {DEADLINE_S:g} s"]
+
 
 def roles(servers=3, clients=2):
     return {"view": None, "server": gs.role(None, servers), "client": gs.role(None, clients)}
@@ -899,15 +903,13 @@ def only_two_servers_work(cls, rng):
     return play(cls, rng, costs)
 
 
-MESSAGE_FAULTS = FaultModel(loss=[0.0, 0.1], duplicate=[0.0, 0.2], delay_s=[0.0, 0.05, 0.2], outlier_delay_s=[0.0, 4.0])
-
-
 class Operations(Target):
     """The clients during the adversary's attacks. A request is an append and a get, or at a reader only a get."""
 
-    faults = replace(MESSAGE_FAULTS, max_down=8)  # all nodes may be down at once
+    faults = SYSTEM_MODEL
     pauses = True
     timeout_s, has_quorums, phases = SILENCE_S, False, 3
+    load_interval_s, has_repeated_values, long_run = 0.25, True, 20
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
@@ -921,7 +923,7 @@ class Operations(Target):
             return False
         self.waiting += 1
         try:
-            append = ("append", "k", f" {len(self.cluster.history)}")
+            append = ("append", "k", " again" if self.repeats_values else f" {len(self.cluster.history)}")
             for request in [GET] if node in self.readers else self.rng.sample([GET, append], 2):
                 await self.cluster.ask(node, *request, timeout_s=1000.0)
         except GoStoreError:
@@ -930,10 +932,21 @@ class Operations(Target):
             self.waiting -= 1
         return True
 
+    def may_have_stopped(self):
+        return any(len(self.cluster.events.of_kind("node_started", node=server)) > 1 for server in self.run.servers)
+
+    async def add_load(self, node):
+        await self.run.begin(node, "get", f"unused {len(self.cluster.history)}")
+
+    async def keep_up(self):
+        if not self.may_have_stopped():
+            for begun in [await self.run.begin(client, *GET) for client in self.run.clients]:
+                await self.run.finish(begun)
+
     async def finish(self):
         """A crash of a server may have stopped the service. If not, a failover shows what the backup has."""
         run = self.run
-        if any(len(self.cluster.events.of_kind("node_started", node=server)) > 1 for server in run.servers):
+        if self.may_have_stopped():
             await asyncio.wait([(await run.begin("client1", *GET))[1]], timeout=SILENCE_S)
             return
         await run.ask("client1", *GET)

@@ -4,7 +4,7 @@ import networkx as nx
 
 import gostore as gs
 from gostore.lab import Wrong, check
-from gostore.lab.adversary import Target, attack
+from gostore.lab.adversary import FaultModel, Target, attack
 
 INFINITY = 16
 COST_MAX = 9
@@ -22,6 +22,14 @@ HORIZON = f"A distance of {INFINITY - 1} is a route, and one of {INFINITY} is no
 BOUNCING = "A router has learned a route from the neighbour that uses it as the next hop. What should that one offer?"
 TRIGGERED = "No route has changed. Why does this router send?"
 OVERLAPPING = "Links changed while updates were in flight. Which of them were lost, and which state is now out of date?"
+
+SYSTEM_MODEL = FaultModel(delay_s=[LATENCY_S_MAX])
+STATED_LIMITS = [
+    f"stable for {CONVERGENCE_S:g} s",
+    f"from 1 to {COST_MAX}",
+    f"at a distance below {INFINITY}",
+    f"two to {NODES_MAX} routers",
+]
 
 
 def weighted(*links):

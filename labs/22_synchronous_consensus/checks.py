@@ -8,7 +8,7 @@ import networkx as nx
 
 import gostore as gs
 from gostore.lab import Wrong, check
-from gostore.lab.adversary import crash_in_round
+from gostore.lab.adversary import FaultModel, crash_in_round
 
 NODES_MAX = 8
 
@@ -19,6 +19,9 @@ UNIFORM = "A node decided and then crashed. Had its value reached all others bef
 IN_TIME = "Count the rounds, also those in which no message arrives. Does the node decide at the end of round f + 1?"
 EARLY = "Few nodes have crashed. Does a node notice a clean round, and tell the others that its value is final?"
 QUIET = "Send one message to each peer in a round, and stop after the decision."
+
+SYSTEM_MODEL = FaultModel(max_down=NODES_MAX - 1, restarts=False)
+STATED_LIMITS = [f"two to {NODES_MAX} nodes"]
 
 
 class Crash(NamedTuple):

@@ -7,9 +7,10 @@ counts only if it fails in the same way as the original, at the same place of th
 from __future__ import annotations
 
 import traceback
-from collections.abc import Callable
+from collections import Counter
+from collections.abc import Callable, Hashable
 from dataclasses import replace
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeGuard
 
 from gostore.lab.attacks import schedule as actions
 from gostore.lab.attacks.schedule import ActionSchedule, ScheduledAction
@@ -20,6 +21,9 @@ PROMPT_S: Final = 0.002
 
 SHORT_WAIT_S: Final = 0.02
 """Shorter waits let saves and replies complete. Removing them alone saves no step."""
+
+HALVINGS: Final = 2
+"""The number of times in one pass that a wait which the failure needs is halved."""
 
 ACTIONS_PER_CALLBACK: Final = 4
 """The number of replayed actions that cost as much CPU time as one callback."""
@@ -61,7 +65,16 @@ def _is_copy(action: ScheduledAction) -> bool:
     return isinstance(action, actions.DeliverMessage) and action.is_copy
 
 
-def _is_long_wait(action: ScheduledAction) -> bool:
+def _is_request(action: ScheduledAction) -> TypeGuard[actions.SendRequest]:
+    return isinstance(action, actions.SendRequest)
+
+
+def _is_delivery(action: ScheduledAction) -> TypeGuard[actions.DeliverMessage]:
+    """Return whether an action is a delivery without which a schedule stays within the fault model."""
+    return isinstance(action, actions.DeliverMessage) and not action.is_reliable
+
+
+def _is_long_wait(action: ScheduledAction) -> TypeGuard[actions.PassTime]:
     return isinstance(action, actions.PassTime) and action.duration_s > SHORT_WAIT_S
 
 
@@ -75,6 +88,8 @@ class ScheduleMinimizer:
         self.best = failed
         self._symptom, self._replay = failed.symptom, replay
         self._budget = 0.0
+        self._waits = False
+        self._tried = {failed.schedule}
 
     def remove_faults(self, budget: float) -> None:
         """Remove the crashes, pauses and duplicates that the failure does not need."""
@@ -84,18 +99,65 @@ class ScheduleMinimizer:
         self._remove(_is_copy)
 
     def remove_steps(self, budget: float) -> None:
-        """Remove requests, messages, faults and time, until nothing more can go or the budget is spent."""
-        self._budget = budget
+        """Remove requests, messages, faults and time, until nothing more can go or the budget is spent.
+
+        Actions that usually matter together go first, because each success makes all later trials cheaper.
+        """
+        self._budget, self._waits = budget, True
+        self._try(self.best.schedule)
         while self._budget > 0:
             before = self.best.size
-            self._remove(lambda action: isinstance(action, actions.SendRequest))
-            self._remove(actions.is_optional, chunk_min=8)
-            self._remove(_is_long_wait)
-            self._remove(lambda action: isinstance(action, actions.DeliverMessage) and not action.is_reliable)
+            self._remove_groups(lambda action: _is_request(action) and action.was_refused)
+            self._remove_repetitions()
+            self._shorten_waits(halvings=0)
             self._remove(_is_node_fault)
+            self._remove_groups(lambda action: _is_delivery(action) and frozenset((action.sender, action.receiver)))
+            self._remove(_is_request)
+            self._remove_groups(lambda action: _is_delivery(action) and (action.sender, action.receiver, action.label))
+            self._remove(_is_delivery)
+            self._remove_pairs()
             self._shorten_ending()
+            self._shorten_waits(HALVINGS)
             if self.best.size == before:
                 return
+
+    def _remove_groups(self, group_of: Callable[[ScheduledAction], Hashable]) -> None:
+        """Try to remove each group of actions, the largest first. A false value stands for no group."""
+        for group, _ in Counter(filter(None, map(group_of, self.best.schedule))).most_common():
+            self._try(tuple(action for action in self.best.schedule if group_of(action) != group))
+
+    def _remove_repetitions(self) -> None:
+        """Try to deliver equal messages, such as heartbeats, only once."""
+        first: dict[Hashable, ScheduledAction] = {}
+        for index, action in enumerate(self.best.schedule):
+            first.setdefault((action.sender, action.receiver, action.data) if _is_delivery(action) else index, action)
+        self._try(tuple(first.values()))
+
+    def _remove_pairs(self) -> None:
+        """Try to remove each delivery together with the next one in the opposite direction, which may be its reply."""
+        for index in reversed(range(len(self.best.schedule))):
+            schedule = self.best.schedule
+            if index < len(schedule) and _is_delivery(first := schedule[index]):
+                later = filter(_is_delivery, schedule[index:])
+                reply = next(
+                    (one for one in later if (one.receiver, one.sender) == (first.sender, first.receiver)), None
+                )
+                self._try(tuple(action for action in schedule if action is not first and action is not reply))
+
+    def _shorten_waits(self, halvings: int) -> None:
+        """Try to cut all long waits, and then each. The delivery of a timer's message still waits for that timer."""
+        moment = actions.PassTime(SHORT_WAIT_S)
+        self._try(tuple(moment if _is_long_wait(action) else action for action in self.best.schedule))
+        for number in reversed(range(sum(map(_is_long_wait, self.best.schedule)))):
+            for factor in (0.0, *[0.5] * halvings):
+                schedule = self.best.schedule
+                waits = [(index, action) for index, action in enumerate(schedule) if _is_long_wait(action)]
+                if number >= len(waits):
+                    break
+                index, wait = waits[number]
+                shorter = actions.PassTime(max(SHORT_WAIT_S, factor * wait.duration_s))
+                if self._try((*schedule[:index], shorter, *schedule[index + 1 :])) and not factor:
+                    break
 
     def needs_interrupted_save(self) -> bool:
         """Return whether the failure disappears if every crash waits for its node's saves."""
@@ -116,13 +178,14 @@ class ScheduleMinimizer:
         schedule = self.best.schedule
         for index, action in enumerate(schedule):
             if isinstance(action, actions.EndFaults) and not self._try(schedule[:index]):
+                self._try(self._changed(actions.CheckProgress, loaded=()))
                 self._try(self._changed(actions.EndFaults, down=()))
                 self._try(self._changed(actions.ReleaseNetwork, latency_s=None))
 
-    def _remove(self, selects: Callable[[ScheduledAction], bool], chunk_min: int = 1) -> None:
+    def _remove(self, selects: Callable[[ScheduledAction], bool]) -> None:
         """Try to remove all selected actions, then halves of them, and so on. Later ones go first."""
         chunk = sum(map(selects, self.best.schedule))
-        while chunk >= chunk_min:
+        while chunk:
             count = sum(map(selects, self.best.schedule))
             for end in range(count, 0, -chunk):
                 if self._budget <= 0:
@@ -134,11 +197,20 @@ class ScheduleMinimizer:
             chunk = min(chunk, count) // 2
 
     def _try(self, schedule: ActionSchedule) -> bool:
-        if self._budget <= 0 or schedule == self.best.schedule:
+        if self._waits:
+            schedule = actions.merge_waits(
+                replace(one, waits=True) if isinstance(one, actions.DeliverMessage) and not one.waits else one
+                for one in schedule
+            )
+        if self._budget <= 0 or schedule in self._tried:
             return False
+        self._tried.add(schedule)
         run = self._replay(schedule)
         self._budget -= run.cost + len(schedule) / ACTIONS_PER_CALLBACK
-        is_better = run.symptom == self._symptom and run.size <= self.best.size
-        if is_better:
-            self.best = run
-        return is_better
+        if run.symptom != self._symptom:
+            return False
+        if run.size > self.best.size:
+            # It may have waited in vain for messages whose deliveries are now gone.
+            return self._waits and len(run.schedule) < len(schedule) and self._try(run.schedule)
+        self.best = run
+        return True

@@ -9,7 +9,8 @@ from random import Random
 from typing import TYPE_CHECKING, Final
 
 from gostore.core.events import Event
-from gostore.lab.attacks.plan import Phase, Restart, draw_topology
+from gostore.lab.attacks.plan import Phase, Restart, Shape
+from gostore.lab.attacks.stale_messages import StaleMessages
 from gostore.lab.attacks.steered_run import SYNC_S
 from gostore.lab.scripted_network import Message
 
@@ -21,6 +22,9 @@ ROUND_S: Final = 0.002
 
 ROUNDS_MAX: Final = 120
 """The most rounds in one phase. A phase with a duration may have four times as many."""
+
+SERIES_ROUNDS: Final = 12
+"""The further rounds for each request of a series."""
 
 CRASHES_MAX: Final = 6
 """The most crashes in one phase at the instant of a message or reply."""
@@ -39,8 +43,9 @@ class PhaseRun:
         self._episode, self._phase = episode, phase
         self._target, self._cluster, self._network = episode.target, episode.cluster, episode.network
         self._rng = Random(phase.seed)
-        self._topology = draw_topology(phase, self._rng, self._target, episode.latest, episode.topologies)
-        episode.topologies.append(self._topology)
+        self._topology = episode.add_topology(phase, self._rng)
+        self._asked = self._topology.actors or self._topology.asked or self._target.entry_nodes
+        self._stale = StaleMessages(episode) if phase.probes or phase.is_series else None
         self._wake = asyncio.Event()
         self._queue: list[Message] = []
         """The messages on working links that wait for their round."""
@@ -68,6 +73,8 @@ class PhaseRun:
         finally:
             unsubscribe()
             self._is_over = True
+        if self._phase.ends_in_crash:
+            await self._episode.crash(self._episode.cast[:1])
         pending = [*self._queue, *self._network.take()]
         if len(self._episode.topologies) == 1:
             self._episode.interrupted = set(filter(self._has_link, pending))
@@ -114,8 +121,8 @@ class PhaseRun:
         await self._await_actors()
         await episode.restart(waits)
         self._news_s = self._cluster.sim.now
-        if phase.resumes:
-            due = [message for message in episode.late if message in episode.interrupted and self._has_link(message)]
+        if phase.resumes or phase.flushes:
+            due = [one for one in episode.late if (phase.flushes or one in episode.interrupted) and self._has_link(one)]
             episode.late = [message for message in episode.late if message not in due]
             self._deliver(due)
 
@@ -139,7 +146,8 @@ class PhaseRun:
     async def _run_rounds(self) -> None:
         phase, steps = self._phase, 0
         patience_s = self._target.timeout_s / (1 if phase.is_patient else 2 * TICKS)
-        for _ in range(ROUNDS_MAX * (4 if phase.duration else 1)):
+        received: list[Message] = []
+        for _ in range(ROUNDS_MAX * (4 if phase.duration else 1) + phase.is_series * phase.requests * SERIES_ROUNDS):
             await self._settle()
             self._episode.collect_requests()
             now_s = self._cluster.sim.now
@@ -151,10 +159,24 @@ class PhaseRun:
             self._ask_initiators()
             if now_s >= self._tick_s:
                 self._tick()
-            self._queue += self._sort(self._network.take())
-            self._deliver(self._next_round())
+            sent = self._network.take()
+            self._queue += self._sort(sent)
+            if await self._probe(received, sent):
+                return
+            received = self._next_round()
+            self._deliver(self._stale.with_first_copies(received) if self._stale and phase.is_series else received)
             if not self._queue:
                 await self._wait(min(self._tick_s, self._news_s + patience_s))
+
+    async def _probe(self, received: list[Message], sent: list[Message]) -> bool:
+        """Deliver old messages if the phase says so, and return whether a node has reacted to one."""
+        if self._stale is None or not self._phase.probes or self._episode.suspect:
+            return False
+        # Old messages at the other nodes, such as heartbeats, could keep an actor from ever advancing.
+        has_reacted = await self._stale.probe(self._topology.actors or self._episode.nodes, received, sent)
+        self._queue += self._sort(self._stale.responses)
+        self._stale.responses = []
+        return has_reacted
 
     def _is_done(self) -> bool:
         phase, actors = self._phase, self._topology.actors
@@ -221,17 +243,18 @@ class PhaseRun:
 
     def _hold_back(self, messages: list[Message]) -> None:
         """Keep messages for a later phase. If the fault model has losses, lose repetitions and backlogs."""
-        faults = self._target.faults
-        has_delays = self._episode.may_hold_back()
+        faults, phase = self._target.faults, self._phase
+        loses_all = phase.backlog or phase.loses or not faults.has_delays
         for message in messages:
             kind = "held", message.sender, message.receiver, len(message.data)
             if not self._episode.has_faults(message):
                 self._episode.deliver([message])
-            elif (kind in self._seen or self._phase.backlog or not has_delays) and any(faults.loss):
+            elif (loses_all or (kind in self._seen and phase.shape is not Shape.LINKS)) and any(faults.loss):
                 self._episode.lose([message])
             else:
                 self._seen.add(kind)
                 self._episode.late.append(message)
+                self._episode.phase_of.setdefault(message, len(self._episode.topologies))
 
     def _next_round(self) -> list[Message]:
         """Return the messages of this round. A node that is to crash after each message gets only one."""
@@ -262,6 +285,7 @@ class PhaseRun:
         for message in messages:
             self._addressed[message.receiver] = message.sender
             self._delivered[message.sender, message.receiver, len(message.data)] = message
+            self._episode.phase_of.setdefault(message, len(self._episode.topologies))
         self._episode.deliver(messages)
 
     def _earlier_messages(self, link: tuple[str, str]) -> list[Message]:
@@ -280,8 +304,7 @@ class PhaseRun:
     def _tick(self) -> None:
         """Send requests to all nodes that have none from this phase."""
         self._tick_s = self._cluster.sim.now + self._target.timeout_s / TICKS
-        nodes = self._topology.actors or self._target.entry_nodes
-        for node in self._rng.sample(nodes, len(nodes)):
+        for node in self._rng.sample(self._asked, len(self._asked)):
             self._ask_again(node)
 
     def _ask_initiators(self) -> None:
@@ -289,7 +312,7 @@ class PhaseRun:
         for node, labels in self._new.items():
             if self._target.has_quorums and len(labels) > 1 and node not in self._topology.cut_off:
                 self._episode.latest = node
-                if node in (self._topology.actors or self._target.entry_nodes):
+                if node in self._asked:
                     self._ask_again(node)
 
     def _ask_again(self, node: str) -> None:
@@ -299,12 +322,15 @@ class PhaseRun:
 
     def _ask(self, node: str, count: int) -> None:
         for _ in range(count if self._episode.is_up(node) else 0):
-            if self._is_over or not self._episode.may_request():
+            if self._is_over or not (self._phase.is_series or self._episode.may_request()):
                 return
             self._waiting[node] += 1
             self._episode.requests.append(asyncio.create_task(self._request(node)))
 
     async def _request(self, node: str) -> bool:
+        phase = self._phase
+        if self._target.has_repeated_values and phase.is_staged and phase.concurrency == 1 and not phase.is_series:
+            self._target.rng.seed(phase.seed)  # a later request then resembles the one whose messages are stale
         succeeded = await self._episode.request(node)
         self._waiting[node] -= 1
         if not succeeded:
@@ -324,4 +350,7 @@ class PhaseRun:
                         self._ask_again(other)
             if self._succeeded.total() == 1:
                 self._ask(node, self._phase.backlog)
+            if self._phase.is_series:
+                self._news_s = self._cluster.sim.now
+                self._ask_again(node)
         return succeeded

@@ -26,6 +26,24 @@ class Shape(Enum):
     """The largest minority of a group is cut off from the other nodes."""
     SHIFT = auto()
     """One more node joins those that were cut off in the phase before. It is not the one that acted last."""
+    PROTAGONIST = auto()
+    """All links work, and only the protagonist gets requests; see :mod:`~gostore.lab.attacks.staged_plans`."""
+    LINKS = auto()
+    """Only the phase's ``links`` work, and only the protagonist gets requests."""
+    SUSPECT = auto()
+    """The node that has reacted to an old message is cut off. Without one, the phase is skipped."""
+
+
+class Ending(Enum):
+    """The conditions under which progress is checked after the last phase."""
+
+    CALM = auto()
+    LOAD = auto()
+    """The messages in flight are lost, and new requests keep arriving."""
+    OUTAGE = auto()
+    """The messages in flight are lost, and nodes stay down."""
+    NONE = auto()
+    """Only safety is checked."""
 
 
 class Restart(Enum):
@@ -83,6 +101,25 @@ class Phase:
     """Whether every message counts as a new kind. Label and size may not tell two steps apart, such as two votes."""
     focus: int | None = None
     """The index of an actor of the first phase. That node is isolated, or else reaches the same majority again."""
+    parts: tuple[int, ...] = ()
+    """The parts of the isolated nodes, or of the actor and the nodes that it prefers for its majority."""
+    links: tuple[tuple[int, int], ...] = ()
+    """The parts of the sender and the receiver of each working link."""
+    probes: bool = False
+    """Whether each node gets the old messages in each new situation; see :mod:`~gostore.lab.attacks.stale_messages`."""
+    flushes: bool = False
+    """Whether all messages that were held back on the working links arrive at the beginning."""
+    loses: bool = False
+    """Whether the messages on blocked links are lost instead of late, if the fault model has losses."""
+    ends_in_crash: bool = False
+    """Whether the protagonist crashes at the end, before it gets its own last messages."""
+    is_series: bool = False
+    """Whether each request follows the reply to the one before, amid copies of the first messages."""
+
+    @property
+    def is_staged(self) -> bool:
+        """Whether the phase names its nodes by their parts."""
+        return bool(self.parts) or self.shape in (Shape.PROTAGONIST, Shape.LINKS)
 
 
 Plan = tuple[Phase, ...]
@@ -145,8 +182,8 @@ def draw_backlog_plan(rng: Random, target: type[Target]) -> Plan:
 def simpler_phases(phase: Phase) -> Iterator[dict[str, Any]]:
     """Yield changes to a phase, as values of its fields, each of which removes one kind of fault."""
     harmless = Phase(phase.seed)
-    crashes = "crashes_unsaved", "crashes_members", "restart", "keeps_down"
-    messages = "replays", "hold", "release", "duplicates", "resumes"
+    crashes = "crashes_unsaved", "crashes_members", "restart", "keeps_down", "ends_in_crash"
+    messages = "replays", "hold", "release", "duplicates", "resumes", "probes", "flushes"
     for name in (*crashes, "concurrency", "stale_requests", "pauses", *messages):
         if getattr(phase, name) != getattr(harmless, name):
             yield {name: getattr(harmless, name)}
@@ -162,12 +199,37 @@ class Topology:
     cut_off: Sequence[str] = ()
     blocked: set[tuple[str, str]] = field(default_factory=set)
     """The links that carry no message, as pairs of a sender and a receiver."""
+    asked: Sequence[str] = ()
+    """The only nodes that get requests, if that is limited although there are no actors."""
+
+
+def stage_topology(phase: Phase, target: Target, cast: Sequence[str]) -> Topology:
+    """Return the topology of a staged phase. ``cast`` has the node of each part; a missing part is left out."""
+    named = [cast[part] for part in phase.parts if part < len(cast)]
+    if phase.shape is Shape.ISOLATE:
+        return isolate(named[: max(1, (len(cast) - 1) // 2)], target)
+    blocked = set(permutations(cast, 2))
+    if phase.shape is Shape.QUORUM:
+        actor, *others = dict.fromkeys([*named, *reversed(cast)])
+        members, rest = others[: len(cast) // 2], others[len(cast) // 2 :]
+        blocked -= {link for member in members for link in permutations((actor, member))}
+        return Topology([actor], members, rest, blocked)
+    blocked -= {(cast[sender], cast[receiver]) for sender, receiver in phase.links if max(sender, receiver) < len(cast)}
+    return Topology(members=cast[:1], blocked=blocked if phase.shape is Shape.LINKS else set(), asked=cast[:1])
+
+
+def limit_partition(topology: Topology, target: Target) -> Topology:
+    """Reconnect nodes until the smaller side of a partition has at most ``max_partitioned``."""
+    limit, side = target.faults.max_partitioned, topology.cut_off
+    if limit and min(len(side), len(target.nodes) - len(side)) > limit:
+        return replace(topology, cut_off=side[:limit], blocked=isolate(side[:limit], target).blocked)
+    return topology
 
 
 def draw_topology(phase: Phase, rng: Random, target: Target, latest: str, earlier: Sequence[Topology]) -> Topology:
     """Assign the nodes to the parts of a phase. ``latest`` acted last, and ``earlier`` is from the phases so far."""
     if phase.focus is not None and earlier and phase.focus < len(earlier[0].actors):  # shrinking may remove that phase
-        return _isolate([earlier[0].actors[phase.focus]], target) if phase.shape is Shape.ISOLATE else earlier[0]
+        return isolate([earlier[0].actors[phase.focus]], target) if phase.shape is Shape.ISOLATE else earlier[0]
     if phase.shape is Shape.ALL:
         return Topology(members=[_draw_member(rng, target)])
     if phase.shape is Shape.ISOLATE:
@@ -175,11 +237,11 @@ def draw_topology(phase: Phase, rng: Random, target: Target, latest: str, earlie
     group = list(rng.choice(target.quorum_groups))
     rng.shuffle(group)
     if phase.shape is Shape.SPLIT:
-        return _isolate(group[: len(group) // 2], target)
+        return isolate(group[: len(group) // 2], target)
     if phase.shape is Shape.SHIFT:
         side = earlier[-1].cut_off if earlier else ()
         joining = [node for node in group if node not in (*side, latest)]
-        return _isolate([*side, *joining[:1]], target)
+        return isolate([*side, *joining[:1]], target)
     if phase.shape is Shape.QUORUM:  # Most often, the node that knows most is left out, and one that knows least acts.
         if rng.random() < 0.5:
             group.sort(key=lambda node: node == latest)
@@ -198,7 +260,7 @@ def draw_topology(phase: Phase, rng: Random, target: Target, latest: str, earlie
     return Topology(list(majorities), members, [node for node in rest if node not in (*majorities, *members)], blocked)
 
 
-def _isolate(side: Sequence[str], target: Target) -> Topology:
+def isolate(side: Sequence[str], target: Target) -> Topology:
     blocked = {(one, other) for one, other in permutations(target.nodes, 2) if (one in side) != (other in side)}
     return Topology(members=side, cut_off=side, blocked=blocked)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -19,6 +20,7 @@ class SendRequest:
 
     node: str
     draws: tuple[Any, ...] = field(repr=False)
+    was_refused: bool = field(default=False, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +34,11 @@ class DeliverMessage:
     is_copy: bool
     is_reliable: bool
     """Whether its link has no faults, so that a shorter schedule must keep this action."""
+    label: str
+    is_spontaneous: bool
+    """Whether its sender had no recent input, so that a timer must have caused it."""
+    waits: bool = False
+    """Whether a replay waits for a spontaneous message that has not been sent yet."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +89,10 @@ class CheckProgress:
     """The target checks progress. ``draws`` is the state of its generator."""
 
     draws: tuple[Any, ...] = field(repr=False)
+    keeps_up: bool = False
+    """Whether :meth:`Target.keep_up` runs first."""
+    loaded: tuple[str, ...] = ()
+    """The nodes that get further requests in turn meanwhile."""
 
 
 ScheduledAction = (
@@ -100,11 +111,15 @@ ScheduledAction = (
 ActionSchedule = tuple[ScheduledAction, ...]
 
 
-def is_optional(action: ScheduledAction) -> bool:
-    """Return whether a schedule stays within the fault model without this action."""
-    if isinstance(action, DeliverMessage):
-        return not action.is_reliable
-    return isinstance(action, PassTime | SendRequest | CrashNode | PauseNode)
+def merge_waits(schedule: Iterable[ScheduledAction]) -> ActionSchedule:
+    """Return a schedule in which no two waits follow each other."""
+    merged: list[ScheduledAction] = []
+    for action in schedule:
+        if isinstance(action, PassTime) and merged and isinstance(previous := merged[-1], PassTime):
+            merged[-1] = PassTime(previous.duration_s + action.duration_s)
+        else:
+            merged.append(action)
+    return tuple(merged)
 
 
 def has_action(schedule: ActionSchedule, kind: type) -> bool:

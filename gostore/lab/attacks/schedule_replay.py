@@ -9,15 +9,15 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from functools import cache
+from contextlib import suppress
+from dataclasses import replace
 from typing import Final
 
+from gostore.core.errors import Timeout
 from gostore.lab.attacks import schedule as actions
-from gostore.lab.attacks.steered_run import SYNC_S, SteeredRun
+from gostore.lab.attacks.steered_run import CALLBACK_S, RESPONSE_S, SteeredRun
 from gostore.lab.attacks.target import Target
-from gostore.lab.scripted_network import STEPS_MAX, Message
-from gostore.protocol.message_labels import label_of
-from gostore.protocol.values import unpack_foreign
+from gostore.lab.scripted_network import Message
 
 INSTANT_S: Final = 1e-9
 """The time before each action. It lets the nodes finish whatever the adversary had seen at that instant."""
@@ -34,7 +34,6 @@ class ScheduleReplay(SteeredRun):
         self.effective: list[actions.ScheduledAction] = []
         self._sent: defaultdict[tuple[str, str], list[Message]] = defaultdict(list)
         self._paused: set[str] = set()
-        self._label_of = cache(lambda data: label_of(unpack_foreign(data)))
         self._reliable: list[Message] = []
         self._reliable_age_s_max = 0.0
 
@@ -57,28 +56,35 @@ class ScheduleReplay(SteeredRun):
         match action:
             case actions.PassTime(duration_s):
                 await self.cluster.sleep(duration_s)
-            case actions.SendRequest(node, draws):
-                self.target.rng.setstate(draws)
-                self.requests.append(asyncio.create_task(self.target.request(node)))
+            case actions.SendRequest():
+                self.requests.append(asyncio.create_task(self._request(action, len(self.effective) - 1)))
             case actions.DeliverMessage():
                 return await self._deliver_similar(action)
             case actions.ReleaseNetwork(latency_s):
                 await self.release_network(latency_s)
             case actions.EndFaults(down):
                 await self.end_faults(down)
-            case actions.CheckProgress(draws):
+            case actions.CheckProgress(draws, keeps_up, loaded):
                 self._settle_messages()
                 self.target.rng.setstate(draws)
-                await self.check_progress()
+                await self.check_progress(loaded, keeps_up=keeps_up)
             case _:
                 return await self._affect_node(action)
         return True
+
+    async def _request(self, action: actions.SendRequest, index: int) -> bool:
+        self.target.rng.setstate(action.draws)
+        sent_s = self.cluster.sim.now
+        has_succeeded = await self.request(action.node)
+        if not has_succeeded and self.cluster.sim.now < sent_s + RESPONSE_S:
+            self.effective[index] = replace(action, was_refused=True)
+        return has_succeeded
 
     async def _affect_node(self, action: actions.ScheduledAction) -> bool:
         match action:
             case actions.CrashNode(node, awaits_save):
                 if awaits_save:
-                    await self._await_save(node)
+                    await self.await_save(node)
                 return await self._crash(node)
             case actions.RestartNodes(nodes) if down := self._restartable(nodes):
                 await self._start(down)
@@ -100,12 +106,8 @@ class ScheduleReplay(SteeredRun):
             self.arrived.update(own)
         return has_crashed
 
-    async def _await_save(self, node: str) -> None:
-        for _ in range(STEPS_MAX):
-            driver = self.cluster.drivers().get(node)
-            if driver is None or not driver.saves:
-                break
-            await self.cluster.sleep(SYNC_S / 4)
+    async def await_save(self, node: str) -> None:
+        await super().await_save(node)
         self._take_messages()
 
     def _take_messages(self) -> None:
@@ -118,21 +120,38 @@ class ScheduleReplay(SteeredRun):
         self.deliver([one for one in self._reliable if self.network.age_s(one) > self._reliable_age_s_max])
 
     async def _deliver_similar(self, action: actions.DeliverMessage) -> bool:
-        if (message := self._most_similar(action)) is None:
-            await self._await_save(action.sender)  # saves take a random time, and messages wait for them
+        if (message := self._most_similar(action)) is None or (action.waits and message.data != action.data):
+            await self.await_save(action.sender)  # saves take a random time, and messages wait for them
+            if action.waits and action.is_spontaneous and self.is_up(action.sender):
+                await self._await_message(action)
             message = self._most_similar(action)
-        if message is not None:
-            self.deliver([message])
-        return message is not None
+        if message is None:
+            return False
+        if action.waits:
+            self.effective[-1] = replace(action, data=message.data, is_copy=message in self.arrived)
+        self.deliver([message])
+        return True
+
+    async def _await_message(self, action: actions.DeliverMessage) -> None:
+        """Wait, at most for a timeout, until a message is in flight that is equal or at least as recent."""
+        deadline_s = self.cluster.sim.now + self.target.timeout_s
+        while (left_s := deadline_s - self.cluster.sim.now) > CALLBACK_S:
+            message = self._most_similar(action)
+            if message and (message.data == action.data or self.network.age_s(message) <= action.age_s + RESPONSE_S):
+                return
+            with suppress(Timeout):
+                await self.cluster.events.wait_for("send", node=action.sender, timeout_s=left_s)
+            await self.cluster.sleep(CALLBACK_S)
+            self._take_messages()
 
     def _most_similar(self, action: actions.DeliverMessage) -> Message | None:
-        label, age_s = self._label_of(action.data), self.network.age_s
-        age_s_max = float("inf") if self.may_hold_back() else action.age_s + JITTER_S
+        label, age_s = action.label, self.network.age_s
+        age_s_max = float("inf") if self.target.faults.has_delays else action.age_s + JITTER_S
         candidates = (
             message
             for message in self._sent[action.sender, action.receiver]
             if (action.is_copy or message not in self.arrived)
-            and self._label_of(message.data) == label
+            and self.network.label_of(message) == label
             and age_s(message) <= age_s_max
         )
         return min(candidates, key=lambda one: (one.data != action.data, abs(age_s(one) - action.age_s)), default=None)

@@ -3,13 +3,25 @@
 from __future__ import annotations
 
 import asyncio
+from bisect import bisect
+from collections import defaultdict
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager
+from itertools import cycle, islice
 from typing import Final
 
 from gostore.lab.attacks import schedule as actions
 from gostore.lab.attacks.target import Target
-from gostore.lab.scripted_network import FifoNetwork, Message, ScriptedNetwork
+from gostore.lab.scripted_network import STEPS_MAX, FifoNetwork, Message, ScriptedNetwork
+
+CALLBACK_S: Final = 5e-5
+"""A time in which a simulated node handles a few messages."""
+
+RESPONSE_S: Final = 0.015
+"""A time in which a node responds to a message or a request, even after two saves."""
+
+LOAD_MAX: Final = 2_000
+"""The most requests that arrive while a target checks progress under load."""
 
 DOWN_S: Final = 1e-5
 """The shortest time for which a node is down, so that the time of an event tells which incarnation it belongs to."""
@@ -29,6 +41,8 @@ class SteeredRun:
         self.arrived: set[Message] = set()
         self.network: ScriptedNetwork
         self._recorded_s = 0.0
+        self._inputs_s: defaultdict[str, list[float]] = defaultdict(list)
+        """The times of the messages and requests for each node."""
         self._down: list[str] = []
         """The crashed nodes. The first one has been down the longest."""
         self._failed_over: Sequence[str] = ()
@@ -63,7 +77,12 @@ class SteeredRun:
 
     async def request(self, node: str) -> bool:
         self._record(actions.SendRequest(node, self.target.rng.getstate()))
+        self._inputs_s[node].append(self.cluster.sim.now)
         return await self.target.request(node)
+
+    def _was_idle(self, node: str, time_s: float) -> bool:
+        inputs_s = self._inputs_s[node]
+        return bisect(inputs_s, time_s - RESPONSE_S) == bisect(inputs_s, time_s + CALLBACK_S)
 
     def collect_requests(self) -> None:
         """Forget the requests that have ended, and raise the first violation that one of them has found."""
@@ -77,18 +96,15 @@ class SteeredRun:
         """Return whether the fault model applies to a message's link."""
         return message.sender != message.receiver and message.sender in self.nodes and message.receiver in self.nodes
 
-    def may_hold_back(self) -> bool:
-        """Return whether messages may be late. In a fault model with losses but no delays, they are lost instead."""
-        faults = self.target.faults
-        return any(faults.delay_s) or any(faults.outlier_delay_s) or not any(faults.loss)
-
     def deliver(self, messages: Sequence[Message]) -> None:
         for message in messages:
             sender, _, receiver, data = message
             is_copy, is_reliable = message in self.arrived, not self.has_faults(message)
             assert not is_copy or any(self.target.faults.duplicate), "the fault model has no duplicates"
             age_s = self.network.age_s(message)
-            self._record(actions.DeliverMessage(sender, receiver, data, age_s, is_copy, is_reliable))
+            cause = self.network.label_of(message), self._was_idle(sender, self.cluster.sim.now - age_s)
+            self._record(actions.DeliverMessage(sender, receiver, data, age_s, is_copy, is_reliable, *cause))
+            self._inputs_s[receiver].append(self.cluster.sim.now)
             self.arrived.add(message)
         self.network.deliver(messages)
 
@@ -100,6 +116,13 @@ class SteeredRun:
 
     def is_up(self, node: str) -> bool:
         return bool(self.cluster.process_state(node).alive)
+
+    async def await_save(self, node: str) -> None:
+        for _ in range(STEPS_MAX):
+            driver = self.cluster.drivers().get(node)
+            if driver is None or not driver.saves:
+                break
+            await self.cluster.sleep(SYNC_S / 4)
 
     async def crash(self, nodes: Iterable[str]) -> None:
         for node in nodes:
@@ -151,9 +174,7 @@ class SteeredRun:
         await self.restart(self.nodes)
         self._record(actions.EndFaults(tuple(down)))
         self._slow_disks(0.0)
-        self._failed_over = down
-        for node in down:
-            await self._crash(node)
+        self._failed_over = [node for node in down if await self._crash(node)]
 
     async def release_network(self, latency_s: float | None) -> None:
         self._record(actions.ReleaseNetwork(latency_s))
@@ -161,16 +182,28 @@ class SteeredRun:
         if latency_s is not None:
             await self.cluster.faults.delay(latency_s)
 
-    async def check_progress(self) -> None:
+    async def check_progress(self, loaded: tuple[str, ...], *, keeps_up: bool) -> None:
         target = self.target
-        self._record(actions.CheckProgress(target.rng.getstate()))
+        self._record(actions.CheckProgress(target.rng.getstate(), keeps_up, loaded))
         recorded = len(self.schedule)
         if self._failed_over:
-            await target.fail_over([node for node in target.entry_nodes if node not in self._failed_over])
+            await target.fail_over([node for node in target.entry_nodes if self.is_up(node)])
             await self.restart(self._failed_over)
             del self.schedule[recorded:]  # that restart is a part of this action
+        if keeps_up:
+            load = asyncio.create_task(self._send_load(loaded))
+            try:
+                await target.keep_up()
+            finally:
+                load.cancel()
+                await asyncio.wait([load])
         if target.awaits_requests and self.requests:
             await asyncio.wait(self.requests, return_when=asyncio.FIRST_EXCEPTION)
         self.collect_requests()
         await target.finish()
         self.collect_requests()
+
+    async def _send_load(self, nodes: Sequence[str]) -> None:
+        for node in islice(cycle(filter(self.is_up, nodes)), LOAD_MAX):
+            self.requests.append(asyncio.create_task(self.target.add_load(node)))
+            await self.cluster.sleep(self.target.load_interval_s)

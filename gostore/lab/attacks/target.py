@@ -16,7 +16,8 @@ class Target(ABC):
     A lab's subclass overrides the methods, and those class attributes that differ for its protocol:
 
     * ``faults``: whether messages are lost or duplicated, how many nodes may be down, and whether they restart.
-      Messages may be held back on any links, unless the model has losses but no delays.
+      Messages may be held back on any links, unless the model has losses but no delays. A ``max_partitioned`` above 0
+      limits the nodes that this cuts off at a time.
     * ``has_quorums``: whether a majority decides. The adversary then lets nodes compete for overlapping majorities.
     * ``pauses``: whether nodes may be paused, so that several timers expire at the same instant.
     * ``timeout_s``: the time within which a typical solution reacts to silence, for example with an election.
@@ -26,6 +27,13 @@ class Target(ABC):
       such phases.
     * ``requests_max``: the most requests in an episode, which are spread over its phases, or 0 for no limit.
     * ``awaits_requests``: whether all requests must end before :meth:`finish` begins. Each then needs a timeout.
+    * ``load_interval_s``: unless it is 0, some episodes call :meth:`keep_up` while requests arrive at this interval.
+    * ``has_outages``: whether some episodes call :meth:`fail_over` while as many nodes stay down as may: a minority of
+      each group, or without quorums all but one of ``crashing``, within ``max_down``.
+    * ``has_repeated_values``: whether some episodes set ``self.repeats_values``, for requests with equal values.
+      Others then give several requests the same random draws.
+    * ``long_run``: the number of requests in one long episode, in which copies of the first messages keep arriving.
+      ``requests_max`` does not apply to it.
 
     Its ``__init__`` may change these lists of nodes:
 
@@ -47,6 +55,11 @@ class Target(ABC):
     backlog: ClassVar[int] = 0
     requests_max: ClassVar[int] = 0
     awaits_requests: ClassVar[bool] = False
+    load_interval_s: ClassVar[float] = 0.0
+    has_outages: ClassVar[bool] = False
+    has_repeated_values: ClassVar[bool] = False
+    long_run: ClassVar[int] = 0
+    repeats_values = False
 
     def __init__(self, cluster: Any, rng: Random) -> None:
         self.cluster, self.rng = cluster, rng
@@ -63,8 +76,20 @@ class Target(ABC):
     async def fail_over(self, nodes: Sequence[str]) -> None:  # noqa: B027 (overriding it is optional)
         """Check that ``nodes`` make progress while the node that replied last is down. By default, check nothing.
 
-        Some episodes call it before :meth:`finish`, if several nodes of that node's group have replied to requests.
+        Some episodes call it before :meth:`finish`, if several nodes of that node's group have replied to requests,
+        or if the target ``has_outages``.
         """
+
+    async def add_load(self, node: str) -> bool:
+        """Send one of the requests that keep arriving during :meth:`keep_up`. By default, call :meth:`request`."""
+        return await self.request(node)
+
+    async def keep_up(self) -> None:
+        """Check that earlier work completes although new requests keep arriving. By default, call :meth:`finish`.
+
+        It begins when the faults end. Return as early as possible, because the load lasts until then.
+        """
+        await self.finish()
 
     @abstractmethod
     async def finish(self) -> None:

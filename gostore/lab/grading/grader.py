@@ -258,7 +258,7 @@ def failure(check: Check, wrong: Wrong, seed: int) -> GradedCheck:
     reason = wrong.text if isinstance(wrong, Inconclusive) else ""
     return GradedCheck(
         check.name, 0, check.points, seed, hint, wrong.text, wrong.time_s, None, check.hidden, wrong.late, reason,
-        title=check.title, lost=wrong.lost,
+        title=check.title, lost=wrong.lost, exception=wrong.exception,
     )  # fmt: skip
 
 
@@ -316,6 +316,7 @@ def _failed_on_real_nodes(subject: Subject, wrong: Wrong) -> bool:
 
 def _call(check: Check, seed: int, vary: bool, first: bool, subject: Subject) -> Any:
     fixed = seed if vary else DIRECTED
+    subject.system_model = check.system_model
     subject.begin()
     subject.limit()
     if first and check.directed is not None:
@@ -382,6 +383,7 @@ def _judged(subject: Subject, wrong: Wrong | None, value: Any) -> tuple[Wrong | 
         wrong = trouble or wrong
     elif trouble is not None:  # no violation has followed from it
         wrong = Inconclusive(trouble.text, time_s=trouble.time_s, hint=trouble.hint, about=trouble.about)
+        wrong.exception = trouble.exception
     elif wrong is None or wrong.hint == UNANSWERED:  # silence explains best why a run had nothing to judge
         wrong = subject.silence() or wrong or subject.withheld
     if wrong is not None or isinstance(value, bool) or not isinstance(value, int | float):

@@ -9,6 +9,7 @@ from __future__ import annotations
 import collections
 import dataclasses
 import functools
+import typing
 from collections.abc import Callable
 from types import CodeType
 from typing import Any, Final
@@ -18,9 +19,10 @@ CACHED_MAX: Final = 1_000
 
 
 def install_cache() -> None:
-    """Shadow ``exec`` and ``eval`` in the two modules. This affects the whole process, so only a sandbox calls it."""
+    """Shadow ``exec``, ``eval`` and ``compile`` there. This affects the whole process, so only a sandbox calls it."""
     for module, run in ((dataclasses, exec), (collections, eval)):
         vars(module)[run.__name__] = functools.partial(_run_cached, run)
+    vars(typing)["compile"] = functools.lru_cache(maxsize=CACHED_MAX)(compile)  # it compiles each field's annotation
 
 
 def _run_cached(run: Callable[..., Any], source: str | CodeType, /, *namespaces: Any, **options: Any) -> Any:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Hashable, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -15,7 +17,7 @@ from gostore.viz.spacetime.model import EVENTS_MAX, SpaceTime, space_time
 from gostore.viz.spacetime.violation import events_of
 
 WHOLE_ROWS_MAX: Final = 2 * EVENTS_MAX
-"""A minimized run with more events is reduced to the causes of its failure, like any other run."""
+"""A minimized run with more events is drawn without the later repetitions of its steps."""
 
 _SELECTING: Final = frozenset({"since_s", "until_s", "nodes", "categories", "events_max"})
 
@@ -35,13 +37,18 @@ def _draw_whole(cluster: Any, wrong: Wrong, options: dict[str, Any]) -> SpaceTim
     events = [event for event in cluster.events if event.time_s <= end_s and event.kind != "node_stopped"]
     faults = effective_faults(event for event in events if event.kind == "fault")
     shown = [event for event in _without_repeated_losses(events) if event.kind != "fault" or event in faults]
+    count = len(shown)
+    if count > WHOLE_ROWS_MAX:
+        shown = _without_repeated_steps(shown, facts)
     if not 0 < len(shown) <= WHOLE_ROWS_MAX:
         return None
     options = {"title": wrong.text, "violation": facts, "events_max": len(shown), **options}
     diagram = space_time(cluster.events, shown, **options)
     note = f"the minimized run, 0 to {end_s:.3f} s"
     drawn = {id(row.event) for row in diagram.rows}
-    if omitted := sum(event.kind == "send" and id(event) not in drawn for event in events):
+    if len(shown) < count:
+        note += f", without {plural(len(events) - len(shown), 'event')} like earlier ones"
+    elif omitted := sum(event.kind == "send" and id(event) not in drawn for event in events):
         note += f", without {plural(omitted, 'repeated message')} that never arrived"
     return replace(diagram, note=note)
 
@@ -57,6 +64,30 @@ def _without_repeated_losses(events: list[Event]) -> list[Event]:
                 omitted.add(event.id)
             seen.add(message)
     return [event for event in events if (event.cause if event.kind == "drop" else event.id) not in omitted]
+
+
+def _without_repeated_steps(events: list[Event], facts: Sequence[Event]) -> list[Event]:
+    """Keep the facts, the faults, and as many of the first events of each kind as fit, with the sends of messages.
+
+    The kind of an event includes the input that has caused it, so a rare step stays however late it comes.
+    """
+    inputs: dict[str, Hashable] = {}
+    counts: Counter[Hashable] = Counter()
+    ranks = {fact.id: 0 for fact in facts}
+    for event in events:
+        data = event.data
+        kind = event.kind, data.get("from") or data.get("to"), data.get("function") or data.get("name"), data.get("ok")
+        if event.kind in ("recv", "request"):
+            inputs[event.node] = kind
+        if event.kind in ("fault", "node_started"):
+            ranks[event.id] = 0
+        elif event.kind not in ("send", "drop"):
+            counts[step := (event.node, inputs.get(event.node), kind)] += 1
+            rank = ranks.setdefault(event.id, counts[step])
+            if event.kind == "recv" and event.cause is not None:
+                ranks[event.cause] = min(rank, ranks.get(event.cause, rank))
+    limit = max(2, min(sorted(ranks.values())[WHOLE_ROWS_MAX:], default=len(events)))
+    return [event for event in events if ranks.get(event.id, limit) < limit]
 
 
 def _with_states(cluster: Any, diagram: SpaceTime) -> SpaceTime:

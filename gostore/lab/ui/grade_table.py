@@ -17,7 +17,6 @@ from gostore.viz.static_image import live, supports_placeholders
 from gostore.viz.widget_base import FallbackWidget
 
 SAME: Final = "the same as above"
-FAILED: Final = " failed in "
 
 Show = Callable[[GradedCheck], Any]
 """A function that turns the run of a failed check into a diagram or a game."""
@@ -61,7 +60,7 @@ class NotebookGrade(Grade):
         rows: list[list[str]] = []
         above = None
         for check in self.checks:
-            what = check.message.partition(FAILED)[2] or check.message, check.hint  # ignore which node failed
+            what = check.exception or check.message, check.hint  # ignore which node failed
             metric = f" (metric: {check.value:g})" if check.value is not None else ""
             again = check.message not in ("", GIVEN) and what == above
             figure = [f"metric: {check.value:g}"] if check.value is not None and not check.message else []

@@ -5,12 +5,16 @@ original, which must pass, and looks for the first event in which the two runs d
 """
 
 import sys
+from dataclasses import replace
+from functools import partial
+from itertools import zip_longest
 from statistics import median
 from typing import NamedTuple
 from unittest.mock import patch
 
 from gostore.lab import Check, load_lab
-from gostore.lab.attacks import search
+from gostore.lab.attacks.case_runner import CaseRunner
+from gostore.lab.attacks.minimizer import JudgedRun
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.grading.grader import run_check
 from gostore.lab.labs import load_module
@@ -36,26 +40,52 @@ def behaviour(event):
     )
 
 
+def first_difference(faulty, correct):
+    """Return the faulty run's first event that the correct one lacks, or that after which a node omits something."""
+    found = []
+    for node in faulty.nodes:
+        runs = (
+            [e for e in run.events if e.node == node and e.kind not in ("drop", "node_stopped")]
+            for run in (faulty, correct)
+        )
+        previous = None
+        for event, other in zip_longest(*runs):
+            if event is None or (other is not None and other.time_s < event.time_s - 1e-4):
+                found.append((other.time_s, previous))
+                break
+            if other is None or behaviour(event) != behaviour(other):
+                found.append((event.time_s, event))
+                break
+            previous = event
+    return min(found, key=lambda pair: pair[0])[1] if found else None
+
+
+def judged(result):
+    return result if isinstance(result, JudgedRun) else result[0]
+
+
 def measure(number, bug):
     lab = load_lab(LABS, number)
     faulty, original = (
         ProtocolSubject(extract_class_source(source, lab.class_name), trusted=True)
         for source in (planted(number, bug), lab.reference)
     )
-    faulty.minimizes, minimizers, create = True, [], search.ScheduleMinimizer
+    faulty.minimizes, repeats = True, {}
 
-    def remember(failed, replay):
-        minimizers.append((create(failed, replay), replay))
-        return minimizers[-1][0]
+    def remembering(method):
+        def run(runner, *arguments):
+            result = method(runner, *arguments)
+            repeats[id(judged(result).cluster)] = partial(method, replace(runner, protocol=original), *arguments)
+            return result
 
-    with quiet(), patch.object(search, "ScheduleMinimizer", remember):
+        return run
+
+    with quiet(), patch.multiple(CaseRunner, run=remembering(CaseRunner.run), replay=remembering(CaseRunner.replay)):
         wrong, _ = run_check(Check("attack", 1, "", load_module(lab.folder, "checks").adversary_attacks), faulty, 1)
-        [(minimizer, replay)] = minimizers
-        correct = replay.func(original, *replay.args[1:], minimizer.best.schedule)
+        correct = judged(repeats[id(faulty.minimized)]())
     wrong.is_minimized = True
     diagram = draw_failure(faulty.minimized, wrong)
-    pairs = zip(faulty.minimized.events, correct.cluster.events, strict=False)
-    first = next((event for event, other in pairs if behaviour(event) != behaviour(other)), None)
+    first = first_difference(faulty.minimized, correct.cluster)
     is_shown = first is not None and (first.node, first.time_s) in {
         (r.event.node, r.event.time_s) for r in diagram.rows
     }

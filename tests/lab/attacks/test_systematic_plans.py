@@ -26,7 +26,8 @@ BUGS = {
 
 @pytest.fixture(autouse=True)
 def no_random_plans(monkeypatch):
-    monkeypatch.setattr(search, "_random_episodes", lambda *arguments: ())
+    for episodes in ("random_episodes", "staged_episodes"):
+        monkeypatch.setattr(search.CaseRunner, episodes, lambda *arguments: ())
 
 
 def source_of(lab, solution, bug=None):
