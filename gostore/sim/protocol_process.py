@@ -194,7 +194,7 @@ class NodeWire:
         self._place.failed_app = self._place.raised = None
         self._cluster._instances.note_start(self._place)
         self._driver.start(self._node.draw_seed()[0], has_disk=self._node.has_disk)
-        if self._place.driver is not None and self._cluster._peers_are_pulled and not self._driver._is_on_graph:
+        if self._place.driver is not None and self._cluster._peers_are_pulled and self._cluster.topology is None:
             self._driver.core.update_peers = self.update_peers
         if self._place.life is ProcessState.STARTING:
             self._place.life = ProcessState.RUNNING
