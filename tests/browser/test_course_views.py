@@ -33,12 +33,30 @@ return isInSight;
 """
 
 
+OPEN = """
+jupyterapp.shell.currentWidget.dispose();
+return jupyterapp.commands.execute("docmanager:open", { path: arguments[0] }).then((panel) => panel.revealed);
+"""
+
+
+@pytest.fixture(scope="module")
+def page(tools, lab, tmp_path_factory):
+    """One window for all notebooks, because loading JupyterLab takes longer than most of them."""
+    lab.write("empty.ipynb", [""])
+    with tools.chromium(tmp_path_factory.mktemp("profile"), logs=False) as chromium:
+        set_window(chromium, 1366, 768)
+        page = tools.Page(chromium, lab, "empty.ipynb")
+        lab.end_kernel(lab.kernel_of("empty.ipynb"))
+        yield page
+
+
 @pytest.mark.parametrize("name", [name for name, indexes in VIEW_CELLS.items() if indexes])
-def test_the_view_is_in_sight_when_it_plays(tools, lab, chromium, name):
+def test_the_view_is_in_sight_when_it_plays(tools, lab, page, name):
     if not (lab.root / name).exists():
         lab.copy(PATHS[name].parent)
-    set_window(chromium, 1366, 768)
-    page = tools.Page(chromium, lab, name)
+    page.script(OPEN, name)
+    page.wait_idle()
+    tools.wait_for("the previous view to close", lambda: not page.find(".gs-view"), 120)
     try:
         for index in range(VIEW_CELLS[name][-1] + 1):
             page.command("notebook:run-cell-and-select-next")
@@ -46,6 +64,6 @@ def test_the_view_is_in_sight_when_it_plays(tools, lab, chromium, name):
                 tools.wait_for(f"the view of cell {index}", lambda: page.script(NEW_STAGE_IN_SIGHT), 120)
         assert page.errors() == []
         if folder := os.environ.get("SCREENSHOTS"):
-            chromium.save_screenshot(str(Path(folder, f"{name}.png")))
+            page.driver.save_screenshot(str(Path(folder, f"{name}.png")))
     finally:
         lab.end_kernel(lab.kernel_of(name))

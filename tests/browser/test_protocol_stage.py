@@ -65,6 +65,7 @@ def test_eight_unfamiliar_protocols_are_readable_and_accessible(show, chromium):
 def test_the_mouse_cuts_a_link_chooses_an_encoding_and_sorts_the_table(show, tools, chromium):
     cluster = gs.simulate(Echo, nx.path_graph(4), latency=1)
     with show(cluster) as page:
+        assert [name.text for name in page.find(".gs-flight text") if name.is_displayed()] == ["explore"]
         a, b = (page.find(f"[data-node={name}] .gs-body")[0] for name in ("n2", "n3"))
         halfway = [round((b.rect[axis] - a.rect[axis]) / 2) for axis in "xy"]
         tools.ActionChains(chromium).move_to_element_with_offset(a, *halfway).click().perform()

@@ -13,6 +13,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import BadRequest, NotSupported, Unavailable
 from gostore.sim.errors import BrokenInvariant
+from gostore.viz.live.steering import FailedCheck
 from tests.support.view_controls import Copy, flights, labels, notices, use, viewed
 
 
@@ -171,6 +172,17 @@ def test_a_redefined_class_is_reported_and_restarted(start, monkeypatch):
         view._tick()
         assert view.cluster is cluster, "the view follows the cluster that the user's code drives"
         assert not restarted.snapshot_sync()["running"]
+
+
+def test_a_failed_check_that_does_not_repeat_opens_in_the_debugger():
+    cluster = gs.simulate(Copy, 2)
+    with viewed(cluster) as view:
+        cluster.ask_sync("n1", "write", 1)
+        view.follow_grade("Copy", FailedCheck("copies", lambda: (None, cluster.space_time().debugger)), restart=False)
+        assert notices(view) == ["check"]
+        assert use(view, type="check") == ""
+        assert "debugger" in [message["type"] for message in view.sent]
+        assert view.cluster is cluster
 
 
 def test_a_restart_repeats_what_preceded_the_view():
