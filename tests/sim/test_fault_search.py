@@ -157,8 +157,8 @@ def test_an_assertion_in_a_task_group_is_a_violation():
 def test_the_diagram_marks_the_operations_and_the_lost_writes():
     diagram = search(StateFile, "no fsync").space_time()
     assert {event.kind for event in diagram.run.facts} == {"operation"}
-    assert "/state" in {event.data["file"] for event, _ in diagram.run.landmarks}
-    assert "/state" in diagram.text()
+    assert os.path.abspath("/state") in {event.data["file"] for event, _ in diagram.run.landmarks}
+    assert os.path.abspath("/state") in diagram.text()
 
 
 class Forgetful:

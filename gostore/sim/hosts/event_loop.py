@@ -148,11 +148,11 @@ class HostLoop(_SelectorLoop):  # type: ignore[misc]
 
     # the operating system
 
-    def _add_reader(self, fd: Any, callback: Any, *args: Any) -> Any:
+    def _add_reader(self, fd: Any, callback: Any, *args: Any, **options: Any) -> Any:
         # An open transport lives as long as its socket, so that no garbage collection closes it.
         if isinstance(transport := getattr(callback, "__self__", None), asyncio.BaseTransport):
             self._process.part(SocketTable)[fd].transport = transport
-        return super()._add_reader(fd, callback, *args)
+        return super()._add_reader(fd, callback, *args, **options)
 
     async def getaddrinfo(self, host: Any, port: Any, **options: Any) -> Any:
         return socket.getaddrinfo(host, port, **options)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -68,7 +69,9 @@ def disk_losses(disk: SimDisk, env: Env) -> Iterator[None]:
     for name in sorted(before | after):
         if before.get(name) != after.get(name):
             written, kept = (len(files[name]) if name in files else -1 for files in (before, after))
-            env.events.publish("writes_lost", file=f"/{name}", written=written, kept=kept)
+            env.events.publish(
+                "writes_lost", file=os.path.normpath(os.path.join(os.sep, name)), written=written, kept=kept
+            )
 
 
 class PublishedHistory(History):

@@ -33,7 +33,6 @@ from gostore.sim.hosts import (
 from gostore.sim.hosts.cpython import Function, Patch, assignment, can_redirect, redirection, unpatched
 from gostore.sim.hosts.libraries import extensions, numpy_support, set_order
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process, real_thread_id
-from gostore.usercode.module_origin import is_library
 
 _GUARDED: Final = {(owner, name): new for owner, name, new in determinism_guard._PATCHES}
 _SIMULATED: Final = (event_loop, file_objects, finalizers, main_thread, modules, output, selector, socket_objects)
@@ -144,9 +143,8 @@ def cover_new_libraries() -> None:
         library: Any = sys.modules.get(name)
         if issubclass(type(library), ModuleType) and name.partition(".")[0] != "gostore":
             patches = _library_patches(name, library)
-            if patches and is_library(name):
-                _patches.extend(patches)
-                _apply(patches)
+            _patches.extend(patches)
+            _apply(patches)
 
 
 @contextmanager

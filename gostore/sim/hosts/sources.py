@@ -17,6 +17,7 @@ from typing import Any, Final
 from gostore.sim import determinism_guard
 from gostore.sim.hosts.cpython import Function, Patch, assignment, class_method_redirection
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process
+from gostore.usercode.module_origin import is_library
 
 _UUID_EPOCH: Final = 0x01B21DD213814000
 """The Unix epoch in a time-based UUID (RFC 9562, section 5.1)."""
@@ -134,6 +135,6 @@ def generator_patches(name: str, library: ModuleType) -> Iterator[Patch]:
     if name == "aiohttp._websocket.writer":  # the generator of its masks is a default argument
         values += (library.WebSocketWriter.__init__.__kwdefaults__ or {}).values()
     for value in values:
-        if type(value) is random.Random:
+        if type(value) is random.Random and is_library(name):
             for method in ("random", "getrandbits"):
                 yield assignment(value, method, _generator_method(value, method))

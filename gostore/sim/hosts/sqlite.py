@@ -7,6 +7,7 @@ import sqlite3
 import threading
 import weakref
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 from urllib.parse import quote
@@ -20,6 +21,7 @@ from gostore.sim.hosts.cpython import Function, Patch, thread_id_replaced
 from gostore.sim.hosts.process import HostProcess, Replacement, real_thread_id
 
 _OPEN: Final[Function] = sqlite3.Connection.__init__
+_CLOSE: Final = sqlite3.Connection.close
 _PARAMETERS: Final = "database timeout detect_types isolation_level check_same_thread factory cached_statements uri"
 _METHODS: Final = {
     sqlite3.Connection: (
@@ -44,6 +46,20 @@ class _Ownership:
 
 
 _owners: Final[weakref.WeakValueDictionary[int, _Ownership]] = weakref.WeakValueDictionary()
+
+
+class _HostConnection(sqlite3.Connection):
+    """Closes without the ``ResourceWarning`` of Python 3.13, because a killed process cannot close anything."""
+
+    def __del__(self) -> None:
+        with suppress(sqlite3.Error):  # it was never opened, or its disk is gone
+            _CLOSE(self)
+
+
+def _create(process: HostProcess, /, *args: Any, **options: Any) -> Any:
+    if process.files is None or "factory" in (*options, *_PARAMETERS.split()[: len(args)]):
+        return NotImplemented
+    return _HostConnection(*args, **options)
 
 
 def _connect(process: HostProcess, connection: sqlite3.Connection, *args: Any, **options: Any) -> Any:
@@ -94,6 +110,7 @@ def _has_real_file(connection: sqlite3.Connection) -> bool:
 
 
 def replacements() -> Iterator[Replacement | Patch]:
+    yield Replacement(sqlite3, "connect", _create)
     yield Replacement(sqlite3.Connection, "__init__", _connect)
     for cls, names in _METHODS.items():
         for name in vars(cls).keys() & names.split():

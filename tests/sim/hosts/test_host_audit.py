@@ -28,9 +28,11 @@ CALLS = {
     "os.link": (os.link, "real", "other"),
     "os.system": (os.system, "echo > real"),
     "open": (_io.FileIO, "real", "w"),
-    "os.mkfifo": (getattr(os, "mkfifo", None), "other"),
+    "os.pipe": (os.pipe,),
     "os.remove": (unpatched(os.remove), "real"),
 }
+if hasattr(os, "mkfifo"):
+    CALLS["os.mkfifo"] = (os.mkfifo, "other")
 
 
 @pytest.fixture(autouse=True)

@@ -236,6 +236,13 @@ def test_hosts_and_test_code_share_connections_with_the_surrounding_program(tmp_
                 assert db.execute("select * from t").fetchall() == [(1,)]
 
 
+def test_a_database_of_a_killed_process_causes_no_warning(recwarn):
+    with gs.simulate_hosts({"a": gs.Host(lambda: (sqlite3.connect("/db"), time.sleep(9)))}) as cluster:
+        cluster.faults.restart_sync("a")
+    gc.collect()
+    assert not recwarn.list
+
+
 def test_a_start_waits_for_a_program_that_prepares_files():
     async def main():
         for number in range(200):
