@@ -162,6 +162,9 @@ def run(post, rng, script, nodes=NODES, **options):
         async def play():
             await script(cluster, letters)
             await cluster.sleep(QUIET_S)
+            if cluster.faults.active and len(cluster.deliveries) < len(letters.asking):
+                await cluster.faults.heal()  # the deadline counts from the last fault
+                await cluster.sleep(QUIET_S)
 
         cluster.run(play())
     return letters

@@ -439,7 +439,7 @@ class PaymentsAndAudits(Target):
     """The clients during the adversary's attacks. A request is a payment or, less often, a snapshot."""
 
     timeout_s, has_quorums, phases, requests_max, awaits_requests = 0.3, False, 4, 12, True
-    has_repeated_values = True
+    has_repeated_values, long_run = True, 34  # so many payments cannot overdraw an account
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)

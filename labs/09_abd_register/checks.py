@@ -14,6 +14,7 @@ from gostore.lab.adversary import Adversary, FaultModel, Target, attack
 
 NODES = ["n1", "n2", "n3", "n4", "n5"]
 PATIENCE_S = 30.0
+LOSS_MAX = 0.4
 SAVING_S = 0.05  # an answer may wait so long for the disk
 ALONE = "n1 replied before any other node had answered it. Which other nodes have stored this value?"
 OFF = "One of three nodes is down. How many replies can n2 get, and how many does it wait for?"
@@ -44,7 +45,7 @@ SPECIFICATION = gs.Specification(
 NOT_SPECIFIED = "whether any majority answers in time, and how many messages an operation takes"
 
 SYSTEM_MODEL = replace(TROUBLE, max_down=len(NODES), clock_skew=True)
-STATED_LIMITS = [f"answers within {PATIENCE_S:g} seconds"]
+STATED_LIMITS = [f"answers within {PATIENCE_S:g} seconds, even if {LOSS_MAX:.0%} of the messages are lost"]
 
 
 def play(register, rng, script, **options):
@@ -95,7 +96,7 @@ def any_majority_serves(register, rng):
             )
 
     async def lossy(cluster):
-        await cluster.faults.loss(0.4)
+        await cluster.faults.loss(LOSS_MAX)
         for number in range(5):
             try:
                 await ask(

@@ -617,13 +617,15 @@ class Transfers(Target):
 
     faults = SYSTEM_MODEL
     timeout_s, has_quorums, phases, requests_max = 3.0, False, 3, 6
-    load_interval_s, has_outages, has_repeated_values = 0.25, True, True
+    load_interval_s, has_outages, has_repeated_values, long_run = 0.25, True, True, 70
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
         self.client = Client(cluster)
 
     async def request(self, node):
+        if len(self.client.transfers) >= self.requests_max:
+            return await self.transfer_more(node)
         amount = 1 if self.repeats_values else 3 ** len(self.client.transfers)
         payer, payee = self.rng.sample(self.entry_nodes, 2)
         if self.repeats_values:
@@ -631,6 +633,18 @@ class Transfers(Target):
         if payer == "n1":
             amount += 729  # it cannot pay this twice
         return await self.client.transfer(node, {payer: -amount, payee: amount}) is not None
+
+    async def transfer_more(self, node):
+        """In the long run, a further transfer with a reply just moves the balances from which the others count."""
+        if len(self.client.transfers) > self.requests_max:  # one has no reply yet
+            return False
+        changes = dict(zip(self.rng.sample(self.nodes, 2), (-1, 1)))
+        if (answer := await self.client.transfer(node, changes)) is None:
+            return False
+        self.client.transfers = self.client.transfers[: self.requests_max]
+        for account, change in changes.items() if answer else ():
+            self.client.before[account] += change
+        return True
 
     async def fail_over(self, nodes):
         """A coordinator replies although a participant is down."""
@@ -648,7 +662,11 @@ class Transfers(Target):
         await self.client.settle()
 
     async def finish(self):
+        repeated = [transfer for transfer in self.client.transfers if transfer.answer and self.repeats_values]
         await self.client.settle()
+        for transfer in repeated[:1]:
+            await self.client.succeed(transfer.node, transfer.changes, "Equal transfers are different transfers.")
+            await self.client.settle()
         for node in ("n2", "n3"):
             money = await self.client.balance(node)
             await self.client.succeed("n1", {node: -money, "n1": money}, RESERVED)

@@ -9,7 +9,7 @@ from collections import Counter
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from itertools import pairwise, permutations
+from itertools import pairwise, permutations, product
 from typing import NamedTuple
 
 import gostore as gs
@@ -485,7 +485,7 @@ def attack_stage(cls, rng, stage):
 
     class Broadcasts(Target):
         faults, timeout_s, has_quorums, phases, requests_max = NETWORK, 0.3, False, 3, 8
-        has_repeated_values, long_run = True, 40
+        load_interval_s, has_repeated_values, long_run = 0.1, True, 40
 
         def __init__(self, cluster, rng):
             super().__init__(cluster, rng)
@@ -495,6 +495,14 @@ def attack_stage(cls, rng, stage):
             payload = self.rng.choice("ab") if self.repeats_values else f"m{len(self.run.requests) + 1}"
             await self.run.broadcast(node, payload, 0.02)
             return True
+
+        async def keep_up(self):
+            deadline_s = self.cluster.sim.now + PATIENCE_S
+            for node, (_, payload, _) in product(self.nodes, self.run.requests):
+                while repr(payload) not in self.run.delivered(node):
+                    if self.cluster.sim.now > deadline_s:
+                        self.run.judge_completeness()
+                    await self.cluster.sleep(0.1)
 
         async def finish(self):
             await self.run.conclude()

@@ -317,7 +317,8 @@ class PhaseRun:
 
     def _ask_again(self, node: str) -> None:
         phase = self._phase
-        if phase.requests and not self._waiting[node] and (phase.duration or self._succeeded[node] < phase.requests):
+        is_continuous = phase.duration and phase.shape is not Shape.LINKS
+        if phase.requests and not self._waiting[node] and (is_continuous or self._succeeded[node] < phase.requests):
             self._ask(node, 1 if node in self._refused else phase.concurrency)
 
     def _ask(self, node: str, count: int) -> None:

@@ -104,10 +104,10 @@ def _stale_exchanges(calm: Phase, target: type[Target]) -> Iterator[StagedPlan]:
 def _interrupting_crashes(rng: Random, calm: Phase, target: type[Target]) -> Iterator[StagedPlan]:
     """Yield plans in which only one node gets the last messages of the protagonist before its crash."""
     if not target.faults.restarts:
-        silence = replace(_only(calm, duration=0.5), loses=True)
+        silence = replace(_only(calm, duration=1.0), loses=True)
         for witness in range(1, COMPANIONS + 1):
             last = replace(_only(calm, (0, witness), requests=1, duration=0.2), loses=True, ends_in_crash=True)
-            yield StagedPlan((replace(silence, requests=1, concurrency=1, duration=0.3), last, silence))
+            yield StagedPlan((replace(silence, requests=1, concurrency=1), last, silence))
         return
     retry = replace(calm, shape=Shape.PROTAGONIST, duration=0.3)
     if target.has_quorums:

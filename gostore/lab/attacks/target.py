@@ -17,7 +17,7 @@ class Target(ABC):
 
     * ``faults``: whether messages are lost or duplicated, how many nodes may be down, and whether they restart.
       Messages may be held back on any links, unless the model has losses but no delays. A ``max_partitioned`` above 0
-      limits the nodes that this cuts off at a time.
+      limits the smaller side of the partitions that this imitates.
     * ``has_quorums``: whether a majority decides. The adversary then lets nodes compete for overlapping majorities.
     * ``pauses``: whether nodes may be paused, so that several timers expire at the same instant.
     * ``timeout_s``: the time within which a typical solution reacts to silence, for example with an election.
