@@ -671,3 +671,24 @@ def test_a_put_that_comes_out_of_a_cut_connection_after_its_file_is_deleted_is_n
 
     with simulate(5, seed=1) as cluster:
         cluster.run(main(cluster))
+
+
+@pytest.mark.parametrize(
+    ("function", "arguments"),
+    [
+        ("store", ("/f", "", None, None)),
+        ("store", ("/f", "", None, [None, False])),
+        ("store_together", ([["/f", "", {}, 5_000]],)),
+    ],
+)
+def test_a_first_attempt_that_its_retry_overtakes_leaves_no_intent(function, arguments):
+    async def main(cluster):
+        for node, repeated in (("n2", True), ("n1", False)):
+            await cluster.call(node, "fs", function, *arguments, ["writer", 1, 1], repeated, data=blob(5_000))
+            await cluster.wait_settled()
+        assert await cluster.fs.read("/f") == blob(5_000)
+        check = await cluster.fs.check()
+        assert (check["intents"], check["orphans"]) == (0, 0)
+
+    with simulate(3, fs={"inline_size_bytes_max": 256}, db={"shards": 2}) as cluster:
+        cluster.run(main(cluster))

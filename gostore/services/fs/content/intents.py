@@ -150,6 +150,13 @@ class Intents:
         """Stop tracking a write's intent (the record of its chunks) after the file's commit has deleted it from db."""
         self._close(intent)
 
+    async def may_remain(self, intent: Intent) -> bool:
+        """Return whether a consumed intent may still be in db, because a retry on another node has committed first."""
+        try:
+            return (await self._kv.get(INTENTS, intent.parts[0].key)).version == intent.parts[0].version
+        except GoStoreError:
+            return True
+
     async def give_up(self, intent: Intent) -> None:
         """Delete a failed write's intent (the db record that protects its chunks), so that they can be
         garbage-collected.

@@ -121,7 +121,8 @@ class _BatchWrite:
             raise
         if intent is not None:
             self._shop.intents.consumed(intent)
-        if self._request.repeated or any(entry.header is not None for entry in old):
+        has_garbage = self._request.repeated or any(entry.header is not None for entry in old)
+        if has_garbage or (intent is not None and await self._shop.intents.may_remain(intent)):
             self._shop.collector.want()
         duration_s = asyncio.get_running_loop().time() - started_s
         for header in headers:

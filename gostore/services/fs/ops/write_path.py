@@ -204,8 +204,11 @@ class Writer:
             raise
         self._leave()
         repeated = self._request is not None and self._request.repeated
-        # Chunks of the replaced version, of a retried splice or of an earlier attempt may now be unreferenced.
-        if repeated or self._splices > 1 or (before is not None and any(True for _ in before.referenced())):
+        done_before = self._request is not None and self._request.done_before
+        # A first attempt that the client's retry has overtaken leaves its intent behind.
+        has_other_attempts = repeated or (done_before and bool(self._chunks or self._splices))
+        # Chunks of the replaced version, of a retried splice or of another attempt may now be unreferenced.
+        if has_other_attempts or self._splices > 1 or (before is not None and any(True for _ in before.referenced())):
             self._shop.collector.want()
         self._shop.env.events.publish(
             "fs_write",
@@ -215,7 +218,7 @@ class Writer:
             chunks=len(header.chunks),
             write=header.write_id,
             repeated=repeated,
-            done_before=self._request is not None and self._request.done_before,
+            done_before=done_before,
             commit=self._request.committed if self._request is not None else 0,
             duration_s=asyncio.get_running_loop().time() - self._begun_s,
         )
