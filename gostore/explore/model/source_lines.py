@@ -18,7 +18,7 @@ class TracedEffect(NamedTuple):
     ``kind`` is ``send``, ``save``, ``reply`` or ``deliver``. ``line`` is 0 if the call did not come from the user's
     source. For a save, it is the line that calls ``me.save``, which shows what is persisted. For the other kinds it is
     the line in the callback itself, which shows the reason: ``self.lead()`` is more informative than the loop inside it
-    that sends to all peers.
+    that sends to all peers. A handler that gets all of the callback's arguments takes the callback's place.
     """
 
     kind: str
@@ -46,8 +46,11 @@ def trace_effects(callback: Callable[[], object], filename: str) -> list[TracedE
             return look
         if event == "call" and frame.f_code in _ACTS:
             kind = _ACTS[frame.f_code]
-            lines = _lines_above(frame, filename) or [returned_at if _sends_result(frame) else 0]
-            acts.append(TracedEffect(kind, lines[0] if kind == "save" else lines[-1]))
+            if callers := _callers_in(filename, frame):
+                line = (callers[0] if kind == "save" else _handler_among(callers)).f_lineno
+            else:
+                line = returned_at if _sends_result(frame) else 0
+            acts.append(TracedEffect(kind, line))
         return None
 
     previous_tracer = sys.gettrace()
@@ -64,12 +67,21 @@ def _sends_result(frame: FrameType) -> bool:
     return any(caller.f_code is Tasks.send_result.__code__ for caller, _ in traceback.walk_stack(frame))
 
 
-def _lines_above(frame: FrameType, filename: str) -> list[int]:
-    """Return the line numbers of the calling frames that belong to ``filename``, innermost first."""
-    lines = []
-    caller = frame.f_back
-    while caller is not None:
-        if caller.f_code.co_filename == filename:
-            lines.append(caller.f_lineno)
-        caller = caller.f_back
-    return lines
+def _callers_in(filename: str, frame: FrameType) -> list[FrameType]:
+    """Return the calling frames that belong to ``filename``, innermost first."""
+    return [caller for caller, _ in traceback.walk_stack(frame) if caller.f_code.co_filename == filename]
+
+
+def _handler_among(callers: list[FrameType]) -> FrameType:
+    """Return the outermost frame that does more than dispatch, as ``self.on_vote(sender, message)`` does."""
+    *inner, handler = callers
+    arguments = _argument_ids(handler)
+    while inner and arguments and _argument_ids(inner[-1]) == arguments:
+        handler = inner.pop()
+    return handler
+
+
+def _argument_ids(frame: FrameType) -> set[int]:
+    """Return the identities of a method's arguments after ``self``."""
+    code = frame.f_code
+    return {id(frame.f_locals.get(name)) for name in code.co_varnames[1 : code.co_argcount]}
