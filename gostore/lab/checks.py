@@ -10,8 +10,9 @@ from __future__ import annotations
 import inspect
 import random
 import traceback
-from collections.abc import Callable, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import ModuleType
@@ -208,6 +209,19 @@ def check(
     return mark
 
 
+_needs_feedback = ContextVar("needs_feedback", default=True)
+
+
+@contextmanager
+def without_feedback() -> Iterator[None]:
+    """Skip the extra runs of :func:`simplest`, for a caller that only asks whether a check fails."""
+    token = _needs_feedback.set(False)
+    try:
+        yield
+    finally:
+        _needs_feedback.reset(token)
+
+
 def simplest(run: Callable[[], T], *simpler: Callable[[], object]) -> T:
     """Return the result of ``run()``. If it fails, report the first of the ``simpler`` runs that also fails instead.
 
@@ -216,6 +230,8 @@ def simplest(run: Callable[[], T], *simpler: Callable[[], object]) -> T:
     try:
         return run()
     except Wrong:
+        if not _needs_feedback.get():
+            raise
         for other in simpler:
             with suppress(Inconclusive):
                 other()

@@ -10,13 +10,15 @@ from __future__ import annotations
 import ast
 import hashlib
 import json
+import time
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest, GoStoreError
-from gostore.lab.checks import Check
+from gostore.lab.checks import Check, without_feedback
 from gostore.lab.class_under_test import subject_of
 from gostore.lab.errors import GraderError
 from gostore.lab.grading.grader import run_check
@@ -336,6 +338,8 @@ class Results:
     survivors: dict[str, str] = field(default_factory=dict)
     checks: str = ""
     """The digest of the ``checks.py`` that the survivors passed."""
+    ungraded: dict[str, str] = field(default_factory=dict)
+    """The mutants that have no result yet. One that survived an earlier ``checks.py`` keeps its explanation here."""
 
     @classmethod
     def of(cls, lab: Lab) -> Results:
@@ -349,20 +353,61 @@ class Results:
         try:
             data = json.loads(file.read_text(encoding="utf-8"))
             caught = {name: check for check, names in data["caught"].items() for name in names}
-            return cls(file, caught, dict(data["survivors"]), data["checks"])
-        except (ValueError, KeyError, AttributeError) as error:
+            return cls(file, caught, dict(data["survivors"]), data["checks"], dict(data.get("ungraded", {})))
+        except (ValueError, TypeError, KeyError, AttributeError) as error:
             raise BadRequest(f"{file} cannot be read ({error!r}); delete it to grade the mutants again") from None
 
     def write(self) -> None:
         groups: dict[str, list[str]] = {}
         for name, check in sorted(self.caught.items()):
             groups.setdefault(check, []).append(name)
-        data = {"checks": self.checks, "survivors": dict(sorted(self.survivors.items())), "caught": groups}
+        data: dict[str, object] = {"checks": self.checks}
+        if self.ungraded:
+            data["ungraded"] = dict(sorted(self.ungraded.items()))
+        data |= {"survivors": dict(sorted(self.survivors.items())), "caught": groups}
         write_output(self.file, None, json.dumps(data, indent=1, ensure_ascii=False) + "\n")
+
+    def drop_outdated(self, lab: Lab, mutants: Sequence[Mutant]) -> None:
+        """Keep the results that still apply to ``mutants`` and the lab's checks, and mark the others as ungraded."""
+        names = {mutant.name for mutant in mutants}
+        reasons = self.ungraded | self.survivors
+        digest = hashlib.sha256((lab.folder / "checks.py").read_bytes()).hexdigest()[:16]
+        if digest != self.checks:
+            self.checks, self.survivors = digest, {}
+        self.caught = {name: check for name, check in self.caught.items() if name in names}
+        self.survivors = {name: reason for name, reason in self.survivors.items() if name in names}
+        self.ungraded = {name: reasons.get(name, "") for name in sorted(names.difference(self.caught, self.survivors))}
+
+    def record(self, mutant: Mutant, check: str) -> None:
+        """Store the result of an ungraded mutant. ``check`` has caught it, or is empty for a survivor."""
+        reason = self.ungraded.pop(mutant.name)
+        if check:
+            self.caught[mutant.name] = check
+        else:
+            self.survivors[mutant.name] = reason
+        self.write()
 
     @property
     def unexplained(self) -> list[str]:
         return [name for name, reason in self.survivors.items() if not reason]
+
+
+class CheckRanking:
+    """Orders checks by their CPU time per caught mutant, so that few mutants reach the expensive ones.
+
+    The order decides only which check is credited with a mutant, not whether the mutant survives.
+    """
+
+    def __init__(self) -> None:
+        self._spent_s: defaultdict[str, float] = defaultdict(float)
+        self._catches: Counter[str] = Counter()
+
+    def order(self, checks: Sequence[Check]) -> list[Check]:
+        return sorted(checks, key=lambda check: self._spent_s[check.name] / (self._catches[check.name] + 1))
+
+    def record(self, check: Check, spent_s: float, *, has_caught: bool) -> None:
+        self._spent_s[check.name] += spent_s
+        self._catches[check.name] += has_caught
 
 
 def mutants_in(lab: Lab) -> list[Mutant]:
@@ -384,47 +429,41 @@ def try_mutants(lab: Lab, say: Callable[[str], None] = lambda text: None) -> Res
     """
     results = Results.of(lab)
     mutants = mutants_in(lab)
-    names = {mutant.name for mutant in mutants}
-    digest = hashlib.sha256((lab.folder / "checks.py").read_bytes()).hexdigest()[:16]
-    again = results.survivors if results.checks != digest else {}
-    results.caught = {name: check for name, check in results.caught.items() if name in names}
-    results.survivors = {name: reason for name, reason in results.survivors.items() if name in names}
-    order = list(lab.checks)
-    for number, mutant in enumerate(mutants, 1):
-        if mutant.name in results.caught or (mutant.name in results.survivors and mutant.name not in again):
-            continue
-        by = caught_by(lab, mutant, order)
-        if by:
-            results.survivors.pop(mutant.name, None)
-            results.caught[mutant.name] = by
-        else:
-            results.survivors.setdefault(mutant.name, "")
-        results.write()
-        say(f"[{number}/{len(mutants)}] {mutant.name} ({by or 'SURVIVES'})")
-    results.checks = digest
+    results.drop_outdated(lab, mutants)
     results.write()
+    ranking = CheckRanking()
+    for number, mutant in enumerate(mutants, 1):
+        if mutant.name in results.ungraded:
+            by = caught_by(lab, mutant, lab.checks, ranking)
+            results.record(mutant, by)
+            say(f"[{number}/{len(mutants)}] {mutant.name} ({by or 'SURVIVES'})")
     return results
 
 
-def caught_by(lab: Lab, mutant: Mutant, order: list[Check]) -> str:
+def caught_by(lab: Lab, mutant: Mutant, order: Sequence[Check], ranking: CheckRanking | None = None) -> str:
     """Return the name of the first check that catches the mutant, or an empty string if it survives.
 
-    That check moves up one position in ``order``, because it may also catch the next mutant. Every check runs with one
-    seed before any check runs with the next.
+    ``ranking`` reorders the checks by their success with earlier mutants. Every check runs with one seed before any
+    check runs with the next.
     """
+    ranking = ranking or CheckRanking()
     try:
         subject = subject_of(
             extract_class_source(mutant.source, lab.class_name), protocol=lab.kind == "protocol", trusted=True
         )
     except GoStoreError:
         return NOT_RUN
-    with quiet():
+    with quiet(), without_feedback():
         try:
             subject.student()
             for seed in range(1, min(lab.seeds, SEEDS) + 1):
-                for index, check in enumerate(order):
-                    if (seed == 1 or not check.once) and run_check(check, subject, seed)[0] is not None:
-                        order.insert(max(0, index - 1), order.pop(index))
+                for check in ranking.order(order):
+                    if check.once and seed > 1:
+                        continue
+                    start_s = time.process_time()
+                    wrong, _ = run_check(check, subject, seed, first=seed == 1)
+                    ranking.record(check, time.process_time() - start_s, has_caught=wrong is not None)
+                    if wrong is not None:
                         return check.name
         except GraderError:
             raise
