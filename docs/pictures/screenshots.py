@@ -248,7 +248,7 @@ def leaders_in(view: Any) -> list[str]:
 
 
 def one_leader_per_term(nodes: dict[str, Any]) -> bool:
-    terms = [node.term for name, node in nodes.items() if node.leader == name]
+    terms = [node.current_term for name, node in nodes.items() if node.leader == name]
     return len(terms) == len(set(terms))
 
 

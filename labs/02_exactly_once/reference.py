@@ -1,38 +1,57 @@
 """The reference solution of lab 02: sequence numbers, acknowledgements and retransmission, as in TCP."""
 
-AGAIN_S = 0.2
+from typing import NamedTuple
+
+RETRANSMIT_S = 0.2
+
+
+class Data(NamedTuple):
+    seq: int
+    text: str
+
+
+class Ack(NamedTuple):
+    """A selective acknowledgement: it says nothing about earlier texts."""
+
+    seq: int
 
 
 class Post:
     def __init__(self, me):
         self.me = me
-        self.sent = dict.fromkeys(me.peers, 0)  # how many texts each has been sent
-        self.open = {peer: {} for peer in me.peers}  # number -> text, not yet acknowledged
-        self.next = dict.fromkeys(me.peers, 1)  # the number that is to be delivered next
-        self.early = {peer: {} for peer in me.peers}  # what came before its turn
+        # The sender's state, for each receiver
+        self.last_seq = dict.fromkeys(me.peers, 0)
+        self.unacked = {peer: {} for peer in me.peers}  # sequence number -> text
+        # The receiver's state, for each sender
+        self.expected = dict.fromkeys(me.peers, 1)  # the sequence number to deliver next
+        self.buffer = {peer: {} for peer in me.peers}  # texts that have arrived out of order
 
     def on_request(self, request):
         to, text = request.args
-        self.sent[to] += 1
-        self.open[to][self.sent[to]] = text
-        self.me.send(to, {"type": "text", "number": self.sent[to], "text": text})
-        self.me.timer(to, AGAIN_S)
+        self.last_seq[to] += 1
+        self.unacked[to][self.last_seq[to]] = text
+        self.me.send(to, Data(self.last_seq[to], text))
+        self.me.timer(to, RETRANSMIT_S)
         request.reply()
 
     def on_timer(self, to):
-        for number, text in self.open[to].items():
-            self.me.send(to, {"type": "text", "number": number, "text": text})
-        if self.open[to]:
-            self.me.timer(to, AGAIN_S)
+        for seq, text in self.unacked[to].items():
+            self.me.send(to, Data(seq, text))
+        if self.unacked[to]:
+            self.me.timer(to, RETRANSMIT_S)
 
     def on_message(self, sender, message):
-        number = message["number"]
-        if message["type"] == "got":
-            self.open[sender].pop(number, None)
-            return
-        self.me.send(sender, {"type": "got", "number": number})
-        if number >= self.next[sender]:
-            self.early[sender][number] = message["text"]
-        while self.next[sender] in self.early[sender]:
-            self.me.deliver(self.early[sender].pop(self.next[sender]))
-            self.next[sender] += 1
+        match message:
+            case Data(seq, text):
+                self.on_data(sender, seq, text)
+            case Ack(seq):
+                self.unacked[sender].pop(seq, None)
+
+    def on_data(self, sender, seq, text):
+        """Acknowledge even a duplicate, because the first acknowledgement may have been lost."""
+        self.me.send(sender, Ack(seq))
+        if seq >= self.expected[sender]:
+            self.buffer[sender][seq] = text
+        while self.expected[sender] in self.buffer[sender]:
+            self.me.deliver(self.buffer[sender].pop(self.expected[sender]))
+            self.expected[sender] += 1

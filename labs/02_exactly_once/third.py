@@ -1,39 +1,53 @@
-"""Another correct solution of lab 02: a message holds all texts that are not yet confirmed, in their order.
+"""Another correct solution of lab 02: go-back-N with cumulative acknowledgements.
 
-There is one number for each pair of nodes: how many texts have arrived.
+One message holds the whole window of unacknowledged texts, so the receiver needs no buffer.
 """
 
-AT_ONCE = 100
+from typing import NamedTuple
+
+WINDOW = 100
+RETRANSMIT_S = 0.15
+
+
+class Data(NamedTuple):
+    base: int  # the number of texts that precede these
+    texts: list
+
+
+class Ack(NamedTuple):
+    delivered: int
 
 
 class Post:
     def __init__(self, me):
         self.me = me
-        self.rest = {peer: [] for peer in me.peers}
-        self.confirmed = dict.fromkeys(me.peers, 0)
-        self.got = dict.fromkeys(me.peers, 0)
+        self.unacked = {peer: [] for peer in me.peers}
+        self.base = dict.fromkeys(me.peers, 0)  # receiver -> the number of acknowledged texts
+        self.delivered = dict.fromkeys(me.peers, 0)  # sender -> the number of delivered texts
 
     def on_request(self, request):
         to, text = request.args
-        self.rest[to].append(text)
-        if len(self.rest[to]) == 1:
-            self.on_timer(to)
+        self.unacked[to].append(text)
+        if len(self.unacked[to]) == 1:
+            self.transmit(to)
         request.reply()
 
     def on_timer(self, to):
-        if self.rest[to]:
-            self.me.send(to, {"type": "texts", "after": self.confirmed[to], "texts": self.rest[to][:AT_ONCE]})
-            self.me.timer(to, 0.15)
+        self.transmit(to)
+
+    def transmit(self, to):
+        if self.unacked[to]:
+            self.me.send(to, Data(self.base[to], self.unacked[to][:WINDOW]))
+            self.me.timer(to, RETRANSMIT_S)
 
     def on_message(self, sender, message):
-        if message["type"] == "texts":
-            for text in message["texts"][self.got[sender] - message["after"] :]:
-                self.me.deliver(text)
-                self.got[sender] += 1
-            self.me.send(sender, {"type": "got", "count": self.got[sender]})
-            return
-        new = message["count"] - self.confirmed[sender]
-        if new > 0:
-            self.rest[sender] = self.rest[sender][new:]
-            self.confirmed[sender] += new
-            self.on_timer(sender)
+        match message:
+            case Data(base, texts):
+                for text in texts[self.delivered[sender] - base :]:
+                    self.me.deliver(text)
+                    self.delivered[sender] += 1
+                self.me.send(sender, Ack(self.delivered[sender]))
+            case Ack(delivered) if delivered > self.base[sender]:
+                del self.unacked[sender][: delivered - self.base[sender]]
+                self.base[sender] = delivered
+                self.transmit(sender)

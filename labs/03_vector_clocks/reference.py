@@ -7,15 +7,15 @@ Global States of Distributed Systems" (1989).
 
 class Clock:
     def __init__(self, name, names):
-        self.mine = names.index(name)
-        self.known = [0] * len(names)
+        self.index = names.index(name)
+        self.vector = [0] * len(names)
 
     def event(self):
-        self.known[self.mine] += 1
-        return list(self.known)
+        self.vector[self.index] += 1
+        return list(self.vector)
 
     def receive(self, stamp):
-        self.known = [max(own, told) for own, told in zip(self.known, stamp)]
+        self.vector = [max(own, received) for own, received in zip(self.vector, stamp)]
         return self.event()
 
     def before(self, a, b):

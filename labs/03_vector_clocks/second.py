@@ -8,17 +8,17 @@ The numbers are the same as in a vector clock (Mattern, 1989).
 class Clock:
     def __init__(self, name, names):
         self.name = name
-        self.heard = {}
+        self.vector = {}
 
     def event(self):
-        self.heard[self.name] = self.heard.get(self.name, 0) + 1
-        return {"of": self.name, "heard": dict(self.heard)}
+        self.vector[self.name] = self.vector.get(self.name, 0) + 1
+        return {"node": self.name, "vector": dict(self.vector)}
 
     def receive(self, stamp):
-        for name, count in stamp["heard"].items():
-            self.heard[name] = max(count, self.heard.get(name, 0))
+        for name, count in stamp["vector"].items():
+            self.vector[name] = max(count, self.vector.get(name, 0))
         return self.event()
 
     def before(self, a, b):
-        own = a["heard"][a["of"]]
-        return b["heard"].get(a["of"], 0) >= own and a != b
+        own = a["vector"][a["node"]]
+        return b["vector"].get(a["node"], 0) >= own and a != b

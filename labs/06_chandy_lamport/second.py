@@ -1,69 +1,101 @@
-"""Another correct solution of lab 06: no markers, and channels need no order. Payments say which pictures they follow.
+"""Another correct solution of lab 06: each payment names the snapshots that precede it, so channels need not be FIFO.
 
-Lai, Yang: "On Distributed Snapshots" (1987); that everything has come is found by counting, as in Mattern: "Efficient
-Algorithms for Distributed Snapshots and Global Virtual Time Approximation" (1993).
+Lai, Yang: "On Distributed Snapshots" (1987). The initiator detects termination by counting messages, as in Mattern:
+"Efficient Algorithms for Distributed Snapshots and Global Virtual Time Approximation" (1993).
 """
+
+from typing import NamedTuple
+
+
+class Payment(NamedTuple):
+    amount: int
+    recorded: dict  # the paper's colour, for every initiator
+
+
+class Record(NamedTuple):
+    number: int
+
+
+class Report(NamedTuple):
+    number: int
+    balance: int
+    sent: dict
+    received: dict
+
+
+class InTransit(NamedTuple):
+    """Reports a payment that was sent before a snapshot and received after it."""
+
+    number: int
+    channel: str
+    amount: int
 
 
 class Bank:
     def __init__(self, me):
         self.me = me
         self.balance = 1000
-        self.sent = dict.fromkeys(me.peers, 0)  # payments to each node
-        self.got = dict.fromkeys(me.peers, 0)
-        self.taken = dict.fromkeys([me.name, *me.peers], 0)  # auditor -> how many of its pictures I am in
-        self.pictures = {}  # of my own: number -> request, reports, payments that were on the way
+        self.sent = dict.fromkeys(me.peers, 0)  # the number of payments to each node
+        self.received = dict.fromkeys(me.peers, 0)
+        self.recorded = dict.fromkeys([me.name, *me.peers], 0)  # initiator -> its latest snapshot that is recorded here
+        self.snapshots = {}  # initiated here: number -> the request, the reports, and the states of the channels
 
     def on_request(self, request):
         if request.kind == "pay":
             to, amount = request.args
             self.balance -= amount
             self.sent[to] += 1
-            self.me.send(to, {"type": "pay", "amount": amount, "taken": self.taken})
+            self.me.send(to, Payment(amount, self.recorded))
             request.reply()
             return
-        number = self.taken[self.me.name] + 1
-        self.pictures[number] = (request, {}, {})
-        self.take({self.me.name: number})
+        number = self.recorded[self.me.name] + 1
+        self.snapshots[number] = (request, {}, {})
+        self.record(self.me.name, number)
         for peer in self.me.peers:
-            self.me.send(peer, {"type": "take", "taken": {self.me.name: number}})
+            self.me.send(peer, Record(number))
 
-    def take(self, taken):
-        """Be in all pictures that the sender is in, before anything it did afterwards."""
-        for auditor, number in taken.items():
-            while self.taken[auditor] < number:
-                self.taken[auditor] += 1
-                report = {"balance": self.balance, "sent": dict(self.sent), "got": dict(self.got)}
-                self.tell(auditor, {"type": "report", "number": self.taken[auditor], **report})
+    def record(self, initiator, latest):
+        while self.recorded[initiator] < latest:
+            self.recorded[initiator] += 1
+            self.send(initiator, Report(self.recorded[initiator], self.balance, dict(self.sent), dict(self.received)))
 
-    def tell(self, auditor, message):
-        if auditor == self.me.name:
-            self.on_message(auditor, message)
+    def send(self, node, message):
+        if node == self.me.name:
+            self.on_message(node, message)
         else:
-            self.me.send(auditor, message)
+            self.me.send(node, message)
 
     def on_message(self, sender, message):
-        if message["type"] in ("pay", "take"):
-            self.take(message["taken"])
-        if message["type"] == "pay":
-            self.balance += message["amount"]
-            self.got[sender] += 1
-            for auditor, number in self.taken.items():
-                for late in range(message["taken"][auditor] + 1, number + 1):
-                    self.tell(auditor, {"type": "late", "number": late, "amount": message["amount"],
-                                        "channel": f"{sender}>{self.me.name}"})  # fmt: skip
-        elif message["type"] != "take":
-            request, reports, late = self.pictures[message["number"]]
-            if message["type"] == "report":
+        match message:
+            case Payment(amount, recorded):
+                self.on_payment(sender, amount, recorded)
+            case Record(number):
+                self.record(sender, number)
+            case Report(number):
+                _, reports, _ = self.snapshots[number]
                 reports[sender] = message
-            else:
-                late.setdefault(message["channel"], []).append(message["amount"])
-            self.finish(message["number"], request, reports, late)
+                self.reply_if_complete(number)
+            case InTransit(number, channel, amount):
+                _, _, channels = self.snapshots[number]
+                channels.setdefault(channel, []).append(amount)
+                self.reply_if_complete(number)
 
-    def finish(self, number, request, reports, late):
-        if len(reports) == len(self.taken) and all(
-            reports[a]["sent"][b] == reports[b]["got"][a] + len(late.get(f"{a}>{b}", []))
-            for a in reports for b in reports if a != b
-        ):  # fmt: skip
-            del self.pictures[number]
-            request.reply({name: report["balance"] for name, report in reports.items()} | late)
+    def on_payment(self, sender, amount, recorded):
+        # A snapshot that precedes the sending must also precede the receipt.
+        for initiator, latest in recorded.items():
+            self.record(initiator, latest)
+        self.balance += amount
+        self.received[sender] += 1
+        for initiator, latest in self.recorded.items():
+            for number in range(recorded[initiator] + 1, latest + 1):
+                self.send(initiator, InTransit(number, f"{sender}>{self.me.name}", amount))
+
+    def reply_if_complete(self, number):
+        request, reports, channels = self.snapshots[number]
+        if len(reports) == len(self.recorded) and all(
+            sent == reports[payee].received[payer] + len(channels.get(f"{payer}>{payee}", []))
+            for payer, report in reports.items()
+            for payee, sent in report.sent.items()
+        ):
+            del self.snapshots[number]
+            request.reply({name: report.balance for name, report in reports.items()} | channels)

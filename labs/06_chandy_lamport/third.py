@@ -4,65 +4,80 @@ A log may contain the receipt of a payment that is not yet in the payer's log. I
 The result is a consistent cut (Mattern, 1989): every payment that was received in it was also sent in it.
 """
 
-PAID, GOT = "paid", "got"
+from typing import NamedTuple
+
+SENT, RECEIVED = "sent", "received"
+
+
+class Payment(NamedTuple):
+    amount: int
+
+
+class Collect(NamedTuple):
+    number: int
+
+
+class Report(NamedTuple):
+    number: int
+    log: list
 
 
 class Bank:
     def __init__(self, me):
         self.me = me
-        self.book = []  # [PAID or GOT, the other node, amount]
-        self.audits = {}  # number -> request, books
+        self.log = []  # [SENT or RECEIVED, the other node, amount]
+        self.snapshots = {}  # number -> request, logs
         self.count = 0
 
     def on_request(self, request):
         if request.kind == "pay":
             to, amount = request.args
-            self.book.append([PAID, to, amount])
-            self.me.send(to, {"type": "pay", "amount": amount})
+            self.log.append([SENT, to, amount])
+            self.me.send(to, Payment(amount))
             request.reply()
             return
         self.count += 1
-        self.audits[self.count] = (request, {self.me.name: list(self.book)})
+        self.snapshots[self.count] = (request, {self.me.name: list(self.log)})
         for peer in self.me.peers:
-            self.me.send(peer, {"type": "show", "number": self.count})
+            self.me.send(peer, Collect(self.count))
 
     def on_message(self, sender, message):
-        if message["type"] == "pay":
-            self.book.append([GOT, sender, message["amount"]])
-        elif message["type"] == "show":
-            self.me.send(sender, {"type": "book", "number": message["number"], "book": self.book})
-        else:
-            request, books = self.audits[message["number"]]
-            books[sender] = message["book"]
-            if len(books) == len(self.me.peers) + 1:
-                del self.audits[message["number"]]
-                request.reply(picture(books))
+        match message:
+            case Payment(amount):
+                self.log.append([RECEIVED, sender, amount])
+            case Collect(number):
+                self.me.send(sender, Report(number, self.log))
+            case Report(number, log):
+                request, logs = self.snapshots[number]
+                logs[sender] = log
+                if len(logs) == len(self.me.nodes()):
+                    del self.snapshots[number]
+                    request.reply(consistent_cut(logs))
 
 
-def amounts(book, kind, other):
-    return [amount for what, node, amount in book if (what, node) == (kind, other)]
+def amounts(log, kind, other):
+    return [amount for event, node, amount in log if (event, node) == (kind, other)]
 
 
-def picture(books):
-    while any([close(books, name) for name in books]):
-        pass
-    found = {}
-    for name, book in books.items():
-        found[name] = 1000 + sum(amount if kind == GOT else -amount for kind, _, amount in book)
-        for other in books:
-            found[f"{other}>{name}"] = amounts(books[other], PAID, name)[len(amounts(book, GOT, other)) :]
-            if other == name:
-                del found[f"{other}>{name}"]
-    return found
+def consistent_cut(logs):
+    while any([roll_back(logs, name) for name in logs]):
+        pass  # a rollback can create orphans in other logs
+    snapshot = {}
+    for name, log in logs.items():
+        snapshot[name] = 1000 + sum(amount if kind == RECEIVED else -amount for kind, _, amount in log)
+        for other in logs:
+            if other != name:
+                snapshot[f"{other}>{name}"] = amounts(logs[other], SENT, name)[len(amounts(log, RECEIVED, other)) :]
+    return snapshot
 
 
-def close(books, name):
-    """End a book before the first payment that its payer does not know of; whether there was one."""
-    left = {other: len(amounts(book, PAID, name)) for other, book in books.items()}
-    for line, (kind, other, _) in enumerate(books[name]):
-        if kind == GOT:
-            left[other] -= 1
-            if left[other] < 0:
-                books[name] = books[name][:line]
+def roll_back(logs, name):
+    """Truncate a log before its first orphan, a receipt that its payer's log lacks. Return whether there was one."""
+    unmatched = {other: len(amounts(log, SENT, name)) for other, log in logs.items()}
+    for index, (kind, other, _) in enumerate(logs[name]):
+        if kind == RECEIVED:
+            unmatched[other] -= 1
+            if unmatched[other] < 0:
+                logs[name] = logs[name][:index]
                 return True
     return False

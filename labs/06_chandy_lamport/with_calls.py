@@ -1,4 +1,4 @@
-"""A solution of lab 06 with calls: the initiator collects every node's part with one call, and sends no markers.
+"""A solution of lab 06 with calls: the initiator collects every node's report with one call, and sends no markers.
 
 A payment says which snapshots precede it, and a channel holds the payments that were sent but not received. Lai and
 Yang: "On Distributed Snapshots" (Information Processing Letters 25(3), 1987).
@@ -19,7 +19,7 @@ class Collect:
 
 
 @dataclass(frozen=True)
-class Part:
+class Report:
     balance: int
     sent: dict
     received: dict
@@ -32,7 +32,7 @@ class Bank:
         self.sent = dict.fromkeys(me.peers, ())
         self.received = dict.fromkeys(me.peers, 0)
         self.snapshots = dict.fromkeys(me.nodes(), 0)
-        self.parts = {}
+        self.reports = {}
 
     async def on_request(self, request):
         if request.kind == "pay":
@@ -41,16 +41,16 @@ class Bank:
             self.sent[to] += (amount,)
             self.me.send(to, Payment(amount, self.snapshots))
             return request.reply()
-        parts = await self.me.quorum(Collect(self.snapshots[self.me.name] + 1), len(self.me.nodes()))
-        snapshot = {name: part.balance for name, part in parts.items()}
-        for payer, part in parts.items():
-            for payee, amounts in part.sent.items():
-                snapshot[f"{payer}>{payee}"] = list(amounts[parts[payee].received[payer] :])
+        reports = await self.me.quorum(Collect(self.snapshots[self.me.name] + 1), len(self.me.nodes()))
+        snapshot = {name: report.balance for name, report in reports.items()}
+        for payer, report in reports.items():
+            for payee, amounts in report.sent.items():
+                snapshot[f"{payer}>{payee}"] = list(amounts[reports[payee].received[payer] :])
         return snapshot
 
     def on_call(self, sender, message):
         self.record(sender, message.number)
-        return self.parts.pop((sender, message.number))
+        return self.reports.pop((sender, message.number))
 
     def on_message(self, sender, message):
         for initiator, number in message.snapshots.items():
@@ -61,4 +61,6 @@ class Bank:
     def record(self, initiator, latest):
         while self.snapshots[initiator] < latest:
             self.snapshots[initiator] += 1
-            self.parts[initiator, self.snapshots[initiator]] = Part(self.balance, dict(self.sent), dict(self.received))
+            self.reports[initiator, self.snapshots[initiator]] = Report(
+                self.balance, dict(self.sent), dict(self.received)
+            )

@@ -6,15 +6,15 @@ from gostore.lab.proof import Mistake
 
 BOOKS = (Path(__file__).parent / "third.py").read_text(encoding="utf-8")
 
-NEW = "        if picture not in self.open:\n"
-APPEND = '[f"{sender}>{self.me.name}"].append(message["amount"])'
-CLOSED = "        if not self.open[picture]:\n"
-DELETE = "            del self.open[picture]\n"
-PART = "self.mine.pop(picture)"
-REMOVE = "        self.open[picture].remove(sender)\n"
+NEW = "        if id not in self.recording:\n"
+APPEND = '[f"{sender}>{self.me.name}"].append(amount)'
+CLOSED = "        if not self.recording[id]:\n"
+DELETE = "            del self.recording[id]\n"
+PART = "self.recorded.pop(id)"
+REMOVE = "        self.recording[id].remove(sender)\n"
 COUNT = "        self.count = 0\n"
 MARK = """        for peer in self.me.peers:
-            self.me.send(peer, {"type": "marker", "picture": picture})
+            self.me.send(peer, Marker(id))
 """
 # At a time that the auditor names, all write down their balance. A payment says when it left. Right with equal clocks.
 CLOCKS = """
@@ -64,151 +64,205 @@ class Bank:
                 self.auditors.pop(message["number"]).reply(found)
 """
 
-OPEN = "        self.open[picture] = list(self.me.peers)\n"
+OPEN = "        self.recording[id] = list(self.me.peers)\n"
 QUEUE = "130 payments are on a channel that takes 8 s. Do you record all, until the marker?"
 
 MISTAKES = [
     Mistake(
-        "asks everybody for the balance", "snapshot_conserves_money",
+        "asks everybody for the balance",
+        "snapshot_conserves_money",
         "Record every payment that arrives on a channel between your own recording and that channel's marker.",
         ("if sender in channels:", "if False:"),
     ),
     Mistake(
-        "stops payments", "payments_go_on", "A snapshot is in progress. Payments must not wait for it.",
-        ('        if request.kind == "pay":\n',
-         '        if request.kind == "pay" and self.open:\n            self.waiting.append(request)\n'
-         '        elif request.kind == "pay":\n'),
-        (DELETE, DELETE + "            while self.waiting and not self.open:\n"
-                          "                self.on_request(self.waiting.pop(0))\n"),
+        "stops payments",
+        "payments_go_on",
+        "A snapshot is in progress. Payments must not wait for it.",
+        (
+            '        if request.kind == "pay":\n',
+            '        if request.kind == "pay" and self.recording:\n'
+            "            self.waiting.append(request)\n"
+            '        elif request.kind == "pay":\n',
+        ),
+        (
+            DELETE,
+            DELETE + "            while self.waiting and not self.recording:\n"
+            "                self.on_request(self.waiting.pop(0))\n",
+        ),
         (COUNT, COUNT + "        self.waiting = []\n"),
     ),
     Mistake(
-        "records also the marker's own channel", "each_payment_counts_once",
+        "records also the marker's own channel",
+        "each_payment_counts_once",
         "Send the markers at once when you record, and stop recording a channel when its marker arrives.",
         ("            if sender in channels:\n", "            if channels:\n"),
     ),
     Mistake(
-        "a second marker records again", "each_payment_counts_once",
+        "a second marker records again",
+        "each_payment_counts_once",
         "A node records its balance once per snapshot, at the first marker.",
-        (REMOVE, "        self.mine[picture][self.me.name] = self.balance\n" + REMOVE),
+        (REMOVE, "        self.recorded[id][self.me.name] = self.balance\n" + REMOVE),
     ),
     Mistake(
-        "two pictures share their variables", "concurrent_snapshots",
+        "two pictures share their variables",
+        "concurrent_snapshots",
         "Two snapshots are in progress. Does each have its own identifier and its own state?",
-        ("picture = (self.me.name, self.count)", 'picture = (self.me.name, "the picture")'),
-        ("self.mine[picture]", 'self.mine["the picture"]'), (PART, 'self.mine["the picture"]'),
+        ("id = (self.me.name, self.count)", 'id = (self.me.name, "shared")'),
+        ("self.recorded[id]", 'self.recorded["shared"]'),
+        (PART, 'self.recorded["shared"]'),
     ),
     Mistake(
-        "remembers one payment of each channel", "snapshot_conserves_money",
+        "remembers one payment of each channel",
+        "snapshot_conserves_money",
         "Record every payment that arrives on a channel between your own recording and that channel's marker.",
-        (APPEND, '[f"{sender}>{self.me.name}"] = [message["amount"]]'),
+        (APPEND, '[f"{sender}>{self.me.name}"] = [amount]'),
     ),
     Mistake(
-        "the marker leaves later than the picture is taken", "each_payment_counts_once",
+        "the marker leaves later than the picture is taken",
+        "each_payment_counts_once",
         "Send the markers at once when you record, and stop recording a channel when its marker arrives.",
-        (MARK, "        self.me.timer(picture, 0.2)\n\n    def on_timer(self, picture):\n" + MARK),
+        (MARK, "        self.me.timer(id, 0.2)\n\n    def on_timer(self, id):\n" + MARK),
     ),
     Mistake(
-        "reports before the last marker has come", "snapshot_conserves_money",
+        "reports before the last marker has come",
+        "snapshot_conserves_money",
         "Record every payment that arrives on a channel between your own recording and that channel's marker.",
-        (CLOSED, "        if len(self.open[picture]) == 1:\n"),
-        (NEW, "        if picture in self.done:\n            return\n" + NEW),
-        (DELETE, DELETE + "            self.done.append(picture)\n"), (COUNT, COUNT + "        self.done = []\n"),
+        (CLOSED, "        if len(self.recording[id]) == 1:\n"),
+        (NEW, "        if id in self.done:\n            return\n" + NEW),
+        (DELETE, DELETE + "            self.done.append(id)\n"),
+        (COUNT, COUNT + "        self.done = []\n"),
     ),
     Mistake(
-        "shows what there was at first", "snapshot_conserves_money",
+        "shows what there was at first",
+        "snapshot_conserves_money",
         "A snapshot must be taken after it was requested. Do you reuse an earlier one?",
-        ("= {self.me.name: self.balance} |", "= {self.me.name: 1000} |"), ("if sender in channels:", "if False:"),
+        ("= {self.me.name: self.balance} |", "= {self.me.name: 1000} |"),
+        ("if sender in channels:", "if False:"),
     ),
     Mistake(
-        "passes on every marker", "messages_per_snapshot",
+        "passes on every marker",
+        "messages_per_snapshot",
         "One marker per channel and one report per node are enough. What else do you send?",
-        (REMOVE, "        if sender in self.open[picture]:\n    " + MARK.replace("\n ", "\n     ") + "    " + REMOVE),
-        (NEW, "        if picture in self.done:\n            return\n" + NEW),
-        (DELETE, DELETE + "            self.done.append(picture)\n"), (COUNT, COUNT + "        self.done = []\n"),
+        (REMOVE, "        if sender in self.recording[id]:\n    " + MARK.replace("\n ", "\n     ") + "    " + REMOVE),
+        (NEW, "        if id in self.done:\n            return\n" + NEW),
+        (DELETE, DELETE + "            self.done.append(id)\n"),
+        (COUNT, COUNT + "        self.done = []\n"),
     ),
     Mistake(
-        "one picture for ever", "concurrent_snapshots",
+        "one picture for ever",
+        "concurrent_snapshots",
         "A snapshot must be taken after it was requested. Do you reuse an earlier one?",
         ("            self.count += 1\n", "            self.count = 1\n"),
-        (PART, f"self.first.setdefault(picture, {PART})"), (COUNT, COUNT + "        self.first = {}\n"),
+        (PART, f"self.first.setdefault(id, {PART})"),
+        (COUNT, COUNT + "        self.first = {}\n"),
     ),
     Mistake(
-        "everybody looks at twelve o'clock", "snapshot_conserves_money",
-        "The clocks differ. Do you compare a time from another node with your own clock?", source=CLOCKS,
+        "everybody looks at twelve o'clock",
+        "snapshot_conserves_money",
+        "The clocks differ. Do you compare a time from another node with your own clock?",
+        source=CLOCKS,
         origin="Mattern: Virtual Time and Global States of Distributed Systems (1989)",
     ),
     Mistake(
-        "two markers are enough", "snapshot_conserves_money",
+        "two markers are enough",
+        "snapshot_conserves_money",
         "Record every payment that arrives on a channel between your own recording and that channel's marker.",
-        (CLOSED, "        if len(self.open[picture]) <= len(self.me.peers) - 2:\n"),
-        (NEW, "        if picture in self.done:\n            return\n" + NEW),
-        (DELETE, DELETE + "            self.done.append(picture)\n"), (COUNT, COUNT + "        self.done = []\n"),
+        (CLOSED, "        if len(self.recording[id]) <= len(self.me.peers) - 2:\n"),
+        (NEW, "        if id in self.done:\n            return\n" + NEW),
+        (DELETE, DELETE + "            self.done.append(id)\n"),
+        (COUNT, COUNT + "        self.done = []\n"),
         origin="Chandy and Lamport (1985): a marker on each channel",
     ),
     Mistake(
-        "a channel has the name of the way back", "snapshot_conserves_money",
+        "a channel has the name of the way back",
+        "snapshot_conserves_money",
         "In a consistent cut, every received payment was also sent. Is each one on the right channel, in order?",
         ('f"{peer}>{self.me.name}"', 'f"{self.me.name}>{peer}"'),
         ('f"{sender}>{self.me.name}"', 'f"{self.me.name}>{sender}"'),
         origin="Chandy and Lamport (1985): a channel has a direction",
     ),
     Mistake(
-        "the second auditor gets the first one's picture", "concurrent_snapshots",
+        "the second auditor gets the first one's picture",
+        "concurrent_snapshots",
         "A snapshot must be taken after it was requested. Do you reuse an earlier one?",
-        ("            self.count += 1\n",
-         "            if self.auditors:\n                self.more.append(request)\n                return\n"
-         "            self.count += 1\n"),
-        ("            self.auditors.pop(picture).reply(self.found.pop(picture))",
-         "            found = self.found.pop(picture)\n"
-         "            for request in [self.auditors.pop(picture), *self.more]:\n                request.reply(found)\n"
-         "            self.more = []"),
+        (
+            "            self.count += 1\n",
+            "            if self.requests:\n"
+            "                self.more.append(request)\n"
+            "                return\n"
+            "            self.count += 1\n",
+        ),
+        (
+            "            self.requests.pop(id).reply(self.snapshots.pop(id))",
+            "            snapshot = self.snapshots.pop(id)\n"
+            "            for request in [self.requests.pop(id), *self.more]:\n"
+            "                request.reply(snapshot)\n"
+            "            self.more = []",
+        ),
         (COUNT, COUNT + "        self.more = []\n"),
         origin="Herlihy and Wing: Linearizability (TOPLAS 12(3), 1990): an answer belongs between question and answer",
     ),
     Mistake(
-        "closes each book once", "snapshot_conserves_money",
+        "closes each book once",
+        "snapshot_conserves_money",
         "Money went from n2 to n3 and on to n4. Does the snapshot show a payment as received but not sent?",
         source=BOOKS.replace("while any(", "while all("),
     ),
     Mistake(
-        "sorts the payments of a channel", "snapshot_conserves_money",
+        "sorts the payments of a channel",
+        "snapshot_conserves_money",
         "In a consistent cut, every received payment was also sent. Is each one on the right channel, in order?",
-        (APPEND, APPEND + '\n                    self.mine[picture][f"{sender}>{self.me.name}"].sort()'),
+        (APPEND, APPEND + '\n                self.recorded[id][f"{sender}>{self.me.name}"].sort()'),
     ),
     Mistake(
-        "records equal amounts once", "snapshot_conserves_money",
+        "records equal amounts once",
+        "snapshot_conserves_money",
         "Equal amounts, and an amount of 0, were paid at one instant. Do you record each one?",
-        ("if sender in channels:",
-         'if sender in channels and message["amount"] not in self.mine[picture][f"{sender}>{self.me.name}"]:'),
+        (
+            "if sender in channels:",
+            'if sender in channels and amount not in self.recorded[id][f"{sender}>{self.me.name}"]:',
+        ),
     ),
     Mistake(
-        "a balance of zero counts as missing", "snapshot_conserves_money",
+        "a balance of zero counts as missing",
+        "snapshot_conserves_money",
         "Which marker or report does this snapshot still wait for?",
-        ("all(name in self.found[picture] for", "all(self.found[picture].get(name) for"),
+        ("all(name in self.snapshots[id] for", "all(self.snapshots[id].get(name) for"),
     ),
     Mistake(
-        "records a channel for five seconds", "snapshot_conserves_money", QUEUE,
-        ("if sender in channels:", "if sender in channels and self.me.now() - self.since[picture] < 5:"),
-        (OPEN, OPEN + "        self.since[picture] = self.me.now()\n"), (COUNT, COUNT + "        self.since = {}\n"),
+        "records a channel for five seconds",
+        "snapshot_conserves_money",
+        QUEUE,
+        ("if sender in channels:", "if sender in channels and self.me.now() - self.since[id] < 5:"),
+        (OPEN, OPEN + "        self.since[id] = self.me.now()\n"),
+        (COUNT, COUNT + "        self.since = {}\n"),
     ),
     Mistake(
-        "records a hundred payments per channel", "snapshot_conserves_money", QUEUE,
-        ("if sender in channels:",
-         'if sender in channels and len(self.mine[picture][f"{sender}>{self.me.name}"]) < 100:'),
+        "records a hundred payments per channel",
+        "snapshot_conserves_money",
+        QUEUE,
+        (
+            "if sender in channels:",
+            'if sender in channels and len(self.recorded[id][f"{sender}>{self.me.name}"]) < 100:',
+        ),
     ),
     Mistake(
-        "the time is the identifier of a snapshot", "concurrent_snapshots",
+        "the time is the identifier of a snapshot",
+        "concurrent_snapshots",
         "Which marker or report does this snapshot still wait for?",
-        ("picture = (self.me.name, self.count)", "picture = (self.me.name, round(self.me.now(), 3))"),
-        ("            self.record(picture)\n\n",
-         "            if picture not in self.open:\n                self.record(picture)\n\n"),
+        ("id = (self.me.name, self.count)", "id = (self.me.name, round(self.me.now(), 3))"),
+        (
+            "            self.record(id)\n\n",
+            "            if id not in self.recording:\n                self.record(id)\n\n",
+        ),
     ),
     Mistake(
-        "identifiers repeat after sixteen snapshots", "concurrent_snapshots",
+        "identifiers repeat after sixteen snapshots",
+        "concurrent_snapshots",
         "Which marker or report does this snapshot still wait for?",
-        ("picture = (self.me.name, self.count)", "picture = (self.me.name, self.count % 16)"),
-        (NEW, "        if picture in self.done:\n            return\n" + NEW),
-        (DELETE, DELETE + "            self.done.append(picture)\n"), (COUNT, COUNT + "        self.done = []\n"),
+        ("id = (self.me.name, self.count)", "id = (self.me.name, self.count % 16)"),
+        (NEW, "        if id in self.done:\n            return\n" + NEW),
+        (DELETE, DELETE + "            self.done.append(id)\n"),
+        (COUNT, COUNT + "        self.done = []\n"),
     ),
-]  # fmt: skip
+]

@@ -3,43 +3,52 @@
 Ricart and Agrawala: "An Optimal Algorithm for Mutual Exclusion in Computer Networks" (CACM 24(1), 1981).
 """
 
+from typing import NamedTuple
+
+
+class Request(NamedTuple):
+    stamp: list  # [sequence number, node]: the lesser one has priority
+
+
+class Reply(NamedTuple):
+    stamp: list  # of the request, so that a late duplicate cannot grant the next one
+
 
 class Turn:
     def __init__(self, me):
         self.me = me
-        self.clock = 0
-        self.want = None  # (number, name) while I want to enter or am inside
+        self.clock = 0  # the highest sequence number seen
+        self.stamp = None  # of this node's request, until it leaves the critical section
         self.granted = set()
-        self.waiting = []  # whom I owe an answer
+        self.deferred = []
         self.request = None
 
     def on_request(self, request):
         if request.kind == "enter":
             self.clock += 1
-            self.want = [self.clock, self.me.name]
+            self.stamp = [self.clock, self.me.name]
             self.granted = set()
             self.request = request
             for peer in self.me.peers:
-                self.me.send(peer, {"type": "ask", "at": self.want})
+                self.me.send(peer, Request(self.stamp))
         else:
-            self.want = None
-            for peer, at in self.waiting:
-                self.me.send(peer, {"type": "yes", "at": at})
-            self.waiting = []
+            self.stamp = None
+            for peer, stamp in self.deferred:
+                self.me.send(peer, Reply(stamp))
+            self.deferred = []
             request.reply()
 
     def on_message(self, sender, message):
-        at = message["at"]
-        if message["type"] == "ask":
-            self.clock = max(self.clock, at[0])
-            mine_is_first = self.want is not None and self.want < at
-            if mine_is_first:
-                if [sender, at] not in self.waiting:
-                    self.waiting.append([sender, at])
-            else:
-                self.me.send(sender, {"type": "yes", "at": at})
-        elif at == self.want:
-            self.granted.add(sender)
-            if len(self.granted) == len(self.me.peers) and self.request is not None:
-                self.request.reply()
-                self.request = None
+        match message:
+            case Request(stamp):
+                self.clock = max(self.clock, stamp[0])
+                has_priority = self.stamp is not None and self.stamp < stamp
+                if not has_priority:
+                    self.me.send(sender, Reply(stamp))
+                elif [sender, stamp] not in self.deferred:
+                    self.deferred.append([sender, stamp])
+            case Reply(stamp) if stamp == self.stamp:
+                self.granted.add(sender)
+                if len(self.granted) == len(self.me.peers) and self.request is not None:
+                    self.request.reply()
+                    self.request = None

@@ -1,54 +1,67 @@
-"""Another correct solution of lab 07: whoever holds the token may enter.
+"""Another correct solution of lab 07: the node that holds the token may enter.
 
-Suzuki and Kasami: "A Distributed Mutual Exclusion Algorithm" (TOCS 3(4), 1985). The token carries a number, so that a
-copy of it is worth nothing.
+Suzuki and Kasami: "A Distributed Mutual Exclusion Algorithm" (TOCS 3(4), 1985), where the token is called PRIVILEGE.
+Here it also counts its hops, so that a node can recognize a duplicate.
 """
+
+from typing import NamedTuple
+
+
+class Request(NamedTuple):
+    number: int
+
+
+class Token(NamedTuple):
+    hops: int
+    served: dict  # the paper's LN: node -> the number of its latest completed request
+    queue: list
 
 
 class Turn:
     def __init__(self, me):
         self.me = me
-        self.asked = dict.fromkeys(sorted([me.name, *me.peers]), 0)
-        first = min(self.asked) == me.name
-        self.token = {"number": 0, "served": dict(self.asked), "queue": []} if first else None
-        self.seen = 0
+        self.requested = dict.fromkeys(sorted(me.nodes()), 0)  # the paper's RN: node -> its highest request number
+        self.token = Token(0, dict(self.requested), []) if me.name == min(me.nodes()) else None
+        self.hops = 0
         self.request = None
-        self.inside = False
+        self.in_critical_section = False
 
     def on_request(self, request):
         if request.kind == "enter":
-            self.asked[self.me.name] += 1
+            self.requested[self.me.name] += 1
             self.request = request
             if self.token is not None:
                 self.enter()
             else:
                 for peer in self.me.peers:
-                    self.me.send(peer, {"type": "want", "turn": self.asked[self.me.name]})
+                    self.me.send(peer, Request(self.requested[self.me.name]))
         else:
-            self.inside = False
-            self.token["served"][self.me.name] = self.asked[self.me.name]
-            self.pass_on()
+            self.in_critical_section = False
+            self.token.served[self.me.name] = self.requested[self.me.name]
+            self.pass_token()
             request.reply()
 
     def on_message(self, sender, message):
-        if message["type"] == "want":
-            self.asked[sender] = max(self.asked[sender], message["turn"])
-            if self.token is not None and not self.inside:
-                self.pass_on()
-        elif message["number"] > self.seen:
-            self.seen = message["number"]
-            self.token = {key: message[key] for key in ("number", "served", "queue")}
-            self.enter()
+        match message:
+            case Request(number):
+                self.requested[sender] = max(self.requested[sender], number)
+                if self.token is not None and not self.in_critical_section:
+                    self.pass_token()
+            case Token(hops) if hops > self.hops:
+                self.hops = hops
+                self.token = message
+                self.enter()
 
     def enter(self):
-        self.inside = True
+        self.in_critical_section = True
         self.request.reply()
 
-    def pass_on(self):
-        token = self.token
-        for name in self.asked:
-            if self.asked[name] > token["served"][name] and name not in token["queue"]:
-                token["queue"].append(name)
-        if token["queue"]:
+    def pass_token(self):
+        hops, served, queue = self.token
+        for node, number in self.requested.items():
+            if number > served[node] and node not in queue:
+                queue.append(node)
+        if queue:
             self.token = None
-            self.me.send(token["queue"].pop(0), {"type": "token", **token, "number": token["number"] + 1})
+            successor = queue.pop(0)
+            self.me.send(successor, Token(hops + 1, served, queue))

@@ -4,47 +4,61 @@ This is the simplest solution, because nodes do not fail here, and it needs thre
 numbered, so that a duplicated or late message has no effect.
 """
 
+from typing import NamedTuple
+
+
+class Request(NamedTuple):
+    number: int
+
+
+class Grant(NamedTuple):
+    number: int
+
+
+class Release(NamedTuple):
+    number: int
+
 
 class Turn:
     def __init__(self, me):
         self.me = me
-        self.porter = min([me.name, *me.peers])
-        self.visit = 0  # the number of my latest
+        self.coordinator = min(me.nodes())
+        self.number = 0  # of this node's latest request
         self.request = None
-        # Only the porter uses these.
-        self.asked = dict.fromkeys([me.name, *me.peers], 0)  # the latest visit that each node has asked for
-        self.queue = []  # the first one is inside
+        # The coordinator's state
+        self.requested = dict.fromkeys(me.nodes(), 0)  # node -> its highest request number
+        self.queue = []  # the first node holds the lock
 
     def on_request(self, request):
         if request.kind == "enter":
-            self.visit += 1
+            self.number += 1
             self.request = request
+            self.send(self.coordinator, Request(self.number))
         else:
             request.reply()
-        self.tell(self.porter, {"type": request.kind, "visit": self.visit})
+            self.send(self.coordinator, Release(self.number))
 
-    def tell(self, node, message):
+    def send(self, node, message):
         if node == self.me.name:
             self.on_message(node, message)
         else:
             self.me.send(node, message)
 
     def on_message(self, sender, message):
-        kind, visit = message["type"], message["visit"]
-        if kind == "come in":
-            if visit == self.visit and self.request is not None:
-                request, self.request = self.request, None
-                request.reply()
-        elif kind == "enter" and visit > self.asked[sender]:
-            self.asked[sender] = visit
-            self.queue.append([sender, visit])
-            if len(self.queue) == 1:
-                self.admit()
-        elif kind == "leave" and self.queue[:1] == [[sender, visit]]:
-            self.queue.pop(0)
-            if self.queue:
-                self.admit()
+        match message:
+            case Request(number) if number > self.requested[sender]:
+                self.requested[sender] = number
+                self.queue.append([sender, number])
+                if len(self.queue) == 1:
+                    self.grant()
+            case Grant(number) if number == self.number and self.request is not None:
+                self.request.reply()
+                self.request = None
+            case Release(number) if self.queue[:1] == [[sender, number]]:
+                self.queue.pop(0)
+                if self.queue:
+                    self.grant()
 
-    def admit(self):
-        node, visit = self.queue[0]
-        self.tell(node, {"type": "come in", "visit": visit})
+    def grant(self):
+        node, number = self.queue[0]
+        self.send(node, Grant(number))

@@ -8,7 +8,7 @@ COORDINATOR = (Path(__file__).parent / "third.py").read_text(encoding="utf-8")
 TOKEN = (Path(__file__).parent / "second.py").read_text(encoding="utf-8")
 
 ENOUGH = "len(self.granted) == len(self.me.peers)"
-FIRST = "self.want is not None and self.want < at"
+FIRST = "self.stamp is not None and self.stamp < stamp"
 
 # Each node has a quorum of three, which all have a member in common. A member votes for the first who asks.
 QUORUMS = """
@@ -85,115 +85,151 @@ class Turn:
 
 MISTAKES = [
     Mistake(
-        "a majority is enough", "holder_excludes_others",
+        "a majority is enough",
+        "holder_excludes_others",
         "n2 entered without the permission of n1. Whose permissions does a node need?",
         (ENOUGH, "len(self.granted) >= len(self.me.peers) // 2 + 1"),
     ),
     Mistake(
-        "always says yes", "holder_excludes_others",
-        "A node that holds the lock must defer other requests until it releases it.", (FIRST, "False"),
+        "always says yes",
+        "holder_excludes_others",
+        "A node that holds the lock must defer other requests until it releases it.",
+        (FIRST, "False"),
     ),
     Mistake(
-        "says yes while inside", "holder_excludes_others",
+        "says yes while inside",
+        "holder_excludes_others",
         "A node that holds the lock must defer other requests until it releases it.",
         (FIRST, FIRST + " and self.request is not None"),
     ),
     Mistake(
-        "no rule for equal numbers", "holder_excludes_others",
+        "no rule for equal numbers",
+        "holder_excludes_others",
         "Two requests can have the same timestamp. Do all nodes break the tie in the same way?",
-        (FIRST, "self.want is not None and (self.want[0] < at[0] or self.request is None)"),
+        (FIRST, "self.stamp is not None and (self.stamp[0] < stamp[0] or self.request is None)"),
     ),
     Mistake(
-        "the clock doesn't learn", "holder_excludes_others",
+        "the clock doesn't learn",
+        "holder_excludes_others",
         "A new request must be ordered after every request that its node has seen. Does your clock advance?",
-        ("self.clock = max(self.clock, at[0])", "pass"),
+        ("self.clock = max(self.clock, stamp[0])", "pass"),
     ),
     Mistake(
-        "counts answers, not names", "duplicates_do_no_harm", "A permission arrived twice. Is it counted twice?",
-        ("self.granted = set()", "self.granted = []"), ("self.granted.add(sender)", "self.granted.append(sender)"),
+        "counts answers, not names",
+        "duplicates_do_no_harm",
+        "A permission arrived twice. Is it counted twice?",
+        ("self.granted = set()", "self.granted = []"),
+        ("self.granted.add(sender)", "self.granted.append(sender)"),
         (ENOUGH, "len(self.granted) >= len(self.me.peers)"),
     ),
     Mistake(
-        "an answer isn't tied to a request", "duplicates_do_no_harm",
-        'A late permission may belong to an earlier request. Does it say which request it answers?',
-        ("elif at == self.want:", "elif self.want is not None:"),
+        "an answer isn't tied to a request",
+        "duplicates_do_no_harm",
+        "A late permission may belong to an earlier request. Does it say which request it answers?",
+        ("if stamp == self.stamp:", "if self.stamp is not None:"),
     ),
     Mistake(
-        "forgets who waits", "every_request_is_granted",
+        "forgets who waits",
+        "every_request_is_granted",
         "A node has released the lock. Does it answer every request that it deferred?",
-        ("for peer, at in self.waiting:", "for peer, at in []:"),
+        ("for peer, stamp in self.deferred:", "for peer, stamp in []:"),
     ),
     Mistake(
-        "answers only the first who waits", "every_request_is_granted",
+        "answers only the first who waits",
+        "every_request_is_granted",
         "A node has released the lock. Does it answer every request that it deferred?",
-        ("for peer, at in self.waiting:", "for peer, at in self.waiting[:1]:"),
+        ("for peer, stamp in self.deferred:", "for peer, stamp in self.deferred[:1]:"),
     ),
     Mistake(
-        "the first in the alphabet goes first", "lock_is_fair",
+        "the first in the alphabet goes first",
+        "lock_is_fair",
         "A waiting node is overtaken again and again. Do you serve requests in the order of their age?",
-        source=TOKEN.replace('token["queue"].pop(0)', 'token["queue"].pop(token["queue"].index(min(token["queue"])))'),
+        source=TOKEN.replace("queue.pop(0)", "queue.pop(queue.index(min(queue)))"),
     ),
     Mistake(
-        "tells everybody when it leaves", "messages_per_entry",
+        "tells everybody when it leaves",
+        "messages_per_entry",
         "Follow one entry in the diagram. One request and one reply per peer are enough.",
-        ("            self.want = None\n",
-         "            self.want = None\n            for peer in self.me.peers:\n"
-         "                self.me.send(peer, {'type': 'left', 'at': [0, '']})\n"),
+        (
+            "            self.stamp = None\n",
+            "            self.stamp = None\n"
+            "            for peer in self.me.peers:\n"
+            '                self.me.send(peer, Reply([0, ""]))\n',
+        ),
     ),
     Mistake(
-        "who is silent for long has left", "holder_excludes_others",
+        "who is silent for long has left",
+        "holder_excludes_others",
         "A node may hold the lock for minutes. Its silence is not a release.",
-        ("            self.request = request\n",
-         "            self.request = request\n            self.me.timer(self.clock, 30.0)\n"),
-        ("    def on_message(self, sender, message):\n",
-         "    def on_timer(self, clock):\n        if self.request is not None and self.want[0] == clock:\n"
-         "            self.request.reply()\n            self.request = None\n\n"
-         "    def on_message(self, sender, message):\n"),
+        (
+            "            self.request = request\n",
+            "            self.request = request\n            self.me.timer(self.clock, 30.0)\n",
+        ),
+        (
+            "    def on_message(self, sender, message):\n",
+            "    def on_timer(self, clock):\n"
+            "        if self.request is not None and self.stamp[0] == clock:\n"
+            "            self.request.reply()\n"
+            "            self.request = None\n"
+            "\n"
+            "    def on_message(self, sender, message):\n",
+        ),
         origin="Gray and Cheriton: Leases (SOSP 1989)",
     ),
     Mistake(
-        "the time of day decides who was first", "holder_excludes_others",
+        "the time of day decides who was first",
+        "holder_excludes_others",
         "The clocks differ. Order the requests by a logical clock, not by me.now().",
-        ("self.clock += 1", "self.clock = self.me.now()"), ("self.clock = max(self.clock, at[0])", "pass"),
+        ("self.clock += 1", "self.clock = self.me.now()"),
+        ("self.clock = max(self.clock, stamp[0])", "pass"),
         origin="Lamport: Time, Clocks, and the Ordering of Events in a Distributed System (CACM 21(7), 1978)",
     ),
     Mistake(
-        "quorums that wait for each other", "every_request_is_granted",
-        "Deadlock: the lock is free, and several nodes want it. Do they wait for each other?", source=QUORUMS,
+        "quorums that wait for each other",
+        "every_request_is_granted",
+        "Deadlock: the lock is free, and several nodes want it. Do they wait for each other?",
+        source=QUORUMS,
         origin="Maekawa: A sqrt(N) Algorithm for Mutual Exclusion in Decentralized Systems (TOCS 3(2), 1985)",
     ),
     Mistake(
-        "a request that comes after its end stays on the list", "every_request_is_granted",
-        "Open the diagram. Which permission is missing, and why is it never sent?", source=LISTS,
+        "a request that comes after its end stays on the list",
+        "every_request_is_granted",
+        "Open the diagram. Which permission is missing, and why is it never sent?",
+        source=LISTS,
         origin="Lamport (1978): his solution needs channels that keep the order",
     ),
     Mistake(
-        "four answers are all", "model_checking_finds_no_violation",
+        "four answers are all",
+        "model_checking_finds_no_violation",
         "Which node should call request.reply(), and what is it waiting for?",
         (ENOUGH, "len(self.granted) == 4"),
     ),
     Mistake(
-        "the coordinator revokes the lock of other nodes", "holder_excludes_others",
+        "the coordinator revokes the lock of other nodes",
+        "holder_excludes_others",
         "n3 held the lock for ten minutes. No timeout may take it away.",
-        source=COORDINATOR + """        self.me.timer("lease", 60.0)
+        source=COORDINATOR
+        + """        self.me.timer("lease", 60.0)
 
     def on_timer(self, name):
         if len(self.queue) > 1 and self.queue[0][0] != self.me.name:
             self.queue.pop(0)
-            self.admit()
+            self.grant()
 """,
     ),
     Mistake(
-        "timestamps have eight bits", "duplicates_do_no_harm",
+        "timestamps have eight bits",
+        "duplicates_do_no_harm",
         "This run has hundreds of lock requests and very late messages. Do your counters wrap around, or get reused?",
         ("self.clock += 1", "self.clock = (self.clock + 1) % 256"),
     ),
     Mistake(
-        "only the first three names take turns", "lock_is_fair",
+        "only the first three names take turns",
+        "lock_is_fair",
         "A waiting node is overtaken again and again. Do you serve requests in the order of their age?",
         source=COORDINATOR.replace(
             "            self.queue.pop(0)\n",
-            '            self.queue.pop(0)\n            self.queue.sort(key=lambda waiting: waiting[0] > "n3")\n',
+            '            self.queue.pop(0)\n                self.queue.sort(key=lambda waiting: waiting[0] > "n3")\n',
         ),
     ),
-]  # fmt: skip
+]

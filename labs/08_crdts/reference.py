@@ -8,32 +8,32 @@ Replicated Set" (2012).
 class Cart:
     def __init__(self, name):
         self.name = name
-        self.seen = {}  # cart -> how many of its additions I know of
-        self.things = {}  # item -> {cart: number of the addition that put it here}
+        self.versions = {}  # a version vector: replica -> the number of its additions that were observed
+        self.dots = {}  # item -> {replica: number}, the unique tags ("dots") of its live additions
 
     def add(self, item):
-        self.seen[self.name] = self.seen.get(self.name, 0) + 1
-        self.things[item] = {self.name: self.seen[self.name]}
+        self.versions[self.name] = self.versions.get(self.name, 0) + 1
+        self.dots[item] = {self.name: self.versions[self.name]}
 
     def remove(self, item):
-        self.things.pop(item, None)
+        self.dots.pop(item, None)
 
     def items(self):
-        return set(self.things)
+        return set(self.dots)
 
     def state(self):
-        return {"seen": dict(self.seen), "things": {item: dict(added) for item, added in self.things.items()}}
+        return {"versions": dict(self.versions), "dots": {item: dict(dots) for item, dots in self.dots.items()}}
 
     def merge(self, state):
         merged = {}
-        for item in [*self.things, *state["things"]]:
-            mine, theirs = self.things.get(item, {}), state["things"].get(item, {})
+        for item in [*self.dots, *state["dots"]]:
+            mine, theirs = self.dots.get(item, {}), state["dots"].get(item, {})
             # An addition that one side lacks is new to it, or was removed there.
-            kept = {cart: number for cart, number in mine.items() if number > state["seen"].get(cart, 0)}
-            kept |= {cart: number for cart, number in theirs.items() if number > self.seen.get(cart, 0)}
+            kept = {replica: number for replica, number in mine.items() if number > state["versions"].get(replica, 0)}
+            kept |= {replica: number for replica, number in theirs.items() if number > self.versions.get(replica, 0)}
             kept |= dict(mine.items() & theirs.items())
             if kept:
                 merged[item] = kept
-        self.things = merged
-        for cart, count in state["seen"].items():
-            self.seen[cart] = max(count, self.seen.get(cart, 0))
+        self.dots = merged
+        for replica, count in state["versions"].items():
+            self.versions[replica] = max(count, self.versions.get(replica, 0))

@@ -1,15 +1,15 @@
-"""Another correct solution of lab 08: counters that only grow, so that the greater one of two is the later.
+"""Another correct solution of lab 08: grow-only counters, which merge by their maximum.
 
-Of each item, a cart counts the additions of every cart, and how many of them had been seen when it was removed. What
-was removed is never forgotten: the state grows with the number of different things.
+For each item, a replica counts the additions of every replica, and how many of them a remove has observed. The latter
+counters are tombstones, so the state grows with the number of distinct items.
 """
 
 
 class Cart:
     def __init__(self, name):
         self.name = name
-        self.added = {}  # (item, cart) -> additions
-        self.removed = {}  # the same -> additions that a remove has seen
+        self.added = {}  # (item, replica) -> additions
+        self.removed = {}  # the same keys -> additions that a remove has observed
 
     def add(self, item):
         key = (item, self.name)
@@ -25,7 +25,7 @@ class Cart:
         return [[*key, count, self.removed.get(key, 0)] for key, count in self.added.items()]
 
     def merge(self, state):
-        for item, cart, added, removed in state:
-            key = (item, cart)
+        for item, replica, added, removed in state:
+            key = (item, replica)
             self.added[key] = max(added, self.added.get(key, 0))
             self.removed[key] = max(removed, self.removed.get(key, 0))

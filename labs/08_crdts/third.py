@@ -1,52 +1,62 @@
-"""Another correct solution of lab 08: a cart keeps the latest summary ("page") of every cart, and reads them all.
+"""Another correct solution of lab 08: a replica keeps the latest summary of every replica, and merges them on reading.
 
-A page says which additions its cart has observed, and which of them remain. An addition is in the cart unless some page
-has observed it and lacks it.
+A summary has a causal context, which says which additions its replica has observed, and lists those that are live. An
+addition is in the cart unless some summary has observed it and lacks it.
 """
 
 
 class Cart:
     def __init__(self, name):
         self.name = name
-        self.pages = {name: [0, {}, []]}  # cart -> number of the page, additions known of each cart, those still there
+        self.summaries = {name: [0, {}, []]}  # replica -> [version, causal context, live additions]
 
-    def write(self, known, there):
-        self.pages[self.name] = [self.pages[self.name][0] + 1, known, there]
+    def publish(self, context, additions):
+        self.summaries[self.name] = [self.summaries[self.name][0] + 1, context, additions]
 
-    def known(self):
-        known = {}
-        for _, counts, _ in self.pages.values():
-            for cart, count in counts.items():
-                known[cart] = max(count, known.get(cart, 0))
-        return known
+    def context(self):
+        """Return the version vector of all observed additions."""
+        merged = {}
+        for _, context, _ in self.summaries.values():
+            for replica, number in context.items():
+                merged[replica] = max(number, merged.get(replica, 0))
+        return merged
 
-    def there(self):
-        """[item, cart, number of the addition] each."""
-        pages = list(self.pages.values())
-        found = []
-        for _, _, additions in pages:
-            for one in additions:
-                removed = any(known.get(one[1], 0) >= one[2] and one not in there for _, known, there in pages)
-                if not removed and one not in found:
-                    found.append(one)
-        return found
+    def is_removed(self, addition):
+        _, replica, number = addition
+        return any(
+            context.get(replica, 0) >= number and addition not in live for _, context, live in self.summaries.values()
+        )
+
+    def live_additions(self):
+        """Return the additions that no replica has removed, each as [item, replica, number]."""
+        live = []
+        for _, _, additions in self.summaries.values():
+            for addition in additions:
+                if not self.is_removed(addition) and addition not in live:
+                    live.append(addition)
+        return live
+
+    def additions_except(self, item):
+        return [addition for addition in self.live_additions() if addition[0] != item]
 
     def add(self, item):
-        known = self.known()
-        known[self.name] = known.get(self.name, 0) + 1
-        there = [one for one in self.there() if one[0] != item]
-        self.write(known, [*there, [item, self.name, known[self.name]]])
+        context = self.context()
+        context[self.name] = context.get(self.name, 0) + 1
+        self.publish(context, [*self.additions_except(item), [item, self.name, context[self.name]]])
 
     def remove(self, item):
-        self.write(self.known(), [one for one in self.there() if one[0] != item])
+        self.publish(self.context(), self.additions_except(item))
 
     def items(self):
-        return {item for item, _, _ in self.there()}
+        return {item for item, _, _ in self.live_additions()}
 
     def state(self):
-        return {cart: [number, dict(known), list(there)] for cart, (number, known, there) in self.pages.items()}
+        return {
+            replica: [version, dict(context), list(live)]
+            for replica, (version, context, live) in self.summaries.items()
+        }
 
     def merge(self, state):
-        for cart, page in state.items():
-            if page[0] > self.pages.get(cart, [-1])[0]:
-                self.pages[cart] = page
+        for replica, summary in state.items():
+            if summary[0] > self.summaries.get(replica, [-1])[0]:
+                self.summaries[replica] = summary

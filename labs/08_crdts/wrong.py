@@ -121,7 +121,7 @@ class Cart:
             self.counts[item] = self.counts.get(item, 0) + count
 """
 
-KNOWN = "self.seen[cart] = max(count, self.seen.get(cart, 0))"
+KNOWN = "self.versions[replica] = max(count, self.versions.get(replica, 0))"
 # A thing is in the cart or not since change number so much; of two changes, the one with the higher number counts.
 LAST = """
 class Cart:
@@ -190,170 +190,229 @@ MANY = (
 
 MISTAKES = [
     Mistake(
-        "union of the sets", "a_remove_takes_what_it_saw", "A removed item is back. "
-        "How does merge() tell an addition that was removed from one that is new?", source=UNION,
+        "union of the sets",
+        "a_remove_takes_what_it_saw",
+        "A removed item is back. How does merge() tell an addition that was removed from one that is new?",
+        source=UNION,
     ),
     Mistake(
-        "latest wall clock wins", "concurrent_addition_wins",
+        "latest wall clock wins",
+        "concurrent_addition_wins",
         "Physical time cannot tell whether a remove had observed an addition, and clocks differ.",
         source=CLOCK,
     ),
     Mistake(
-        "a remove takes additions it never saw", "concurrent_addition_wins",
+        "a remove takes additions it never saw",
+        "concurrent_addition_wins",
         "The remove had not observed this addition, so the addition wins. Does every add() get a unique tag?",
         source=ONE_COUNT,
     ),
     Mistake(
-        "`state()` hands out its own lists", "a_state_is_a_copy",
+        "`state()` hands out its own lists",
+        "a_state_is_a_copy",
         "Two carts share a list or dictionary. Copy nested values in state() and in merge().",
         source=TOMBSTONES.replace("{item: list(added) for item, added in self.added.items()}", "self.added"),
     ),
     Mistake(
-        "hands out its own dictionary", "a_state_is_a_copy",
+        "hands out its own dictionary",
+        "a_state_is_a_copy",
         "A state changed after it was returned. Copy nested values, and do not modify the argument of merge().",
-        ('"seen": dict(self.seen)', '"seen": self.seen'),
+        ('"versions": dict(self.versions)', '"versions": self.versions'),
     ),
     Mistake(
-        "quantities are added in a merge", "merge_is_idempotent",
+        "quantities are added in a merge",
+        "merge_is_idempotent",
         "merge() must be idempotent: merging a state a second time changes nothing.",
         source=QUANTITIES,
     ),
     Mistake(
-        "what was removed never returns", "a_remove_takes_what_it_saw",
+        "what was removed never returns",
+        "a_remove_takes_what_it_saw",
         "A removed item can be added again. A remove cancels only the additions that it has observed.",
-        ("self.things.pop(item, None)", 'self.add(item)\n        self.things[item] = {"gone": 1}'),
-        ("return set(self.things)", 'return {item for item in self.things if "gone" not in self.things[item]}'),
-        ("        self.things[item] = {self.name:",
-         '        if "gone" not in self.things.get(item, {}):\n            self.things[item] = {self.name:'),
+        ("self.dots.pop(item, None)", 'self.add(item)\n        self.dots[item] = {"gone": 1}'),
+        ("return set(self.dots)", 'return {item for item in self.dots if "gone" not in self.dots[item]}'),
+        (
+            "        self.dots[item] = {self.name:",
+            '        if "gone" not in self.dots.get(item, {}):\n            self.dots[item] = {self.name:',
+        ),
     ),
     Mistake(
-        "keeps what was removed for ever", "state_stays_small",
+        "keeps what was removed for ever",
+        "state_stays_small",
         "Do you keep a tombstone for each removed addition? One counter per cart can stand for all of them.",
         source=TOMBSTONES,
     ),
     Mistake(
-        "a set in a state", "state_stays_small",
+        "a set in a state",
+        "state_stays_small",
         "Your class raised an error, or returned a value that cannot be used. Fix this first.",
-        ('return {"seen": dict(self.seen), ', 'return {"names": set(self.seen), "seen": dict(self.seen), '),
+        (
+            'return {"versions": dict(self.versions), ',
+            'return {"names": set(self.versions), "versions": dict(self.versions), ',
+        ),
     ),
     Mistake(
-        "adds only what is missing", "concurrent_addition_wins",
+        "adds only what is missing",
+        "concurrent_addition_wins",
         "The remove had not observed this addition, so the addition wins. Does every add() get a unique tag?",
-        ("    def add(self, item):\n",
-         "    def add(self, item):\n        if item in self.things:\n            return\n"),
+        ("    def add(self, item):\n", "    def add(self, item):\n        if item in self.dots:\n            return\n"),
     ),
     Mistake(
-        "forgets what it has merged", "a_remove_takes_what_it_saw",
+        "forgets what it has merged",
+        "a_remove_takes_what_it_saw",
         "A removed item is back. How does merge() tell an addition that was removed from one that is new?",
         (KNOWN, "pass"),
     ),
     Mistake(
-        "takes the other's state over", "merge_order_does_not_matter",
+        "takes the other's state over",
+        "merge_order_does_not_matter",
         "merge() must be commutative and associative: the order of the merges must not matter.",
-        ("        self.things = merged", '        self.things = state["things"]'),
+        ("        self.dots = merged", '        self.dots = state["dots"]'),
     ),
     Mistake(
-        "takes the other's knowledge over", "carts_that_gossip_agree",
+        "takes the other's knowledge over",
+        "carts_that_gossip_agree",
         "States arrive late and out of order. Can an old state make a cart forget what it has observed?",
-        (KNOWN, "self.seen[cart] = count"),
+        (KNOWN, "self.versions[replica] = count"),
     ),
     Mistake(
-        "the class counts the carts", "concurrent_addition_wins",
+        "the class counts the carts",
+        "concurrent_addition_wins",
         "The remove had not observed this addition, so the addition wins. Does every add() get a unique tag?",
-        ("        self.name = name",
-         '        Cart.carts = getattr(Cart, "carts", 0) + 1\n        self.name = Cart.carts'),
+        (
+            "        self.name = name",
+            '        Cart.carts = getattr(Cart, "carts", 0) + 1\n        self.name = Cart.carts',
+        ),
     ),
     Mistake(
-        "the higher count wins", "concurrent_addition_wins",
+        "the higher count wins",
+        "concurrent_addition_wins",
         "The remove had not observed this addition, so the addition wins. Does every add() get a unique tag?",
         source=LAST,
         origin="Kingsbury: Jepsen: Cassandra (2013): last write wins",
     ),
     Mistake(
-        "counts up and down", "a_remove_takes_what_it_saw",
-        "Two carts removed the same addition. Does the second remove cancel a later addition?", source=UP_AND_DOWN,
+        "counts up and down",
+        "a_remove_takes_what_it_saw",
+        "Two carts removed the same addition. Does the second remove cancel a later addition?",
+        source=UP_AND_DOWN,
         origin="Shapiro and others: A Comprehensive Study of Convergent Data Types (2011)",
     ),
     Mistake(
-        "says only what is new", "merge_is_idempotent",
+        "says only what is new",
+        "merge_is_idempotent",
         "States can be lost, so each state must be complete.",
-        ('"things": {item: dict(added) for item, added in self.things.items()}}', '"things": self.fresh()}'),
-        ("    def merge(self, state):\n",
-         "    def fresh(self):\n        new = {i: dict(a) for i, a in self.things.items() if i not in self.told}\n"
-         "        self.told += list(new)\n        return new\n\n    def merge(self, state):\n"),
-        ("        self.seen = {}", "        self.told = []\n        self.seen = {}"),
+        ('"dots": {item: dict(dots) for item, dots in self.dots.items()}}', '"dots": self.fresh()}'),
+        (
+            "    def merge(self, state):\n",
+            "    def fresh(self):\n"
+            "        new = {i: dict(a) for i, a in self.dots.items() if i not in self.sent}\n"
+            "        self.sent += list(new)\n"
+            "        return new\n"
+            "\n"
+            "    def merge(self, state):\n",
+        ),
+        ("        self.versions = {}", "        self.sent = []\n        self.versions = {}"),
         origin="Almeida, Shoker and Baquero: Delta State Replicated Data Types (2018)",
     ),
     Mistake(
-        "the cart that knows more is right", "merge_order_does_not_matter",
+        "the cart that knows more is right",
+        "merge_order_does_not_matter",
         "merge() must be commutative and associative: the order of the merges must not matter.",
-        ("        self.things = merged",
-         '        if sum(state["seen"].values()) > sum(self.seen.values()):\n'
-         '            self.things = state["things"]'),
+        (
+            "        self.dots = merged",
+            '        if sum(state["versions"].values()) > sum(self.versions.values()):\n'
+            '            self.dots = state["dots"]',
+        ),
         origin="Parker and others: Detection of Mutual Inconsistency in Distributed Systems (1983)",
     ),
     Mistake(
-        "what isn't there cannot be removed", "a_remove_takes_what_it_saw",
+        "what isn't there cannot be removed",
+        "a_remove_takes_what_it_saw",
         "Your class raised an error, or returned a value that cannot be used. Fix this first.",
-        ("self.things.pop(item, None)", "del self.things[item]"),
+        ("self.dots.pop(item, None)", "del self.dots[item]"),
     ),
     Mistake(
-        "items are joined to one text", "a_remove_arrives",
+        "items are joined to one text",
+        "a_remove_arrives",
         "Items are any strings. Do you split, trim or convert them?",
-        ('return {"seen": dict(self.seen), ', 'return {"names": ",".join(self.things), "seen": dict(self.seen), '),
-        ('[*self.things, *state["things"]]', '[*self.things, *state["names"].split(",")]'),
+        (
+            'return {"versions": dict(self.versions), ',
+            'return {"names": ",".join(self.dots), "versions": dict(self.versions), ',
+        ),
+        ('[*self.dots, *state["dots"]]', '[*self.dots, *state["names"].split(",")]'),
         origin="RFC 4180: a field that contains the separator needs quotes",
     ),
     Mistake(
-        "additions with equal names", "concurrent_addition_wins",
+        "additions with equal names",
+        "concurrent_addition_wins",
         "Addition 1 of cart 'phone1' and addition 11 of cart 'phone' need different tags.",
         source=TOMBSTONES.replace("{self.name} {self.count}", "{self.name}{self.count}"),
     ),
     Mistake(
-        "empties what it merges", "a_state_is_a_copy",
+        "empties what it merges",
+        "a_state_is_a_copy",
         "A state changed after it was returned. Copy nested values, and do not modify the argument of merge().",
-        ("        self.things = merged", '        self.things = merged\n        state["things"].clear()'),
+        ("        self.dots = merged", '        self.dots = merged\n        state["dots"].clear()'),
     ),
     Mistake(
-        "keeps the latest hundred tombstones", "a_remove_takes_what_it_saw", OLD,
+        "keeps the latest hundred tombstones",
+        "a_remove_takes_what_it_saw",
+        OLD,
         source=TOMBSTONES.replace(
             "    def items(self):",
             "        self.added.pop(item, None)\n        self.removed = self.removed[-100:]\n\n    def items(self):",
         ),
     ),
     Mistake(
-        "goes back to an old state of its own", "a_remove_takes_what_it_saw", OLD,
-        ('return {"seen": dict(self.seen), ', 'return {"of": self.name, "seen": dict(self.seen), '),
-        ("        self.things = merged",
-         '        self.things = state["things"] if state["of"] == self.name else merged'),
+        "goes back to an old state of its own",
+        "a_remove_takes_what_it_saw",
+        OLD,
+        ('return {"versions": dict(self.versions), ', 'return {"of": self.name, "versions": dict(self.versions), '),
+        ("        self.dots = merged", '        self.dots = state["dots"] if state["of"] == self.name else merged'),
     ),
     Mistake(
-        "the version vector has ten entries", "carts_that_gossip_agree", MANY,
-        (KNOWN, KNOWN + "\n        self.seen = dict(list(self.seen.items())[-10:])"),
+        "the version vector has ten entries",
+        "carts_that_gossip_agree",
+        MANY,
+        (KNOWN, KNOWN + "\n        self.versions = dict(list(self.versions.items())[-10:])"),
         origin="DeCandia and others: Dynamo (SOSP 2007), section 4.4: the clock truncation scheme",
     ),
     Mistake(
-        "a name ends at its first colon", "carts_that_gossip_agree", MANY,
+        "a name ends at its first colon",
+        "carts_that_gossip_agree",
+        MANY,
         ("self.name = name", 'self.name = name.split(":")[0]'),
     ),
     Mistake(
-        "merges into dictionaries that it has handed out", "a_state_is_a_copy",
+        "merges into dictionaries that it has handed out",
+        "a_state_is_a_copy",
         "A later merge changed this state. Does a cart still share a nested value with it?",
-        ("{item: dict(added) for item, added in self.things.items()}", "dict(self.things)"),
-        ("                merged[item] = kept\n",
-         "                mine.clear()\n                mine.update(kept)\n                merged[item] = mine\n"),
-        ("[*self.things, *state[\"things\"]]", "{**self.things, **state[\"things\"]}"),
+        ("{item: dict(dots) for item, dots in self.dots.items()}", "dict(self.dots)"),
+        (
+            "                merged[item] = kept\n",
+            "                mine.clear()\n                mine.update(kept)\n                merged[item] = mine\n",
+        ),
+        ('[*self.dots, *state["dots"]]', '{**self.dots, **state["dots"]}'),
     ),
     Mistake(
-        "keeps tombstones for the additions of other carts", "state_stays_small",
+        "keeps tombstones for the additions of other carts",
+        "state_stays_small",
         "Do you keep a tombstone for each removed addition? One counter per cart can stand for all of them.",
-        ("        self.things.pop(item, None)",
-         "        self.gone += [list(tag) for tag in self.things.pop(item, {}).items() if tag[0] != self.name]"),
-        ("        self.seen = {}", "        self.gone = []\n        self.seen = {}"),
-        ('return {"seen": dict(self.seen), ', 'return {"gone": list(self.gone), "seen": dict(self.seen), '),
+        (
+            "        self.dots.pop(item, None)",
+            "        self.gone += [list(tag) for tag in self.dots.pop(item, {}).items() if tag[0] != self.name]",
+        ),
+        ("        self.versions = {}", "        self.gone = []\n        self.versions = {}"),
+        (
+            'return {"versions": dict(self.versions), ',
+            'return {"gone": list(self.gone), "versions": dict(self.versions), ',
+        ),
     ),
     Mistake(
-        "truncates long items", "a_remove_arrives", "Items are any strings. Do you split, trim or convert them?",
-        ("self.things[item] = {self.name:", "self.things[item[:255]] = {self.name:"),
+        "truncates long items",
+        "a_remove_arrives",
+        "Items are any strings. Do you split, trim or convert them?",
+        ("self.dots[item] = {self.name:", "self.dots[item[:255]] = {self.name:"),
     ),
-]  # fmt: skip
+]

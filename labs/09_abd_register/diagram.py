@@ -3,7 +3,7 @@
 import gostore as gs
 from gostore.lab.diagrams import outline
 
-NAMES = {"get": "query", "got": "version, value", "put": "store", "stored": "ack"}
+NAMES = {"Query": "query", "QueryReply": "version, value", "Store": "store", "StoreAck": "ack"}
 
 
 def draw(solution):

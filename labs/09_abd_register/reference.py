@@ -1,58 +1,89 @@
-"""The reference solution of lab 09: the ABD register.
+"""The reference solution of lab 09: the ABD register, for several writers.
 
-Attiya, Bar-Noy and Dolev: "Sharing Memory Robustly in Message-Passing Systems" (JACM 42(1), 1995), for several writers.
+Attiya, Bar-Noy and Dolev: "Sharing Memory Robustly in Message-Passing Systems" (JACM 42(1), 1995). Every operation has
+two phases: it queries a majority for the newest version, and then stores a value on a majority.
 """
 
-NOTHING = [[0, ""], None]  # version, value
-AGAIN_S = 0.2
+from typing import NamedTuple
+
+INITIAL = [[0, ""], None]  # a copy is [version, value], and a version is [counter, ID of the write]
+RETRY_S = 0.2
+
+
+class Query(NamedTuple):
+    id: str  # of the phase
+    key: str
+
+
+class QueryReply(NamedTuple):
+    id: str
+    copy: list
+
+
+class Store(NamedTuple):
+    id: str
+    key: str
+    copy: list
+
+
+class StoreAck(NamedTuple):
+    id: str
 
 
 class Register:
     def __init__(self, me):
         self.me = me
+        self.majority = len(me.nodes()) // 2 + 1
         self.copies = me.saved or {}
-        self.running = {}  # what I wait for: id -> request, message, answers
+        self.phases = {}  # ID -> the request, the phase's message, and the replies by node
         self.count = 0
+
+    def on_message(self, sender, message):
+        match message:
+            case Query(id, key):
+                self.me.send(sender, QueryReply(id, self.copies.get(key, INITIAL)))
+            case Store(id, key, copy):
+                if copy[0] > self.copies.get(key, INITIAL)[0]:
+                    self.copies[key] = copy
+                    self.me.save(self.copies)
+                self.me.send(sender, StoreAck(id))
+            case QueryReply(id, copy) if id in self.phases:
+                self.count_reply(sender, id, copy)
+            case StoreAck(id) if id in self.phases:
+                self.count_reply(sender, id, None)
 
     def on_request(self, request):
         self.count += 1
-        self.ask(f"{self.me.name}.{self.me.life}.{self.count}", request, {"type": "get", "key": request.args[0]})
+        id = f"{self.me.name}.{self.me.life}.{self.count}"
+        self.start_phase(request, Query(id, request.args[0]))
 
-    def ask(self, id, request, message):
-        """Ask everybody, myself too, until a majority has answered."""
-        self.running[id] = (request, {**message, "id": id}, {})
-        self.on_timer(id)
+    def start_phase(self, request, message):
+        self.phases[message.id] = (request, message, {})
+        self.on_timer(message.id)
 
     def on_timer(self, id):
-        if id in self.running:
-            _, message, answers = self.running[id]
+        """Send a phase's message to every replica that has not replied, including this one."""
+        if id in self.phases:
+            _, message, replies = self.phases[id]
             for node in [self.me.name, *self.me.peers]:
-                if node not in answers:
+                if node not in replies:
                     self.me.send(node, message)
-            self.me.timer(id, AGAIN_S)
+            self.me.timer(id, RETRY_S)
 
-    def on_message(self, sender, message):
-        kind, id = message["type"], message["id"]
-        if kind == "get":
-            self.me.send(sender, {"type": "got", "id": id, "copy": self.copies.get(message["key"], NOTHING)})
-        elif kind == "put":
-            key, copy = message["key"], message["copy"]
-            if copy[0] > self.copies.get(key, NOTHING)[0]:
-                self.copies[key] = copy
-                self.me.save(self.copies)
-            self.me.send(sender, {"type": "stored", "id": id})
-        elif id in self.running:
-            request, asked, answers = self.running[id]
-            answers[sender] = message.get("copy")
-            if len(answers) > (len(self.me.peers) + 1) // 2:
-                del self.running[id]
-                self.majority(id, request, asked, answers)
+    def count_reply(self, sender, id, copy):
+        request, message, replies = self.phases[id]
+        replies[sender] = copy
+        if len(replies) >= self.majority:
+            del self.phases[id]
+            self.finish_phase(id, request, message, replies)
 
-    def majority(self, id, request, asked, answers):
-        if asked["type"] == "put":
-            request.reply(asked["copy"][1] if request.kind == "read" else None)
+    def finish_phase(self, id, request, message, replies):
+        if isinstance(message, Store):
+            request.reply(message.copy[1] if request.kind == "read" else None)
             return
-        copy = max(answers.values(), key=lambda copy: copy[0])
+        copy = max(replies.values(), key=lambda copy: copy[0])
         if request.kind == "write":
-            copy = [[copy[0][0] + 1, id], request.args[1]]
-        self.ask(id + "!", request, {"type": "put", "key": asked["key"], "copy": copy})
+            (counter, _), _ = copy
+            copy = [[counter + 1, id], request.args[1]]
+        # A read writes its result back, so that no later read returns an older value.
+        self.start_phase(request, Store(id + ".store", message.key, copy))

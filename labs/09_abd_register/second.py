@@ -1,81 +1,102 @@
-"""Another correct solution of lab 09: a read whose majority agrees on the version needs no second round.
+"""Another correct solution of lab 09: a read skips the write-back if its majority agrees on the version.
 
-Each operation is an object of its own, and a node answers itself without a message.
+Each operation is an object of its own, and a node replies to itself without a message.
 """
+
+from typing import Any, NamedTuple
+
+RETRY_S = 0.3
+
+
+class Copy(NamedTuple):
+    version: tuple = (0, "")  # (counter, ID of the write)
+    value: Any = None
+
+
+class Query(NamedTuple):
+    id: list  # [incarnation, number of the operation, phase]
+    key: str
+
+
+class Store(NamedTuple):
+    id: list
+    key: str
+    copy: Copy
+
+
+class Reply(NamedTuple):
+    id: list
+    copy: Copy | None
 
 
 class Register:
     def __init__(self, me):
         self.me = me
-        saved = me.saved or {"held": {}, "starts": 0}
-        self.held = saved["held"]  # key -> (number, writer, value)
+        self.copies = me.saved or {}
         self.operations = []
 
     def on_request(self, request):
         operation = Operation(self, len(self.operations), request)
         self.operations.append(operation)
-        operation.begin("look", {"key": request.args[0]})
+        operation.start_phase("query", Query)
 
     def on_timer(self, number):
-        self.operations[number].repeat()
+        self.operations[number].transmit()
 
     def on_message(self, sender, message):
-        if "answer" in message:
-            life, number, phase = message["to"]
-            if life == self.me.life:
-                self.operations[number].take(sender, phase, message["answer"])
-        else:
-            self.me.send(sender, {"type": "answer", "to": message["from"], "answer": self.serve(message)})
+        match message:
+            case Query(id) | Store(id):
+                self.me.send(sender, Reply(id, self.serve(message)))
+            case Reply([life, number, phase], copy) if life == self.me.life:
+                self.operations[number].count_reply(sender, phase, copy)
 
     def serve(self, message):
-        mine = self.held.get(message["key"], (0, "", None))
-        if message["type"] == "look":
-            return mine
-        if tuple(message["copy"][:2]) > tuple(mine[:2]):
-            self.held[message["key"]] = tuple(message["copy"])
-            self.me.save({"held": self.held, "starts": self.me.life})
-        return True
+        own = self.copies.get(message.key, Copy())
+        if isinstance(message, Query):
+            return own
+        if message.copy.version > own.version:
+            self.copies[message.key] = message.copy
+            self.me.save(self.copies)
+        return None
 
 
 class Operation:
-    def __init__(self, node, number, request):
-        self.node, self.number, self.request = node, number, request
+    def __init__(self, replica, number, request):
+        self.replica, self.me = replica, replica.me
+        self.number, self.request = number, request
         self.phase = None
 
-    def begin(self, phase, message):
-        me = self.node.me
-        self.phase, self.heard = phase, {}
-        self.message = {"type": phase, "from": [me.life, self.number, phase], **message}
-        self.repeat()
-        self.take(me.name, phase, self.node.serve(self.message))
+    def start_phase(self, phase, message_type, *fields):
+        self.phase, self.replies = phase, {}
+        self.message = message_type([self.me.life, self.number, phase], self.request.args[0], *fields)
+        self.transmit()
+        self.count_reply(self.me.name, phase, self.replica.serve(self.message))
 
-    def repeat(self):
-        me = self.node.me
-        if self.phase is not None:
-            for peer in me.peers:
-                if peer not in self.heard:
-                    me.send(peer, self.message)
-            me.timer(self.number, 0.3)
+    def transmit(self):
+        for peer in self.me.peers:
+            if peer not in self.replies:
+                self.me.send(peer, self.message)
+        self.me.timer(self.number, RETRY_S)
 
-    def take(self, sender, phase, answer):
+    def count_reply(self, sender, phase, copy):
         if phase != self.phase:
             return
-        self.heard[sender] = answer
-        if 2 * len(self.heard) <= len(self.node.me.peers) + 1:
+        self.replies[sender] = copy
+        if 2 * len(self.replies) <= len(self.me.nodes()):
             return
         if phase == "store":
-            self.finish(self.message["copy"][2])
+            self.finish(self.message.copy.value)
             return
-        number, writer, value = max(self.heard.values(), key=lambda copy: tuple(copy[:2]))
+        newest = max(self.replies.values(), key=lambda reply: reply.version)
         if self.request.kind == "write":
-            unique = f"{self.node.me.name} {self.node.me.life} {self.number}"
-            number, writer, value = number + 1, unique, self.request.args[1]
-        elif all(copy[1] == writer for copy in self.heard.values()):
-            self.finish(value)
-            return
-        self.begin("store", {"key": self.message["key"], "copy": (number, writer, value)})
+            version = (newest.version[0] + 1, f"{self.me.name} {self.me.life} {self.number}")
+            self.start_phase("store", Store, Copy(version, self.request.args[1]))
+        elif all(reply.version == newest.version for reply in self.replies.values()):
+            self.finish(newest.value)
+        else:
+            self.start_phase("store", Store, newest)
 
     def finish(self, value):
         self.phase = None
-        self.node.me.cancel(self.number)
+        self.me.cancel(self.number)
         self.request.reply(value if self.request.kind == "read" else None)

@@ -1,68 +1,82 @@
-"""Another correct solution of lab 09: one kind of message, with the best copy that its sender knows.
+"""Another correct solution of lab 09: one kind of request both stores a copy and queries the replica's own.
 
-A node that gets a better copy than its own takes it over, and answers with the one that it now has. An operation lasts
-until a majority has the same copy. So a reader helps a writer that was interrupted.
+A replica adopts a copy that is newer than its own, and replies with the newer of the two. A read repeats this until a
+majority has the same copy, so it completes a write that was interrupted.
 """
 
-NOTHING = [0, "", None]  # number, writer, value
+from typing import NamedTuple
+
+INITIAL = [0, "", None]  # a copy is [counter, writer, value], and the first two are its version
+RETRY_S = 0.25
+
+
+class Propagate(NamedTuple):
+    id: list  # [incarnation, number of the operation, round]
+    key: str
+    copy: list
+
+
+class Reply(NamedTuple):
+    id: list
+    copy: list
 
 
 class Register:
     def __init__(self, me):
         self.me = me
         self.copies = me.saved or {}
-        self.majority = (len(me.peers) + 1) // 2 + 1
-        self.tasks = {}  # number -> request, copy to spread, who has it, who has answered at all
+        self.majority = len(me.nodes()) // 2 + 1
+        self.operations = {}  # number -> an operation that has no reply yet
         self.count = 0
 
     def on_request(self, request):
         self.count += 1
-        self.tasks[self.count] = Task(request, self.copies.get(request.args[0], NOTHING))
+        self.operations[self.count] = Operation(request, self.copies.get(request.args[0], INITIAL))
         self.on_timer(self.count)
 
     def on_timer(self, number):
-        task = self.tasks.get(number)
-        if task is not None:
+        operation = self.operations.get(number)
+        if operation is not None:
             for node in [self.me.name, *self.me.peers]:
-                if node not in task.have:
-                    self.me.send(node, {"type": "copy", "key": task.key, "copy": task.copy,
-                                        "of": [self.me.life, number, task.round]})  # fmt: skip
-            self.me.timer(number, 0.25)
+                if node not in operation.replies:
+                    self.me.send(
+                        node, Propagate([self.me.life, number, operation.round], operation.key, operation.copy)
+                    )
+            self.me.timer(number, RETRY_S)
 
     def on_message(self, sender, message):
-        copy, (life, number, round) = message["copy"], message["of"]
-        if message["type"] == "copy":
-            key = message["key"]
-            if copy[:2] > self.copies.get(key, NOTHING)[:2]:
-                self.copies[key] = copy
-                self.me.save(self.copies)
-            mine = self.copies.get(key, NOTHING)
-            self.me.send(sender, {"type": "mine", "copy": mine, "of": message["of"]})
-        elif life == self.me.life and number in self.tasks and round == self.tasks[number].round:
-            self.step(number, self.tasks[number], sender, copy)
+        match message:
+            case Propagate(id, key, copy):
+                if copy[:2] > self.copies.get(key, INITIAL)[:2]:
+                    self.copies[key] = copy
+                    self.me.save(self.copies)
+                self.me.send(sender, Reply(id, self.copies.get(key, INITIAL)))
+            case Reply([life, number, round], copy) if life == self.me.life and number in self.operations:
+                if round == self.operations[number].round:
+                    self.count_reply(number, self.operations[number], sender, copy)
 
-    def step(self, number, task, sender, copy):
-        task.have[sender] = copy
-        if len(task.have) < self.majority:
+    def count_reply(self, number, operation, sender, copy):
+        operation.replies[sender] = copy
+        if len(operation.replies) < self.majority:
             return
-        best = max(task.have.values(), key=lambda copy: copy[:2])
-        if task.request.kind == "write" and not task.written:
-            task.written = True
+        newest = max(operation.replies.values(), key=lambda copy: copy[:2])
+        if operation.request.kind == "write" and not operation.is_storing:
+            operation.is_storing = True
             writer = f"{self.me.name} {self.me.life} {number}"
-            self.spread(number, task, [best[0] + 1, writer, task.request.args[1]])
-        elif task.written or all(copy == best for copy in task.have.values()):
-            del self.tasks[number]
+            self.start_round(number, operation, [newest[0] + 1, writer, operation.request.args[1]])
+        elif operation.is_storing or all(copy == newest for copy in operation.replies.values()):
+            del self.operations[number]
             self.me.cancel(number)
-            task.request.reply(None if task.written else best[2])
+            operation.request.reply(None if operation.is_storing else newest[2])
         else:
-            self.spread(number, task, best)
+            self.start_round(number, operation, newest)
 
-    def spread(self, number, task, copy):
-        task.copy, task.have, task.round = copy, {}, task.round + 1
+    def start_round(self, number, operation, copy):
+        operation.copy, operation.replies, operation.round = copy, {}, operation.round + 1
         self.on_timer(number)
 
 
-class Task:
+class Operation:
     def __init__(self, request, copy):
         self.request, self.key, self.copy = request, request.args[0], copy
-        self.written, self.have, self.round = False, {}, 1
+        self.is_storing, self.replies, self.round = False, {}, 1

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-AGAIN_S = 0.3
+RETRY_S = 0.3
 TIMEOUT_S = 30.0
 
 
@@ -67,7 +67,7 @@ class Register:
 
     async def on_timer(self, number):
         """Make one attempt at an operation. The first attempt that finishes a phase decides its result."""
-        self.me.timer(number, AGAIN_S)
+        self.me.timer(number, RETRY_S)
         operation = self.operations[number]
         key = operation.request.args[0]
         with suppress(TimeoutError):

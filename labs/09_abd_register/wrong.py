@@ -2,11 +2,7 @@
 
 from gostore.lab.proof import Mistake
 
-MAJORITY = "if len(answers) > (len(self.me.peers) + 1) // 2:"
-SAVE = """                self.copies[key] = copy
-                self.me.save(self.copies)
-            self.me.send(sender, {"type": "stored", "id": id})
-"""
+MAJORITY = "if len(replies) >= self.majority:"
 # The first idea of many: whoever is written to tells the others, and waits for none of them.
 TELLS = """
 class Register:
@@ -31,217 +27,279 @@ class Register:
 
 MISTAKES = [
     Mistake(
-        "one copy is enough", "a_minority_serves_nobody", "Which other nodes have stored this value?",
-        (MAJORITY, "if answers:"),
+        "one copy is enough",
+        "a_minority_serves_nobody",
+        "Which other nodes have stored this value?",
+        (MAJORITY, "if replies:"),
     ),
     Mistake(
-        "answers the client first, then tells the others", "a_power_cut_loses_nothing",
+        "answers the client first, then tells the others",
+        "a_power_cut_loses_nothing",
         "n1 replied before any other node had answered it. Which other nodes have stored this value?",
         source=TELLS,
     ),
     Mistake(
-        "answers when its patience is over", "a_minority_serves_nobody",
+        "answers when its patience is over",
+        "a_minority_serves_nobody",
         "n1 replied when a timer expired. Has a majority stored the value?",
         ("        self.count = 0\n", "        self.count = 0\n        self.tries = {}\n"),
-        ("            _, message, answers = self.running[id]\n",
-         "            request, message, answers = self.running[id]\n"
-         "            self.tries[id] = self.tries.get(id, 0) + 1\n"
-         "            if self.tries[id] > 25:\n"
-         "                del self.running[id]\n"
-         "                request.reply()\n"
-         "                return\n"),
+        (
+            "            _, message, replies = self.phases[id]\n",
+            "            request, message, replies = self.phases[id]\n"
+            "            self.tries[id] = self.tries.get(id, 0) + 1\n"
+            "            if self.tries[id] > 25:\n"
+            "                del self.phases[id]\n"
+            "                request.reply()\n"
+            "                return\n",
+        ),
     ),
     Mistake(
-        "version from the own copy", "no_stale_reads",
+        "version from the own copy",
+        "no_stale_reads",
         "This node missed the last write. Does it ask a majority for the newest version?",
-        ("copy = [[copy[0][0] + 1, id]",
-         'copy = [[self.copies.get(asked["key"], NOTHING)[0][0] + 1, id]'),
+        ("copy = [[counter + 1, id]", "copy = [[self.copies.get(message.key, INITIAL)[0][0] + 1, id]"),
     ),
     Mistake(
-        "counts answers, not names", "a_minority_serves_nobody",
+        "counts answers, not names",
+        "a_minority_serves_nobody",
         "One reply was duplicated. Do you count messages, or distinct senders?",
-        ("answers[sender] =", "answers[len(answers)] ="),
-        ("if node not in answers:", "if len(answers) < 1 or node != self.me.name:"),
+        ("replies[sender] =", "replies[len(replies)] ="),
+        ("if node not in replies:", "if len(replies) < 1 or node != self.me.name:"),
     ),
     Mistake(
-        "reads don't write back", "no_stale_reads",
+        "reads don't write back",
+        "no_stale_reads",
         "One read returned the new value, a later one the old. Is a value on a majority when it is read?",
-        ('        if request.kind == "write":\n',
-         '        if request.kind == "read":\n            request.reply(copy[1])\n            return\n'
-         '        if request.kind == "write":\n'),
+        (
+            '        if request.kind == "write":\n',
+            '        if request.kind == "read":\n            request.reply(copy[1])\n            return\n'
+            '        if request.kind == "write":\n',
+        ),
     ),
     Mistake(
-        "answers of the first phase count in the second", "no_stale_reads",
+        "answers of the first phase count in the second",
+        "no_stale_reads",
         "A late reply to the first phase arrives during the second. Can you tell the two apart?",
-        ('self.ask(id + "!"', "self.ask(id"),
+        ('id + ".store"', "id"),
     ),
     Mistake(
-        "answers before it has saved", "a_power_cut_loses_nothing",
+        "answers before it has saved",
+        "a_power_cut_loses_nothing",
         "The power fails right after an acknowledgement. Was the value saved before it was acknowledged?",
-        (SAVE, """                self.copies[key] = copy
-            self.me.send(sender, {"type": "stored", "id": id})
-            self.me.save(self.copies)
-"""),
+        ("                    self.me.save(self.copies)\n", ""),
+        ("StoreAck(id))\n", "StoreAck(id))\n                self.me.save(self.copies)\n"),
     ),
     Mistake(
-        "never saves", "a_power_cut_loses_nothing",
+        "never saves",
+        "a_power_cut_loses_nothing",
         "The power fails right after an acknowledgement. Was the value saved before it was acknowledged?",
         ("self.me.save(self.copies)", "pass"),
     ),
     Mistake(
-        "never asks again", "any_majority_serves", "The network lost a message. Does the node send it again?",
-        ("self.me.timer(id, AGAIN_S)", "pass"),
+        "never asks again",
+        "any_majority_serves",
+        "The network lost a message. Does the node send it again?",
+        ("self.me.timer(id, RETRY_S)", "pass"),
     ),
     Mistake(
-        "waits for all", "any_majority_serves",
+        "waits for all",
+        "any_majority_serves",
         "Two of five nodes are down. Does an operation wait for more than a majority?",
-        (MAJORITY, "if len(answers) == len(self.me.peers) + 1:"),
+        (MAJORITY, "if len(replies) == len(self.me.peers) + 1:"),
     ),
     Mistake(
-        "an old message overwrites a new value", "no_stale_reads",
+        "an old message overwrites a new value",
+        "no_stale_reads",
         "An old message arrives late. Can it overwrite a newer version?",
-        ("if copy[0] > self.copies.get(key, NOTHING)[0]:", "if copy != self.copies.get(key):"),
+        ("if copy[0] > self.copies.get(key, INITIAL)[0]:", "if copy != self.copies.get(key):"),
     ),
     Mistake(
-        "equal versions of two writers", "no_stale_reads",
+        "equal versions of two writers",
+        "no_stale_reads",
         "Two concurrent writes chose the same counter. Do all nodes break the tie in the same way?",
-        ("copy = [[copy[0][0] + 1, id]", 'copy = [[copy[0][0] + 1, ""]'),
+        ("copy = [[counter + 1, id]", 'copy = [[counter + 1, ""]'),
     ),
     Mistake(
-        "equal versions of two clients at one node", "no_stale_reads",
+        "equal versions of two clients at one node",
+        "no_stale_reads",
         "Two clients write at n1 at the same moment. Which version is higher?",
-        ("copy = [[copy[0][0] + 1, id]", "copy = [[copy[0][0] + 1, self.me.name]"),
+        ("copy = [[counter + 1, id]", "copy = [[counter + 1, self.me.name]"),
         origin="Lynch and Shvartsman: Robust Emulation of Shared Memory (FTCS 1997): a writer does one thing at a time",
     ),
     Mistake(
-        "reads its own copy", "a_minority_serves_nobody",
+        "reads its own copy",
+        "a_minority_serves_nobody",
         "One client wrote at n1, and another reads at n5. How does n5 learn of the write?",
-        ("        self.count += 1\n",
-         '        if request.kind == "read":\n            request.reply(self.copies.get(request.args[0], NOTHING)[1])\n'
-         "            return\n        self.count += 1\n"),
-        ("            if len(answers) >", "            if asked[\"type\"] == \"get\" or len(answers) >"),
+        (
+            "        self.count += 1\n",
+            '        if request.kind == "read":\n'
+            "            request.reply(self.copies.get(request.args[0], INITIAL)[1])\n"
+            "            return\n"
+            "        self.count += 1\n",
+        ),
+        ("        if len(replies) >", "        if isinstance(message, Query) or len(replies) >"),
         origin="Kingsbury: Jepsen: etcd and Consul (2014)",
     ),
     Mistake(
-        "the time of day is the version", "no_stale_reads",
+        "the time of day is the version",
+        "no_stale_reads",
         "The nodes' clocks differ. Do you compare times from different nodes?",
-        ("copy = [[copy[0][0] + 1, id]", "copy = [[self.me.now(), id]"),
+        ("copy = [[counter + 1, id]", "copy = [[self.me.now(), id]"),
         origin="Kingsbury: Jepsen: Cassandra (2013)",
     ),
     Mistake(
-        "the same names for questions after a restart", "no_stale_reads",
-        "n1 has restarted. Can it mistake a reply from before the restart for a new one?", (".{self.me.life}.", "."),
+        "the same names for questions after a restart",
+        "no_stale_reads",
+        "n1 has restarted. Can it mistake a reply from before the restart for a new one?",
+        (".{self.me.life}.", "."),
         origin="Birrell and Nelson: Implementing Remote Procedure Calls (TOCS 2(1), 1984)",
     ),
     Mistake(
-        "saves the value without its version", "a_power_cut_loses_nothing",
+        "saves the value without its version",
+        "a_power_cut_loses_nothing",
         "The nodes have restarted. Did they save the version together with the value?",
-        ("self.me.save(self.copies)", "self.me.save({key: [[0, \"\"], copy[1]] for key, copy in self.copies.items()})"),
+        ("self.me.save(self.copies)", 'self.me.save({key: [[0, ""], copy[1]] for key, copy in self.copies.items()})'),
         origin="Attiya, Bar-Noy and Dolev (1995): a copy is a value and its label",
     ),
     Mistake(
-        "a read repairs old copies, and does not wait for them", "no_stale_reads",
+        "a read repairs old copies, and does not wait for them",
+        "no_stale_reads",
         "One read returned the new value, a later one the old. Is a value on a majority when it is read?",
-        ('        if request.kind == "write":\n',
-         '        if request.kind == "read":\n            request.reply(copy[1])\n'
-         "            for node in answers:\n                if answers[node] != copy:\n"
-         '                    self.me.send(node, {"type": "put", "id": id, "key": asked["key"], "copy": copy})\n'
-         '            return\n        if request.kind == "write":\n'),
+        (
+            '        if request.kind == "write":\n',
+            '        if request.kind == "read":\n'
+            "            request.reply(copy[1])\n"
+            "            for node in replies:\n"
+            "                if replies[node] != copy:\n"
+            "                    self.me.send(node, Store(id, message.key, copy))\n"
+            "            return\n"
+            '        if request.kind == "write":\n',
+        ),
         origin="DeCandia and others: Dynamo (SOSP 2007): read repair",
     ),
     Mistake(
-        "confirms only what is new to it", "any_majority_serves",
+        "confirms only what is new to it",
+        "any_majority_serves",
         "No fault has occurred. Which reply does the node still wait for?",
-        ("self.me.save(self.copies)\n            self", "self.me.save(self.copies)\n                self"),
+        ("self.me.send(sender, StoreAck", "    self.me.send(sender, StoreAck"),
         origin="Lynch and Shvartsman: Robust Emulation of Shared Memory (FTCS 1997)",
     ),
     Mistake(
-        "two equal copies are enough for a read", "no_stale_reads",
+        "two equal copies are enough for a read",
+        "no_stale_reads",
         "Only two of five nodes have this value. Will every later read find it?",
-        ('        self.ask(id + "!", request',
-         '        if request.kind == "read" and list(answers.values()).count(copy) >= 2:\n'
-         '            request.reply(copy[1])\n            return\n        self.ask(id + "!", request'),
+        (
+            "        self.start_phase(request, Store(",
+            '        if request.kind == "read" and list(replies.values()).count(copy) >= 2:\n'
+            "            request.reply(copy[1])\n"
+            "            return\n"
+            "        self.start_phase(request, Store(",
+        ),
     ),
     Mistake(
-        "three nodes are always a majority", "it_runs_in_real_processes",
+        "three nodes are always a majority",
+        "it_runs_in_real_processes",
         "One of three nodes is down. How many replies can n2 get, and how many does it wait for?",
-        ("len(answers) > (len(self.me.peers) + 1) // 2", "len(answers) > 2"),
+        ("len(replies) >= self.majority", "len(replies) > 2"),
     ),
     Mistake(
-        "what was never written is 0", "no_stale_reads",
+        "what was never written is 0",
+        "no_stale_reads",
         "This key was never written. What does a read of it return?",
-        ('NOTHING = [[0, ""], None]', 'NOTHING = [[0, ""], 0]'),
+        ('INITIAL = [[0, ""], None]', 'INITIAL = [[0, ""], 0]'),
     ),
     Mistake(
-        "the last answer counts", "no_stale_reads",
+        "the last answer counts",
+        "no_stale_reads",
         "Three nodes have replied with different versions. Do you use the highest?",
-        ("copy = max(answers.values(), key=lambda copy: copy[0])", "copy = list(answers.values())[-1]"),
+        ("copy = max(replies.values(), key=lambda copy: copy[0])", "copy = list(replies.values())[-1]"),
     ),
     Mistake(
-        "a copy with the same number is newer", "no_stale_reads",
+        "a copy with the same number is newer",
+        "no_stale_reads",
         "Two concurrent writes chose the same counter. Do all nodes break the tie in the same way?",
-        ("if copy[0] > self.copies.get(key, NOTHING)[0]:", "if copy[0][0] >= self.copies.get(key, NOTHING)[0][0]:"),
+        ("if copy[0] > self.copies.get(key, INITIAL)[0]:", "if copy[0][0] >= self.copies.get(key, INITIAL)[0][0]:"),
     ),
     Mistake(
-        "capitals do not count", "no_stale_reads", "A key may be any string. A value may be 0, False or empty.",
-        ('"key": request.args[0]}', '"key": request.args[0].lower()}'),
+        "capitals do not count",
+        "no_stale_reads",
+        "A key may be any string. A value may be 0, False or empty.",
+        ("Query(id, request.args[0])", "Query(id, request.args[0].lower())"),
     ),
     Mistake(
-        "an empty value is none", "no_stale_reads", "A key may be any string. A value may be 0, False or empty.",
-        ('asked["copy"][1] if request.kind == "read"', 'asked["copy"][1] or None if request.kind == "read"'),
+        "an empty value is none",
+        "no_stale_reads",
+        "A key may be any string. A value may be 0, False or empty.",
+        ('message.copy[1] if request.kind == "read"', 'message.copy[1] or None if request.kind == "read"'),
     ),
     Mistake(
-        "compares values when versions are equal", "no_stale_reads",
+        "compares values when versions are equal",
+        "no_stale_reads",
         "Your class raised an error. The line is shown; print() in it appears in the diagram. If the line "
         "usually works, look for a late or duplicated message, or a timer that was not cancelled. A wrong "
         "value may also come from another node, whose attribute has changed across an await.",
-        ("copy = [[copy[0][0] + 1, id]", 'copy = [[copy[0][0] + 1, ""]'),
-        ("if copy[0] > self.copies.get(key, NOTHING)[0]:", "if copy > self.copies.get(key, NOTHING):"),
+        ("copy = [[counter + 1, id]", 'copy = [[counter + 1, ""]'),
+        ("if copy[0] > self.copies.get(key, INITIAL)[0]:", "if copy > self.copies.get(key, INITIAL):"),
         (", key=lambda copy: copy[0])", ")"),
     ),
     Mistake(
-        "a replica ignores a write of the value that it has", "no_stale_reads",
+        "a replica ignores a write of the value that it has",
+        "no_stale_reads",
         "This write has a value that was written before. Does it still get a new version, on a majority?",
-        ("if copy[0] > self.copies.get(key, NOTHING)[0]:",
-         "own = self.copies.get(key, NOTHING)\n"
-         '            if copy[0] > own[0] and (copy[1] != own[1] or not isinstance(own[1], str)):'),
+        (
+            "if copy[0] > self.copies.get(key, INITIAL)[0]:",
+            "own = self.copies.get(key, INITIAL)\n"
+            "                if copy[0] > own[0] and (copy[1] != own[1] or not isinstance(own[1], str)):",
+        ),
     ),
     Mistake(
-        "a write of the newest value skips its second phase", "no_stale_reads",
+        "a write of the newest value skips its second phase",
+        "no_stale_reads",
         "This write has a value that was written before. Does it still get a new version, on a majority?",
-        ('        if request.kind == "write":\n',
-         '        if request.kind == "write" and request.args[1] == copy[1]:\n'
-         '            request.reply()\n            return\n        if request.kind == "write":\n'),
+        (
+            '        if request.kind == "write":\n',
+            '        if request.kind == "write" and request.args[1] == copy[1]:\n'
+            '            request.reply()\n            return\n        if request.kind == "write":\n',
+        ),
     ),
     Mistake(
-        "a stalled write starts again with a new version", "no_stale_reads",
+        "a stalled write starts again with a new version",
+        "no_stale_reads",
         "A write was stalled for a minute. Did it take effect twice, with two different versions?",
         ("        self.count = 0\n", "        self.count = 0\n        self.tries = {}\n"),
-        ("            _, message, answers = self.running[id]\n",
-         "            request, message, answers = self.running[id]\n"
-         "            self.tries[id] = self.tries.get(id, 0) + 1\n"
-         "            if self.tries[id] > 150:\n"
-         "                del self.running[id]\n"
-         "                self.on_request(request)\n"
-         "                return\n"),
+        (
+            "            _, message, replies = self.phases[id]\n",
+            "            request, message, replies = self.phases[id]\n"
+            "            self.tries[id] = self.tries.get(id, 0) + 1\n"
+            "            if self.tries[id] > 150:\n"
+            "                del self.phases[id]\n"
+            "                self.on_request(request)\n"
+            "                return\n",
+        ),
     ),
     Mistake(
-        "a read shares the result of an earlier read", "no_stale_reads",
+        "a read shares the result of an earlier read",
+        "no_stale_reads",
         "The second read began after the write had completed. Whose replies did it use?",
         ("        self.count = 0\n", "        self.count = 0\n        self.readers = {}\n"),
-        ("        self.count += 1\n",
-         '        if request.kind == "read":\n'
-         "            self.readers.setdefault(request.args[0], []).append(request)\n"
-         "            if len(self.readers[request.args[0]]) > 1:\n"
-         "                return\n"
-         "        self.count += 1\n"),
-        ('            request.reply(asked["copy"][1] if request.kind == "read" else None)\n',
-         '            for one in self.readers.pop(asked["key"]) if request.kind == "read" else [request]:\n'
-         '                one.reply(asked["copy"][1] if request.kind == "read" else None)\n'),
+        (
+            "        self.count += 1\n",
+            '        if request.kind == "read":\n'
+            "            self.readers.setdefault(request.args[0], []).append(request)\n"
+            "            if len(self.readers[request.args[0]]) > 1:\n"
+            "                return\n"
+            "        self.count += 1\n",
+        ),
+        (
+            '            request.reply(message.copy[1] if request.kind == "read" else None)\n',
+            '            for one in self.readers.pop(message.key) if request.kind == "read" else [request]:\n'
+            '                one.reply(message.copy[1] if request.kind == "read" else None)\n',
+        ),
     ),
     Mistake(
-        "saves only the key that has changed", "a_power_cut_loses_nothing",
+        "saves only the key that has changed",
+        "a_power_cut_loses_nothing",
         "me.save replaces the saved value. Does it contain all keys?",
         ("self.me.save(self.copies)", "self.me.save({key: copy})"),
     ),
-]  # fmt: skip
+]

@@ -15,37 +15,37 @@ def digest(value):
 
 class Tree:
     def __init__(self, pairs):
-        self.leaves = {}  # place -> digests of the pairs there, by key
+        self.leaves = {}  # hash prefix -> {key: digest of the pair}
         for key in sorted(pairs):
-            place = hashlib.sha256(key.encode()).hexdigest()[:DEPTH]
-            self.leaves.setdefault(place, {})[key] = digest((key, pairs[key]))
-        level = {place: digest(leaf) for place, leaf in self.leaves.items()}
+            prefix = hashlib.sha256(key.encode()).hexdigest()[:DEPTH]
+            self.leaves.setdefault(prefix, {})[key] = digest((key, pairs[key]))
+        level = {prefix: digest(leaf) for prefix, leaf in self.leaves.items()}
         self.digests = dict(level)
         for _ in range(DEPTH):
-            above = {}
-            for place in sorted(level):
-                above.setdefault(place[:-1], []).append((place, level[place]))
-            level = {place: digest(children) for place, children in above.items()}
+            parents = {}
+            for prefix in sorted(level):
+                parents.setdefault(prefix[:-1], []).append((prefix, level[prefix]))
+            level = {prefix: digest(children) for prefix, children in parents.items()}
             self.digests.update(level)
 
     def answer(self, question):
-        """The digests of these places, or the pairs of these leaves."""
-        kind, places = question
+        """Return the digests of some tree nodes, or the contents of some leaves. A hash prefix names a tree node."""
+        kind, prefixes = question
         if kind == "digests":
-            return [self.digests.get(place) for place in places]
-        return [self.leaves.get(place, {}) for place in places]
+            return [self.digests.get(prefix) for prefix in prefixes]
+        return [self.leaves.get(prefix, {}) for prefix in prefixes]
 
     def differences(self, ask):
-        places = [""]
+        prefixes = [""]
         for depth in range(DEPTH + 1):
-            theirs = ask(["digests", places])
-            places = [place for place, other in zip(places, theirs) if other != self.digests.get(place)]
-            if not places:
+            theirs = ask(["digests", prefixes])
+            prefixes = [prefix for prefix, other in zip(prefixes, theirs) if other != self.digests.get(prefix)]
+            if not prefixes:
                 return set()
             if depth < DEPTH:
-                places = [place + digit for place in places for digit in DIGITS]
-        found = set()
-        for place, theirs in zip(places, ask(["pairs", places])):
-            mine = self.leaves.get(place, {})
-            found.update(key for key in mine.keys() | theirs.keys() if mine.get(key) != theirs.get(key))
-        return found
+                prefixes = [prefix + digit for prefix in prefixes for digit in DIGITS]
+        keys = set()
+        for prefix, theirs in zip(prefixes, ask(["pairs", prefixes])):
+            mine = self.leaves.get(prefix, {})
+            keys.update(key for key in mine.keys() | theirs.keys() if mine.get(key) != theirs.get(key))
+        return keys

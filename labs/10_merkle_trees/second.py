@@ -1,4 +1,4 @@
-"""Another correct solution of lab 10: no tree, but ranges of the sorted keys, which are cut where the other copy says.
+"""Another correct solution of lab 10: the replicas compare fingerprints of key ranges, and split those that differ.
 
 Meyer: "Range-Based Set Reconciliation" (2022).
 """
@@ -12,44 +12,44 @@ PARTS = 16
 class Tree:
     def __init__(self, pairs):
         self.keys = sorted(pairs)
-        self.marks = [blake2b(f"{len(key)} {key}{pairs[key]}".encode(), digest_size=8).digest() for key in self.keys]
+        self.digests = [blake2b(f"{len(key)} {key}{pairs[key]}".encode(), digest_size=8).digest() for key in self.keys]
 
     def span(self, low, high):
-        """The numbers of the keys from ``low`` up to ``high``, which is not included; None: up to the last."""
+        """Return the slice of the keys from ``low`` to before ``high``, or to the end if ``high`` is None."""
         return bisect_left(self.keys, low), len(self.keys) if high is None else bisect_left(self.keys, high)
 
-    def mark(self, start, end):
-        return blake2b(b"".join(self.marks[start:end]), digest_size=8).digest()
+    def fingerprint(self, start, end):
+        return blake2b(b"".join(self.digests[start:end]), digest_size=8).digest()
 
     def answer(self, question):
-        """For each range its parts: the first key, how many there are, and their common mark."""
+        """Split each range, and return the first key, the size and the fingerprint of each part."""
         parts, ranges = question
-        return [self.cut(*self.span(low, high), parts) for low, high in ranges]
+        return [self.split(*self.span(low, high), parts) for low, high in ranges]
 
-    def cut(self, start, end, parts):
+    def split(self, start, end, parts):
         size = max(1, -(-(end - start) // parts))
         ends = [(first, min(first + size, end)) for first in range(start, end, size)]
-        return [[self.keys[first], last - first, self.mark(first, last)] for first, last in ends]
+        return [[self.keys[first], last - first, self.fingerprint(first, last)] for first, last in ends]
 
     def differences(self, ask):
-        found, ranges, parts = set(), [["", None]], 1
+        keys, ranges, parts = set(), [["", None]], 1
         while ranges:
-            todo = []
+            differing = []
             for (low, high), theirs in zip(ranges, ask([parts, ranges])):
                 if not theirs:
                     start, end = self.span(low, high)
-                    found.update(self.keys[start:end])
+                    keys.update(self.keys[start:end])
                 bounds = [low, *(first for first, _, _ in theirs[1:]), high]
-                for number, (first, count, mark) in enumerate(theirs):
+                for number, (first, count, fingerprint) in enumerate(theirs):
                     start, end = self.span(bounds[number], bounds[number + 1])
-                    if self.mark(start, end) == mark:
+                    if self.fingerprint(start, end) == fingerprint:
                         continue
                     if count > 1:
-                        todo.append([bounds[number], bounds[number + 1]])
+                        differing.append([bounds[number], bounds[number + 1]])
                         continue
                     mine = self.keys[start:end]
-                    found.update(key for key in mine if key != first)
-                    if first not in mine or self.mark(*self.span(first, first + "\0")) != mark:
-                        found.add(first)
-            ranges, parts = todo, PARTS
-        return found
+                    keys.update(key for key in mine if key != first)
+                    if first not in mine or self.fingerprint(*self.span(first, first + "\0")) != fingerprint:
+                        keys.add(first)
+            ranges, parts = differing, PARTS
+        return keys

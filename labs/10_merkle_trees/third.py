@@ -1,44 +1,44 @@
-"""Another correct solution of lab 10: no tree, but one table. Its digests travel in one piece.
+"""Another correct solution of lab 10: a hash list, which is a Merkle tree with one level below its root.
 
-The keys are divided into 512 groups. If the digests of all groups together differ, the table is asked for, then the
-digests of the pairs in those groups that differ.
+The keys are hashed into 512 buckets. If the roots differ, a replica fetches the digests of all buckets, and then the
+contents of the buckets that differ.
 """
 
 import hashlib
 
-GROUPS = 512
-SIZE = 4  # bytes of a group's digest
+BUCKETS = 512
+SIZE = 4  # bytes of a bucket's digest
 
 
 def digest(*texts):
-    """Texts of known length cannot be mistaken for others."""
-    found = hashlib.blake2b(digest_size=8)
+    """Hash the texts with length prefixes, so that their boundaries are unambiguous."""
+    hasher = hashlib.blake2b(digest_size=8)
     for text in texts:
         data = text if isinstance(text, bytes) else text.encode("utf-8", "surrogatepass")
-        found.update(len(data).to_bytes(8, "big") + data)
-    return found.digest()
+        hasher.update(len(data).to_bytes(8, "big") + data)
+    return hasher.digest()
 
 
 class Tree:
     def __init__(self, pairs):
-        self.groups = [{} for _ in range(GROUPS)]
+        self.buckets = [{} for _ in range(BUCKETS)]
         for key in sorted(pairs):
-            self.groups[int.from_bytes(digest(key), "big") % GROUPS][key] = digest(key, pairs[key])
-        self.table = b"".join(digest(*group.values())[:SIZE] for group in self.groups)
+            self.buckets[int.from_bytes(digest(key), "big") % BUCKETS][key] = digest(key, pairs[key])
+        self.table = b"".join(digest(*bucket.values())[:SIZE] for bucket in self.buckets)
 
     def answer(self, question):
-        if question == "all":
+        if question == "root":
             return digest(self.table)
-        return self.table if question == "table" else [self.groups[number] for number in question]
+        return self.table if question == "table" else [self.buckets[number] for number in question]
 
     def differences(self, ask):
-        if ask("all") == digest(self.table):
+        if ask("root") == digest(self.table):
             return set()
         table = ask("table")
-        places = range(0, GROUPS * SIZE, SIZE)
-        numbers = [at // SIZE for at in places if table[at : at + SIZE] != self.table[at : at + SIZE]]
-        found = set()
+        offsets = range(0, BUCKETS * SIZE, SIZE)
+        numbers = [at // SIZE for at in offsets if table[at : at + SIZE] != self.table[at : at + SIZE]]
+        keys = set()
         for number, theirs in zip(numbers, ask(numbers)):
-            mine = self.groups[number]
-            found.update(key for key in mine.keys() | theirs.keys() if mine.get(key) != theirs.get(key))
-        return found
+            mine = self.buckets[number]
+            keys.update(key for key in mine.keys() | theirs.keys() if mine.get(key) != theirs.get(key))
+        return keys

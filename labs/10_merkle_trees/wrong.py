@@ -4,11 +4,11 @@ from gostore.lab.proof import Mistake
 
 DIGEST = "return hashlib.sha256(repr(value).encode()).digest()[:8]"
 PAIR = "digest((key, pairs[key]))"
-BOTH = "found.update(key for key in mine.keys() | theirs.keys() if mine.get(key) != theirs.get(key))"
+BOTH = "keys.update(key for key in mine.keys() | theirs.keys() if mine.get(key) != theirs.get(key))"
 SUMS = [
     (DIGEST, "return int.from_bytes(hashlib.sha256(value.encode()).digest()[:5])"),
     ("digest(leaf)", "sum(leaf.values())"),
-    ("digest(children)", "sum(mark for _, mark in children)"),
+    ("digest(children)", "sum(child for _, child in children)"),
 ]
 
 LIST = """
@@ -57,140 +57,179 @@ class Tree:
 
 MISTAKES = [
     Mistake(
-        "sends every key's hash", "bytes_for_no_difference",
+        "sends every key's hash",
+        "bytes_for_no_difference",
         "If the replicas are equal, comparing the root digests is enough.",
         source=LIST,
     ),
     Mistake(
-        "hashes the values only", "small_differences_are_seen",
+        "hashes the values only",
+        "small_differences_are_seen",
         "Two keys swapped their values. A digest must tie each value to its key.",
-        (PAIR, "digest(pairs[key])"), *SUMS,
+        (PAIR, "digest(pairs[key])"),
+        *SUMS,
     ),
     Mistake(
-        "built-in hash()", "equal_copies_are_equal",
+        "built-in hash()",
+        "equal_copies_are_equal",
         "The other replica is in another process, where Python's hash() differs. Use hashlib.",
         (DIGEST, "return hash(repr(value))"),
     ),
     Mistake(
-        "depends on the order of insertion", "equal_copies_are_equal",
+        "depends on the order of insertion",
+        "equal_copies_are_equal",
         "The same pairs were inserted in another order. A digest must not depend on that order.",
         ("for key in sorted(pairs):", "for key in pairs:"),
     ),
     Mistake(
-        "looks only at its own keys", "small_differences_are_seen",
+        "looks only at its own keys",
+        "small_differences_are_seen",
         "Do you also look at keys that only the other replica has?",
         (BOTH, BOTH.replace("mine.keys() | theirs.keys()", "mine")),
     ),
     Mistake(
-        "joins key and value", "small_differences_are_seen",
+        "joins key and value",
+        "small_differences_are_seen",
         "The pairs ('ab', 'c') and ('a', 'bc') need different digests.",
-        (PAIR, "digest(key + pairs[key])"), *SUMS,
+        (PAIR, "digest(key + pairs[key])"),
+        *SUMS,
     ),
     Mistake(
-        "no key is an empty value", "small_differences_are_seen",
+        "no key is an empty value",
+        "small_differences_are_seen",
         "A key with an empty value differs from a missing key.",
         ("        for key in sorted(pairs):\n", "        for key in sorted(key for key in pairs if pairs[key]):\n"),
     ),
     Mistake(
-        "reports the whole leaf", "exactly_the_keys_that_differ",
+        "reports the whole leaf",
+        "exactly_the_keys_that_differ",
         "Several keys share a leaf. Report only those that differ.",
-        ("DEPTH = 3", "DEPTH = 1"), (BOTH, "found.update(mine.keys() | theirs.keys())"),
+        ("DEPTH = 3", "DEPTH = 1"),
+        (BOTH, "keys.update(mine.keys() | theirs.keys())"),
     ),
     Mistake(
-        "stops at the first difference", "exactly_the_keys_that_differ",
+        "stops at the first difference",
+        "exactly_the_keys_that_differ",
         "Follow this key from the root of both trees. At which level does your descent miss it?",
-        ("            if not places:\n                return set()\n",
-         "            if not places:\n                return set()\n            places = places[:1]\n"),
+        (
+            "            if not prefixes:\n                return set()\n",
+            "            if not prefixes:\n                return set()\n            prefixes = prefixes[:1]\n",
+        ),
     ),
     Mistake(
-        "the last of 4,096 groups is left out", "exactly_the_keys_that_differ",
+        "the last of 4,096 groups is left out",
+        "exactly_the_keys_that_differ",
         "Follow this key from the root of both trees. At which level does your descent miss it?",
-        ("            self.leaves.setdefault(place, {})",
-         "            if int(place, 16) == 16**DEPTH - 1:\n                continue\n"
-         "            self.leaves.setdefault(place, {})"),
+        (
+            "            self.leaves.setdefault(prefix, {})",
+            "            if int(prefix, 16) == 16**DEPTH - 1:\n"
+            "                continue\n"
+            "            self.leaves.setdefault(prefix, {})",
+        ),
     ),
     Mistake(
-        "the digest is one byte", "exactly_the_keys_that_differ",
+        "the digest is one byte",
+        "exactly_the_keys_that_differ",
         "Follow this key from the root of both trees. At which level does your descent miss it?",
         ("digest()[:8]", "digest()[:1]"),
     ),
     Mistake(
-        "the tree is too flat", "bytes_for_one_difference",
+        "the tree is too flat",
+        "bytes_for_one_difference",
         "Descend only where digests differ. Are your leaves small, and chosen by a hash of the key?",
         ("DEPTH = 3", "DEPTH = 1"),
     ),
     Mistake(
-        "asks about every place", "bytes_for_ten_differences",
+        "asks about every place",
+        "bytes_for_ten_differences",
         "Ten keys differ, so at most ten tree nodes differ on each level. Ask only for their children.",
-        ("if other != self.digests.get(place)]", "if places != [''] or other != self.digests.get(place)]"),
+        ("if other != self.digests.get(prefix)]", "if prefixes != [''] or other != self.digests.get(prefix)]"),
     ),
     Mistake(
-        "a sign between key and value", "small_differences_are_seen",
+        "a sign between key and value",
+        "small_differences_are_seen",
         "Keys and values may contain '=', so that character cannot separate them. Use repr() or a length prefix.",
-        (PAIR, 'digest(f"{key}={pairs[key]}")'), *SUMS,
+        (PAIR, 'digest(f"{key}={pairs[key]}")'),
+        *SUMS,
         origin="RFC 8785 (JSON Canonicalization Scheme): what is signed needs one reading",
     ),
     Mistake(
-        "only plain letters count", "small_differences_are_seen",
+        "only plain letters count",
+        "small_differences_are_seen",
         "Keys and values may contain any Unicode characters. Do all of them reach the digest?",
         ("repr(value).encode()", 'repr(value).encode("ascii", "ignore")'),
         ("hashlib.sha256(key.encode())", 'hashlib.sha256(key.encode("ascii", "ignore"))'),
         origin="Unicode Technical Report 36, section 3.5: characters that are left out",
     ),
     Mistake(
-        "groups by the first letters", "bytes_for_one_difference",
+        "groups by the first letters",
+        "bytes_for_one_difference",
         "Descend only where digests differ. Are your leaves small, and chosen by a hash of the key?",
         ("hashlib.sha256(key.encode()).hexdigest()[:DEPTH]", "key.encode().hex()[:DEPTH]"),
         origin="DeCandia and others: Dynamo (SOSP 2007), section 4.7: trees over ranges of hashed keys",
     ),
     Mistake(
-        "groups by place in the list", "bytes_for_one_difference",
-        "Descend only where digests differ. Are your leaves small, and chosen by a hash of the key?", source=PLACES,
+        "groups by place in the list",
+        "bytes_for_one_difference",
+        "Descend only where digests differ. Are your leaves small, and chosen by a hash of the key?",
+        source=PLACES,
         origin="Tridgell and Mackerras: The rsync Algorithm (1996): one byte more moves all blocks",
     ),
     Mistake(
-        "an empty key is in no group", "small_differences_are_seen",
+        "an empty key is in no group",
+        "small_differences_are_seen",
         "The empty string is a key, too. Which leaf holds it?",
         ("for key in sorted(pairs):", "for key in filter(None, sorted(pairs)):"),
     ),
     Mistake(
-        "the beginning of a value counts", "small_differences_are_seen",
+        "the beginning of a value counts",
+        "small_differences_are_seen",
         "These strings differ. Do you hash the whole string, unchanged?",
         ("digest((key, pairs[key]))", "digest((key, pairs[key][:32]))"),
     ),
     Mistake(
-        "small letters only", "small_differences_are_seen",
+        "small letters only",
+        "small_differences_are_seen",
         "These strings differ. Do you hash the whole string, unchanged?",
         ("digest((key, pairs[key]))", "digest((key, pairs[key].lower()))"),
     ),
     Mistake(
-        "combines key and value with XOR", "small_differences_are_seen",
+        "combines key and value with XOR",
+        "small_differences_are_seen",
         "Do you combine the hashes of key and value with XOR or +? Hash the pair as a whole.",
-        (PAIR, "digest(repr(digest(key) ^ digest(pairs[key])))"), *SUMS,
+        (PAIR, "digest(repr(digest(key) ^ digest(pairs[key])))"),
+        *SUMS,
     ),
     Mistake(
-        "normalizes Unicode", "small_differences_are_seen",
+        "normalizes Unicode",
+        "small_differences_are_seen",
         "These strings differ. Do you hash the whole string, unchanged?",
         ("import hashlib", "import hashlib\nimport unicodedata"),
         (PAIR, 'digest((key, unicodedata.normalize("NFC", pairs[key])))'),
     ),
     Mistake(
-        "the root digest joins the pairs", "small_differences_are_seen",
+        "the root digest joins the pairs",
+        "small_differences_are_seen",
         "One value can look like several pairs. Is it clear in a digest where each pair ends?",
-        ("            self.digests.update(level)\n",
-         "            self.digests.update(level)\n"
-         '        self.digests[""] = digest(",".join(key.replace("=", "==") + "=" + pairs[key] '
-         "for key in sorted(pairs)))\n"),
+        (
+            "            self.digests.update(level)\n",
+            "            self.digests.update(level)\n"
+            '        self.digests[""] = digest(",".join(key.replace("=", "==") + "=" + pairs[key] '
+            "for key in sorted(pairs)))\n",
+        ),
     ),
     Mistake(
-        "keeps the result of an earlier comparison", "exactly_the_keys_that_differ",
+        "keeps the result of an earlier comparison",
+        "exactly_the_keys_that_differ",
         "These objects were compared before. Is anything left over from an earlier call?",
-        ("        self.leaves = {}", "        self.found = set()\n        self.leaves = {}"),
-        ("        found = set()", "        found = self.found"), ("return set()", "return self.found"),
+        ("        self.leaves = {}", "        self.keys = set()\n        self.leaves = {}"),
+        ("        keys = set()", "        keys = self.keys"),
+        ("return set()", "return self.keys"),
     ),
     Mistake(
-        "groups by the last letters", "bytes_for_one_difference",
+        "groups by the last letters",
+        "bytes_for_one_difference",
         "The keys are like 'img/00123.jpeg', and one is missing. Choose the leaf by a hash of the whole key.",
         ("hashlib.sha256(key.encode())", "hashlib.sha256(key[-4:].encode())"),
     ),
-]  # fmt: skip
+]

@@ -1,96 +1,124 @@
 """Another correct solution of lab 11: the coordinator repeats each message until it is acknowledged.
 
-A node promises one transfer at a time, and refuses others meanwhile. What was begun is saved before anybody hears of
-it, so that a restarted node can tell the others that it came to nothing. Nobody else ever asks.
+A participant prepares one transfer at a time, and votes no on others meanwhile. The coordinator logs a transfer before
+its first message, so that it can abort it after a restart. Participants therefore need no termination protocol.
 """
 
-TRIES = 6
+from typing import NamedTuple
+
+RETRY_S = 0.3
+PREPARE_ATTEMPTS = 6
+
+
+class Prepare(NamedTuple):
+    id: str
+    change: int
+
+
+class Vote(NamedTuple):
+    id: str
+    yes: bool
+
+
+class Decision(NamedTuple):
+    id: str
+    commit: bool
+
+
+class Ack(NamedTuple):
+    id: str
 
 
 class Bank:
     def __init__(self, me):
         self.me = me
-        self.balance, self.promised, self.ended, mine = me.saved or [1000, None, [], []]
-        self.mine = {number: Transfer(self, number, changes, outcome) for number, changes, outcome in mine}
-        self.next = 0
+        # `prepared` maps the ID of at most one transfer to its change. `finished` has the IDs with a known decision.
+        self.balance, self.prepared, self.finished, log = me.saved or [1000, {}, [], []]
+        self.coordinators = {id: Coordinator(self, id, changes, decision) for id, changes, decision in log}
+        self.count = 0
+
+    def save(self):
+        log = [[id, coordinator.changes, coordinator.decision] for id, coordinator in self.coordinators.items()]
+        self.me.save([self.balance, self.prepared, self.finished, log])
 
     def on_start(self):
-        for transfer in list(self.mine.values()):
-            transfer.end(bool(transfer.outcome))
+        for coordinator in self.coordinators.values():
+            coordinator.decide(bool(coordinator.decision))  # an undecided transfer aborts
 
     def on_request(self, request):
         if request.kind == "balance":
             request.reply(self.balance)
             return
-        self.next += 1
-        number = f"{self.me.name}/{self.me.life}/{self.next}"
-        self.mine[number] = Transfer(self, number, request.args[0], None, request)
+        self.count += 1
+        id = f"{self.me.name}/{self.me.life}/{self.count}"
+        self.coordinators[id] = Coordinator(self, id, request.args[0], None, request)
         self.save()
-        self.mine[number].on_timer()
+        self.coordinators[id].transmit()
 
-    def on_timer(self, number):
-        if number in self.mine:
-            self.mine[number].on_timer()
+    def on_timer(self, id):
+        self.coordinators[id].transmit()
 
     def on_message(self, sender, message):
-        kind, number = message["type"], message["number"]
-        if kind == "prepare" and number not in self.ended:
-            if self.promised is None and self.balance + message["change"] >= 0:
-                self.promised = [number, message["change"]]
-                self.save()
-            ready = self.promised is not None and self.promised[0] == number
-            self.me.send(sender, {"type": "ready" if ready else "refused", "number": number})
-        elif kind in ("commit", "abort"):
-            if number not in self.ended:
-                if self.promised is not None and self.promised[0] == number:
-                    self.balance += self.promised[1] if kind == "commit" else 0
-                    self.promised = None
-                self.ended.append(number)
-                self.save()
-            self.me.send(sender, {"type": "noted", "number": number})
-        elif number in self.mine:
-            self.mine[number].hear(sender, kind)
-
-    def save(self):
-        mine = [[transfer.number, transfer.changes, transfer.outcome] for transfer in self.mine.values()]
-        self.me.save([self.balance, self.promised, self.ended, mine])
+        match message:
+            case Prepare(id, change) if id not in self.finished:
+                if not self.prepared and self.balance + change >= 0:
+                    self.prepared[id] = change
+                    self.save()
+                self.me.send(sender, Vote(id, id in self.prepared))
+            case Vote(id, yes) if id in self.coordinators:
+                self.coordinators[id].on_vote(sender, yes)
+            case Decision(id, commit):
+                if id not in self.finished:
+                    change = self.prepared.pop(id, 0)
+                    if commit:
+                        self.balance += change
+                    self.finished.append(id)
+                    self.save()
+                self.me.send(sender, Ack(id))
+            case Ack(id) if id in self.coordinators:
+                self.coordinators[id].on_ack(sender)
 
 
-class Transfer:
-    """One that began here."""
+class Coordinator:
+    """The coordinator of one transfer. Its decision is None during the first phase."""
 
-    def __init__(self, node, number, changes, outcome, request=None):
-        self.node, self.number, self.changes, self.outcome, self.request = node, number, changes, outcome, request
-        self.missing = sorted(changes)
-        self.tries = 0
+    def __init__(self, bank, id, changes, decision, request=None):
+        self.bank, self.me = bank, bank.me
+        self.id, self.changes, self.decision = id, changes, decision
+        self.request = request
+        self.pending = set(changes)  # the participants that have not replied in this phase
+        self.attempts = 0
 
-    def on_timer(self):
-        self.tries += 1
-        if self.outcome is None and self.tries > TRIES:
-            self.end(False)
+    def transmit(self):
+        self.attempts += 1
+        if self.decision is None and self.attempts > PREPARE_ATTEMPTS:
+            self.decide(False)
             return
-        kind = {None: "prepare", True: "commit", False: "abort"}[self.outcome]
-        for party in self.missing:
-            self.node.me.send(party, {"type": kind, "number": self.number, "change": self.changes[party]})
-        self.node.me.timer(self.number, 0.3)
+        for participant in sorted(self.pending):
+            if self.decision is None:
+                self.me.send(participant, Prepare(self.id, self.changes[participant]))
+            else:
+                self.me.send(participant, Decision(self.id, self.decision))
+        self.me.timer(self.id, RETRY_S)
 
-    def hear(self, sender, kind):
-        if kind == "refused" and self.outcome is None:
-            self.end(False)
-        elif kind == ("ready" if self.outcome is None else "noted") and sender in self.missing:
-            self.missing.remove(sender)
-            if not self.missing and self.outcome is None:
-                self.end(True)
-            elif not self.missing:
-                del self.node.mine[self.number]
-                self.node.me.cancel(self.number)
+    def on_vote(self, participant, yes):
+        if self.decision is None:
+            self.pending.discard(participant)
+            if not yes or not self.pending:
+                self.decide(yes)
 
-    def end(self, outcome):
-        if self.outcome is None:
-            self.outcome = outcome
-            self.node.save()
+    def on_ack(self, participant):
+        self.pending.discard(participant)
+        if not self.pending:
+            del self.bank.coordinators[self.id]
+            self.me.cancel(self.id)
+
+    def decide(self, commit):
+        if self.decision is None:
+            self.decision = commit
+            self.bank.save()
         if self.request is not None:
-            self.request.reply(outcome)
+            self.request.reply(commit)
             self.request = None
-        self.missing = sorted(self.changes)
-        self.on_timer()
+        self.pending = set(self.changes)
+        self.transmit()

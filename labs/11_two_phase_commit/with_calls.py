@@ -25,7 +25,7 @@ class Prepare:
 
 
 @dataclass(frozen=True)
-class Inquire:
+class DecisionRequest:
     """Ask the coordinator whether it has committed a transfer. The reply is None while that is undecided."""
 
     transfer: Transfer
@@ -42,7 +42,7 @@ class Ledger:
     """Everything that a node saves."""
 
     balance: int = 1000
-    prepared: dict = field(default_factory=dict)  # transfer -> my change, until I know the decision
+    prepared: dict = field(default_factory=dict)  # transfer -> this node's change, while it is in doubt
     applied: set = field(default_factory=set)
     committed: set = field(default_factory=set)  # as the coordinator
 
@@ -81,7 +81,7 @@ class Bank:
         match message:
             case Prepare(transfer, changes):
                 return transfer in self.ledger.applied or self.prepare(transfer, changes[self.me.name])
-            case Inquire(transfer):
+            case DecisionRequest(transfer):
                 return None if transfer in self.undecided else transfer in self.ledger.committed
 
     def prepare(self, transfer, change):
@@ -98,7 +98,7 @@ class Bank:
     async def on_timer(self, transfer):
         self.me.timer(transfer, INQUIRY_EVERY_S)  # the next inquiry does not wait for this one
         with suppress(TimeoutError):
-            commit = await self.me.call(transfer.coordinator, Inquire(transfer), INQUIRY_TIMEOUT_S)
+            commit = await self.me.call(transfer.coordinator, DecisionRequest(transfer), INQUIRY_TIMEOUT_S)
             if commit is not None:
                 self.finish(transfer, commit)
 

@@ -3,7 +3,13 @@
 import gostore as gs
 from gostore.lab.diagrams import outline
 
-NAMES = {"PreVote": "pre-vote?", "RequestVote": "request vote", "Vote": "granted", "Heartbeat": "heartbeat"}
+NAMES = {
+    "PreVote": "pre-vote?",
+    "RequestVote": "request vote",
+    "PreVoteGranted": "granted",
+    "VoteGranted": "granted",
+    "Heartbeat": "heartbeat",
+}
 
 
 def draw(solution):

@@ -1,83 +1,117 @@
-"""Another correct solution of lab 12: nobody stands for election. Each term has its leader by its number.
+"""Another correct solution of lab 12: the view change of Viewstamped Replication, which needs no candidates.
 
-Term 1 belongs to the first node by name, term 2 to the second, and so on, in turn, as the "views" of Viewstamped
-Replication (Liskov and Cowling, 2012). Nodes only agree to leave a term; a majority must have done so first.
+Liskov and Cowling: "Viewstamped Replication Revisited" (2012). A term is called a view, and its leader the primary.
+The views belong to the nodes in turn, so the nodes only have to agree to leave a view.
 """
+
+from typing import NamedTuple
+
+VIEW_TIMEOUT_S = 0.4  # the least one; the greatest is twice as long
+RETRY_S = 0.2
+HEARTBEAT_S = 0.12
+
+
+class ProposeView(NamedTuple):
+    """Asks whether the receiver has lost its primary too. Like Raft's pre-vote, it changes no state there."""
+
+    view: int
+
+
+class ProposeViewOk(NamedTuple):
+    view: int
+
+
+class StartViewChange(NamedTuple):
+    view: int
+
+
+class DoViewChange(NamedTuple):
+    view: int
+
+
+class StartView(NamedTuple):
+    """The primary repeats this message as its heartbeat."""
+
+    view: int
 
 
 class Leader:
     def __init__(self, me):
         self.me = me
-        self.names = sorted([me.name, *me.peers])
-        self.most = len(self.names) // 2 + 1
-        self.term = me.saved or 0  # the latest that I have agreed to
-        self.works = False  # its leader has called lately
-        self.wish, self.agree = 0, set()  # a term that I would like, and who would, too
-        self.joined = set()  # of my own term: who has agreed to it
+        self.replicas = sorted(me.nodes())
+        self.majority = len(self.replicas) // 2 + 1
+        self.view = me.saved or 0
+        self.is_normal = False  # the paper's status: whether the view has a live primary
+        self.proposed_view, self.supporters = 0, set()
+        self.view_changes = set()  # primary: the replicas that have entered its view
 
-    def leader_of(self, term):
-        return self.names[(term - 1) % len(self.names)]
+    def primary(self):
+        return self.replicas[(self.view - 1) % len(self.replicas)]
 
-    def on_start(self):
-        self.me.timer("patience", 0.4 + 0.4 * self.me.random.random())
+    def is_primary(self):
+        return self.is_normal and self.primary() == self.me.name
+
+    def broadcast(self, message):
+        for peer in self.me.peers:
+            self.me.send(peer, message)
 
     def on_request(self, request):
-        request.reply([self.term, self.leader_of(self.term) if self.works and self.term else None])
+        request.reply([self.view, self.primary() if self.is_normal else None])
 
-    def tell(self, nodes, kind, term):
-        for node in nodes:
-            self.me.send(node, {"type": kind, "term": term})
+    def on_start(self):
+        self.reset_view_timer()
+
+    def reset_view_timer(self, timeout_s=VIEW_TIMEOUT_S):
+        self.me.timer("view change", timeout_s + timeout_s * self.me.random.random())
 
     def on_timer(self, name):
-        if name == "beat":
-            if self.works and self.leader_of(self.term) == self.me.name:
-                self.lead()
-            return
-        self.works = False
-        self.want(max(self.term, self.wish) + 1)
-
-    def want(self, term):
-        self.wish, self.agree = term, {self.me.name}
-        self.tell(self.me.peers, "leave?", term)
-        self.me.timer("patience", 0.2 + 0.2 * self.me.random.random())
-
-    def enter(self, term):
-        """From now on, nothing of an earlier term counts."""
-        self.term, self.works, self.joined = term, False, {self.me.name}
-        self.me.save(term)
-        self.on_start()
-        leader = self.leader_of(term)
-        if leader != self.me.name:
-            self.tell([leader], "joined", term)
-
-    def lead(self):
-        self.works = True
-        self.me.cancel("patience")
-        self.tell(self.me.peers, "I lead", self.term)
-        self.me.timer("beat", 0.12)
+        if name == "view change":
+            self.is_normal = False
+            self.proposed_view = max(self.view, self.proposed_view) + 1
+            self.supporters = {self.me.name}
+            self.broadcast(ProposeView(self.proposed_view))
+            self.reset_view_timer(RETRY_S)
+        elif self.is_primary():
+            self.send_heartbeats()
 
     def on_message(self, sender, message):
-        kind, term = message["type"], message["term"]
-        if kind == "leave?":
-            if term > self.term and not self.works:
-                self.tell([sender], "yes", term)
-        elif kind == "yes":
-            if term == self.wish > self.term:
-                self.agree.add(sender)
-                if len(self.agree) >= self.most:
-                    self.tell(self.me.peers, "enter", term)
-                    self.enter(term)
-        elif term < self.term:
-            self.tell([sender], "enter", self.term)
-        elif kind == "joined" or kind == "enter":
-            if term > self.term:
-                self.enter(term)
-            if kind == "joined" and self.leader_of(term) == self.me.name:
-                self.joined.add(sender)
-                if len(self.joined) >= self.most and not self.works:
-                    self.lead()
-        elif kind == "I lead":
-            if term > self.term:
-                self.enter(term)
-            self.works = True
-            self.on_start()
+        match message:
+            case ProposeView(view):
+                if view > self.view and not self.is_normal:
+                    self.me.send(sender, ProposeViewOk(view))
+            case ProposeViewOk(view):
+                if view == self.proposed_view > self.view:
+                    self.supporters.add(sender)
+                    if len(self.supporters) >= self.majority:
+                        self.broadcast(StartViewChange(view))
+                        self.start_view_change(view)
+            case _ if message.view < self.view:
+                self.me.send(sender, StartViewChange(self.view))
+            case _:
+                if message.view > self.view:
+                    self.start_view_change(message.view)
+                self.on_current_message(sender, message)
+
+    def on_current_message(self, sender, message):
+        match message:
+            case DoViewChange():
+                self.view_changes.add(sender)
+                if len(self.view_changes) >= self.majority and not self.is_normal:
+                    self.is_normal = True
+                    self.me.cancel("view change")
+                    self.send_heartbeats()
+            case StartView():
+                self.is_normal = True
+                self.reset_view_timer()
+
+    def start_view_change(self, view):
+        self.view, self.is_normal = view, False
+        self.view_changes = {self.me.name}
+        self.me.save(view)
+        self.reset_view_timer()
+        if self.primary() != self.me.name:
+            self.me.send(self.primary(), DoViewChange(view))
+
+    def send_heartbeats(self):
+        self.broadcast(StartView(self.view))
+        self.me.timer("heartbeat", HEARTBEAT_S)

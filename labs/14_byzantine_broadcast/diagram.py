@@ -3,7 +3,7 @@
 import gostore as gs
 from gostore.lab.diagrams import outline
 
-NAMES = {"say": "initial", "echo": "echo", "ready": "ready"}
+NAMES = {"Initial": "initial", "Echo": "echo", "Ready": "ready"}
 
 
 def draw(solution):
@@ -18,5 +18,5 @@ def draw(solution):
 def concerns_n1(event):
     """Select the speaker's first messages, the messages to n1, and the request and the deliveries."""
     if event.kind == "send":
-        return event.data["function"] == "say" or event.data["to"] == "n1"
+        return event.data["function"] == "Initial" or event.data["to"] == "n1"
     return event.kind in ("request", "recv", "deliver")

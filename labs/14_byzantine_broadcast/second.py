@@ -1,50 +1,58 @@
-"""Another correct solution of lab 14: nobody sends single votes; everybody shows a page with all that it claims.
+"""Another correct solution of lab 14: Bracha's rules, where each message carries all votes of its sender.
 
-A page has two lines for each speaker: the text that I heard, and the text that I am sure of. The first claim in a line
-counts, and after each new page the rules are applied until nothing changes. Whoever speaks writes into its own line.
+A node has two votes for each speaker, echo and ready. Only its first text for each of them counts. The speaker's own
+echo serves as the initial message.
 """
+
+from typing import NamedTuple
+
+
+class Votes(NamedTuple):
+    texts: dict  # ("echo" or "ready", speaker) -> text
 
 
 class Say:
     def __init__(self, me):
         self.me = me
-        self.names = sorted([me.name, *me.peers])
-        self.pages = {name: {} for name in self.names}  # name -> {"heard n1": text, "sure n1": text}
-        self.delivered = {}
+        self.nodes = sorted(me.nodes())
+        self.quorum = 2 * (len(self.nodes) - 1) // 3 + 1
+        self.votes = {node: {} for node in self.nodes}
+        self.delivered = set()
 
     def on_request(self, request):
-        self.pages[self.me.name].setdefault(f"heard {self.me.name}", request.args[0])
-        self.show()
+        self.vote("echo", self.me.name, request.args[0])
+        self.broadcast_votes()
         request.reply()
 
     def on_message(self, sender, message):
-        for line, text in message["page"].items():
-            self.pages[sender].setdefault(line, text)
-        mine = self.pages[self.me.name]
-        before = len(mine)
-        for speaker in self.names:
-            self.apply(speaker, mine)
-        if len(mine) > before:
-            self.show()
+        for key, text in message.texts.items():
+            self.votes[sender].setdefault(key, text)
+        before = len(self.votes[self.me.name])
+        for speaker in self.nodes:
+            self.apply_rules(speaker)
+        if len(self.votes[self.me.name]) > before:
+            self.broadcast_votes()
 
-    def apply(self, speaker, mine):
-        heard, sure = f"heard {speaker}", f"sure {speaker}"
-        if heard in self.pages[speaker]:
-            mine.setdefault(heard, self.pages[speaker][heard])
-        enough = 2 * (len(self.names) - 1) // 3 + 1
-        for line, least in ((heard, enough), (sure, enough // 2 + 1)):
-            for text in self.claimed(line, least):
-                mine.setdefault(sure, text)
-        for text in self.claimed(sure, enough):
+    def apply_rules(self, speaker):
+        if ("echo", speaker) in self.votes[speaker]:
+            self.vote("echo", speaker, self.votes[speaker]["echo", speaker])
+        for text in self.texts_with(self.quorum, "echo", speaker):
+            self.vote("ready", speaker, text)
+        for text in self.texts_with(self.quorum // 2 + 1, "ready", speaker):  # amplification
+            self.vote("ready", speaker, text)
+        for text in self.texts_with(self.quorum, "ready", speaker):
             if speaker not in self.delivered:
-                self.delivered[speaker] = text
+                self.delivered.add(speaker)
                 self.me.deliver([speaker, text])
 
-    def claimed(self, line, least):
-        """The texts that so many pages have in this line."""
-        texts = [page[line] for page in self.pages.values() if line in page]
-        return [text for text in dict.fromkeys(texts) if texts.count(text) >= least]
+    def vote(self, step, speaker, text):
+        self.votes[self.me.name].setdefault((step, speaker), text)
 
-    def show(self):
+    def texts_with(self, threshold, step, speaker):
+        """Return the texts that have at least ``threshold`` votes."""
+        texts = [votes[step, speaker] for votes in self.votes.values() if (step, speaker) in votes]
+        return [text for text in dict.fromkeys(texts) if texts.count(text) >= threshold]
+
+    def broadcast_votes(self):
         for peer in self.me.peers:
-            self.me.send(peer, {"type": "page", "page": self.pages[self.me.name]})
+            self.me.send(peer, Votes(self.votes[self.me.name]))

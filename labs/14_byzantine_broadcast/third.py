@@ -1,42 +1,50 @@
-"""Another correct solution of lab 14: a node only ever says how sure it is of a text.
+"""Another correct solution of lab 14: Bracha's broadcast with one type of message, which names its sender's step.
 
-1: I heard it from its speaker. 2: I am sure of it. Who is sure supports the text at least as much as one who heard it.
+A ready also counts as an echo, and the speaker's own vote serves as the initial message.
 """
 
-HEARD, SURE, DONE = 1, 2, 3
+from typing import NamedTuple
+
+ECHO, READY, DELIVERED = 1, 2, 3
+
+
+class Vote(NamedTuple):
+    speaker: str
+    text: str
+    step: int
 
 
 class Say:
     def __init__(self, me):
         self.me = me
-        self.others = len(me.peers)
-        self.support = {}  # (speaker, text) -> node -> HEARD or SURE
-        self.mine = {}  # speaker -> how far I am with it
+        self.n = len(me.nodes())
+        self.f = (self.n - 1) // 3  # the number of Byzantine nodes that is tolerated
+        self.votes = {}  # (speaker, text) -> node -> ECHO or READY
+        self.steps = {}  # speaker -> this node's latest step in that broadcast
 
     def on_request(self, request):
-        self.rise(self.me.name, request.args[0], HEARD)
+        self.advance(self.me.name, request.args[0], ECHO)
         request.reply()
 
     def on_message(self, sender, message):
-        speaker, text, level = message["of"], message["text"], message["level"]
+        speaker, text, step = message
         if sender == speaker:
-            self.rise(speaker, text, HEARD)
-        self.note(sender, speaker, text, level)
+            self.advance(speaker, text, ECHO)
+        self.count_vote(sender, speaker, text, step)
 
-    def rise(self, speaker, text, level):
-        if self.mine.get(speaker, 0) < level:
-            self.mine[speaker] = level
+    def advance(self, speaker, text, step):
+        if self.steps.get(speaker, 0) < step:
+            self.steps[speaker] = step
             for peer in self.me.peers:
-                self.me.send(peer, {"type": "support", "of": speaker, "text": text, "level": level})
-            self.note(self.me.name, speaker, text, level)
+                self.me.send(peer, Vote(speaker, text, step))
+            self.count_vote(self.me.name, speaker, text, step)
 
-    def note(self, node, speaker, text, level):
-        support = self.support.setdefault((speaker, text), {})
-        support[node] = max(level, support.get(node, 0))
-        liars = self.others // 3
-        sure = sum(level == SURE for level in support.values())
-        if len(support) > (self.others + 1 + liars) / 2 or sure > liars:
-            self.rise(speaker, text, SURE)
-        if sure > 2 * liars and self.mine.get(speaker) == SURE:
-            self.mine[speaker] = DONE
+    def count_vote(self, node, speaker, text, step):
+        votes = self.votes.setdefault((speaker, text), {})
+        votes[node] = max(step, votes.get(node, 0))
+        readies = sum(step == READY for step in votes.values())
+        if len(votes) > (self.n + self.f) / 2 or readies > self.f:
+            self.advance(speaker, text, READY)
+        if readies > 2 * self.f and self.steps.get(speaker) == READY:
+            self.steps[speaker] = DELIVERED
             self.me.deliver([speaker, text])

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True)
-class Text:
+class Initial:
     text: str
 
 
@@ -33,19 +33,19 @@ class Say:
 
     async def on_request(self, request):
         request.reply()
-        echoes = await self.me.quorum(Text(request.args[0]), self.quorum)
+        echoes = await self.me.quorum(Initial(request.args[0]), self.quorum)
         for node, text in echoes.items():
             self.on_message(node, Echo(self.me.name, text))
 
     def on_call(self, sender, message):
         if sender not in self.echoed:
             self.echoed[sender] = message.text
-            self.announce(Echo(sender, message.text), but=sender)
+            self.broadcast(Echo(sender, message.text), excluded=sender)
         return self.echoed[sender]
 
-    def announce(self, message, but=None):
+    def broadcast(self, message, excluded=None):
         for peer in self.me.peers:
-            if peer != but:
+            if peer != excluded:
                 self.me.send(peer, message)
         self.on_message(self.me.name, message)
 
@@ -55,7 +55,7 @@ class Say:
         needed = self.quorum if isinstance(message, Echo) else self.faulty + 1
         if len(senders) >= needed and speaker not in self.ready:
             self.ready.add(speaker)
-            self.announce(Ready(speaker, message.text))
+            self.broadcast(Ready(speaker, message.text))
         if isinstance(message, Ready) and len(senders) > 2 * self.faulty and speaker not in self.delivered:
             self.delivered.add(speaker)
             self.me.deliver([speaker, message.text])

@@ -3,7 +3,7 @@
 import gostore as gs
 from gostore.lab.diagrams import outline
 
-NAMES = {"shard": "shard a", "there": "ack"}
+NAMES = {"InstallShard": "shard a", "ShardInstalled": "ack"}
 
 
 def draw(solution):

@@ -1,253 +1,346 @@
-"""Another correct solution of lab 16: on `third.py` of lab 15, and nobody decides that a shard has arrived.
+"""Another correct solution of lab 16: lab 15's `third.py` in each group, without a log entry for acknowledgements.
 
-The old group keeps a copy of what it gave until the shard returns. Whoever leads it sends the copy until the new group
-says that it has the shard. A new leader of the old group does not know that, and sends it once more.
+The old group keeps a copy of a released shard until the shard returns. Its primary sends the copy until the new group
+acknowledges it. A later primary does not know of that acknowledgement, and sends the copy once more.
 """
 
-LONG = 30
+from string import ascii_lowercase
+from typing import NamedTuple
+
+VIEW_TIMEOUT_S = 0.4  # the least one; the greatest is twice as long
+RETRY_S = 0.2
+HEARTBEAT_S = 0.12
+CHECKPOINT_INTERVAL = 30  # operations
 
 
-class State:
-    """Equal entries in equal order make equal states. ``number``: how many there were."""
+class ProposeView(NamedTuple):
+    """Asks whether the receiver has lost its primary too. Like Raft's pre-vote, it changes no state there."""
 
-    def __init__(self, number, shards, moved, given):
-        self.number = number
-        self.shards = {shard: [dict(totals), dict(last)] for shard, (totals, last) in shards.items()}
-        self.moved, self.given = dict(moved), dict(given)
+    view: int
 
-    def picture(self):
-        copy = State(self.number, self.shards, self.moved, self.given)
-        return [copy.number, copy.shards, copy.moved, copy.given]
 
-    def apply(self, kind, *arguments):
-        self.number += 1
+class ProposeViewOk(NamedTuple):
+    view: int
+
+
+class StartViewChange(NamedTuple):
+    view: int
+
+
+class DoViewChange(NamedTuple):
+    view: int
+    last_normal_view: int
+    op_number: int
+    checkpoint: list
+    log: list
+
+
+class Prepare(NamedTuple):
+    view: int
+    prev_op_number: int
+    commands: list
+    commit_number: int
+
+
+class PrepareOk(NamedTuple):
+    view: int
+    op_number: int
+
+
+class NewState(NamedTuple):
+    """A state transfer, which also serves as the paper's StartView."""
+
+    view: int
+    checkpoint: list
+    log: list
+    commit_number: int
+
+
+class InstallShard(NamedTuple):
+    number: int
+    shard: str
+    content: list
+
+
+class ShardInstalled(NamedTuple):
+    number: int
+    shard: str
+
+
+class StateMachine:
+    """The state of a group after ``op_number`` operations. A shard's content is [totals, client table]."""
+
+    def __init__(self, op_number, shards, last_move, released):
+        self.op_number = op_number
+        self.shards = {shard: [dict(totals), dict(client_table)] for shard, (totals, client_table) in shards.items()}
+        self.last_move, self.released = dict(last_move), dict(released)
+
+    def checkpoint(self):
+        copy = StateMachine(self.op_number, self.shards, self.last_move, self.released)
+        return [copy.op_number, copy.shards, copy.last_move, copy.released]
+
+    def execute(self, kind, *arguments):
+        self.op_number += 1
         getattr(self, kind)(*arguments)
 
-    def add(self, client, request, key, amount):
-        if key[0] in self.shards and self.knows(client, key) < request:
-            totals, last = self.shards[key[0]]
+    def add(self, client, number, key, amount):
+        if key[0] in self.shards and self.session(client, key[0])[0] < number:
+            totals, client_table = self.shards[key[0]]
             totals[key] = totals.get(key, 0) + amount
-            last[client] = [request, totals[key]]
+            client_table[client] = [number, totals[key]]
 
-    def knows(self, client, key):
-        _, last = self.shards[key[0]]
-        return last[client][0] if client in last else 0
+    def session(self, client, shard):
+        """Return the number of the client's latest request, and its reply."""
+        _, client_table = self.shards[shard]
+        return client_table.get(client, [0, None])
 
-    def move(self, number, shard, group, own):
-        if shard in self.shards and number > self.moved.get(shard, 0):
-            self.moved[shard] = number
-            if group != own:
-                self.given[shard] = [number, group, self.shards.pop(shard)]
+    def move(self, number, shard, group, own_group):
+        if shard in self.shards and number > self.last_move.get(shard, 0):
+            self.last_move[shard] = number
+            if group != own_group:
+                self.released[shard] = [number, group, self.shards.pop(shard)]
 
-    def take(self, number, shard, content):
-        if number > self.moved.get(shard, 0):
-            self.moved[shard] = number
-            self.given.pop(shard, None)
+    def install(self, number, shard, content):
+        if number > self.last_move.get(shard, 0):
+            self.last_move[shard] = number
+            self.released.pop(shard, None)
             self.shards[shard] = [dict(part) for part in content]
 
 
 class Store:
     def __init__(self, me):
         self.me = me
-        names = sorted([me.name, *me.peers])
+        names = sorted(me.nodes())
+        self.groups = dict(enumerate((names[first : first + 3] for first in range(0, len(names), 3)), 1))
         self.group = names.index(me.name) // 3 + 1
-        self.groups = {place // 3 + 1: names[place // 3 * 3 :][:3] for place in range(len(names))}
-        self.names = self.groups[self.group]
-        self.peers = [name for name in self.names if name != me.name]
-        self.most = len(self.names) // 2 + 1
-        # the latest term that I have agreed to; the term whose leader gave me the rest; the snapshot; what came after
-        self.term, self.since, self.snapshot, self.log = me.saved or [0, 0, self.fresh(), []]
-        self.state = State(*self.snapshot)
-        self.decided = self.state.number
-        self.works = False  # the leader of the term has called lately
-        self.wish, self.agree = 0, set()
-        self.joined = {}  # of my own term: node -> since when it has which snapshot and log
-        self.have = {}  # of my own term: node -> up to which number it has what I have
-        self.clients = []  # requests without an answer
-        self.arrived = set()  # moves of which the new group has told me
-
-    def fresh(self):
-        """At first, group 1 has all shards: one for each letter."""
-        letters = "abcdefghijklmnopqrstuvwxyz" if self.group == 1 else ""
-        return [0, {letter: [{}, {}] for letter in letters}, {}, {}]
+        self.replicas = self.groups[self.group]
+        self.peers = [name for name in self.replicas if name != me.name]
+        self.majority = len(self.replicas) // 2 + 1
+        shards = {letter: [{}, {}] for letter in ascii_lowercase if self.group == 1}  # at first, group 1 owns all
+        # Persistent state. The log comes from the primary of `last_normal_view`. It follows the checkpoint, which
+        # begins with its op-number.
+        self.view, self.last_normal_view, self.checkpoint, self.log = me.saved or [0, 0, [0, shards, {}, {}], []]
+        # Volatile state
+        self.state = StateMachine(*self.checkpoint)
+        self.commit_number = self.state.op_number
+        self.is_normal = False  # the paper's status: whether the view has a live primary
+        self.proposed_view, self.supporters = 0, set()
+        # Volatile state of a primary
+        self.view_changes = {}  # replica -> its DoViewChange
+        self.prepared = {}  # backup -> the op-number of its latest PrepareOk
+        self.waiting = []  # requests
+        self.installed = set()  # (shard, number) of each move that the new group has acknowledged
 
     def save(self):
-        self.me.save([self.term, self.since, self.snapshot, self.log])
+        self.me.save([self.view, self.last_normal_view, self.checkpoint, self.log])
 
-    def leader_of(self, term):
-        return self.names[(term - 1) % len(self.names)]
+    def op_number(self):
+        return self.checkpoint[0] + len(self.log)
 
-    def leads(self):
-        return self.works and self.leader_of(self.term) == self.me.name
+    def log_after(self, op_number):
+        return self.log[op_number - self.checkpoint[0] :]
 
-    def end(self):
-        return self.snapshot[0] + len(self.log)
+    def primary(self):
+        return self.replicas[(self.view - 1) % len(self.replicas)]
 
-    # what clients want
+    def is_primary(self):
+        return self.is_normal and self.primary() == self.me.name
+
+    def broadcast(self, message):
+        for peer in self.peers:
+            self.me.send(peer, message)
+
+    # Clients and the state machine
+
+    def apply(self):
+        while self.state.op_number < self.commit_number:
+            self.state.execute(*self.log[self.state.op_number - self.checkpoint[0]])
+        self.reply_to_clients()
+        if self.state.op_number - self.checkpoint[0] >= CHECKPOINT_INTERVAL:
+            self.log = self.log_after(self.state.op_number)
+            self.checkpoint = self.state.checkpoint()
 
     def on_request(self, request):
         if request.kind == "totals":
             request.reply({key: total for totals, _ in self.state.shards.values() for key, total in totals.items()})
-        elif self.leads():
-            self.clients.append(request)
-            self.tell()
-            if request in self.clients:
-                self.decide([request.kind, *request.args, *([self.group] if request.kind == "move" else [])])
+        elif self.is_primary():
+            self.waiting.append(request)
+            self.apply()
+            if request in self.waiting:
+                command = [request.kind, *request.args]
+                if request.kind == "move":
+                    command.append(self.group)
+                self.propose(command)
         else:
-            request.fail(f"ask {self.leader_of(self.term)}")
+            request.fail(f"ask {self.primary()}")
 
-    def decide(self, entry):
-        if entry not in self.log[self.state.number - self.snapshot[0] :]:
-            self.log.append(entry)
-            self.save()
-            self.spread()
+    def propose(self, command):
+        if command not in self.log_after(self.state.op_number):
+            self.append(command)
 
-    def tell(self):
-        """All that is decided counts; clients get their answers; a long log becomes a snapshot."""
-        while self.state.number < self.decided:
-            self.state.apply(*self.log[self.state.number - self.snapshot[0]])
-        for request in list(self.clients):
-            if request.kind == "move":
-                number, shard, _ = request.args
-                mine, known = shard in self.state.shards, self.state.moved.get(shard, 0) >= number
-                answer = known and (mine or (shard, self.state.moved[shard]) in self.arrived)
-                refused = not mine and not known
-            else:
-                client, number, key, _ = request.args
-                refused = key[0] not in self.state.shards
-                answer = not refused and number <= self.state.knows(client, key)
-            if refused or answer:
-                self.clients.remove(request)
-            if refused:
-                request.fail("another group has this shard")
-            elif answer:
-                request.reply(True if request.kind == "move" else self.state.shards[key[0]][1][client][1])
-        if self.state.number - self.snapshot[0] >= LONG:
-            self.log = self.log[self.state.number - self.snapshot[0] :]
-            self.snapshot = self.state.picture()
+    def reply_to_clients(self):
+        for request in self.waiting[:]:
+            outcome = self.outcome_of_add if request.kind == "add" else self.outcome_of_move
+            is_finished, value = outcome(*request.args)
+            if is_finished:
+                self.waiting.remove(request)
+                if value is None:
+                    request.fail("another group has this shard")
+                else:
+                    request.reply(value)
 
-    # between groups
+    def outcome_of_add(self, client, number, key, amount):
+        if key[0] not in self.state.shards:
+            return True, None
+        last_number, reply = self.state.session(client, key[0])
+        return last_number >= number, reply
 
-    def push(self):
-        for shard, (number, group, content) in self.state.given.items():
-            for node in self.groups[group] if (shard, number) not in self.arrived else ():
-                self.me.send(node, {"type": "shard", "number": number, "shard": shard, "content": content})
+    def outcome_of_move(self, number, shard, group):
+        last_move = self.state.last_move.get(shard, 0)
+        if last_move >= number:
+            return shard in self.state.shards or (shard, last_move) in self.installed, True
+        return shard not in self.state.shards, None
 
-    def from_afar(self, sender, kind, number, shard, content=None):
-        if kind == "thanks":
-            self.arrived.add((shard, number))
-            self.tell()
-        elif self.state.moved.get(shard, 0) >= number:
-            self.me.send(sender, {"type": "thanks", "number": number, "shard": shard})
-        else:
-            self.decide(["take", number, shard, content])
+    # Shard migration, between the primaries of two groups
 
-    # terms
+    def send_shards(self):
+        for shard, (number, group, content) in self.state.released.items():
+            if (shard, number) not in self.installed:
+                for node in self.groups[group]:
+                    self.me.send(node, InstallShard(number, shard, content))
+
+    def on_migration(self, sender, message):
+        match message:
+            case InstallShard(number, shard) if self.state.last_move.get(shard, 0) >= number:
+                self.me.send(sender, ShardInstalled(number, shard))
+            case InstallShard(number, shard, content):
+                self.propose(["install", number, shard, content])
+            case ShardInstalled(number, shard):
+                self.installed.add((shard, number))
+                self.apply()
+
+    # View changes
 
     def on_start(self):
-        self.me.timer("patience", 0.4 + 0.4 * self.me.random.random())
+        self.reset_view_timer()
+
+    def reset_view_timer(self, timeout_s=VIEW_TIMEOUT_S):
+        self.me.timer("view change", timeout_s + timeout_s * self.me.random.random())
 
     def on_timer(self, name):
-        if name == "patience":
-            self.works = False
-            self.wish, self.agree = max(self.term, self.wish) + 1, {self.me.name}
-            self.cast("leave?", self.wish)
-            self.me.timer("patience", 0.2 + 0.2 * self.me.random.random())
-        elif self.leads():
-            self.spread(everybody=True)
-            self.push()
-            self.me.timer("beat", 0.12)
-
-    def cast(self, kind, term):
-        for peer in self.peers:
-            self.me.send(peer, {"type": kind, "term": term})
-
-    def enter(self, term):
-        self.term, self.works, self.clients = term, False, []
-        mine = [self.since, self.snapshot, self.log]
-        self.joined = {self.me.name: mine}
-        self.save()
-        self.on_start()
-        if self.leader_of(term) != self.me.name:
-            self.me.send(self.leader_of(term), {"type": "joined", "term": term, "mine": mine})
-
-    def lead(self):
-        _, snapshot, log = max(self.joined.values(), key=lambda found: (found[0], found[1][0] + len(found[2])))
-        self.adopt(snapshot, log)
-        self.works, self.have = True, {}
-        self.me.cancel("patience")
-        self.on_timer("beat")
-
-    def adopt(self, snapshot, log):
-        """What I have counted is decided, so it is in these, too."""
-        self.since, self.snapshot, self.log = self.term, snapshot, list(log)
-        if snapshot[0] > self.state.number:
-            self.state = State(*snapshot)
-        self.decided = max(self.decided, snapshot[0])
-        self.save()
-
-    def spread(self, everybody=False):
-        """``everybody``: also those who need the snapshot, which is large."""
-        for peer in self.peers:
-            after = self.have.get(peer, -1)
-            if after >= self.snapshot[0]:
-                new = {"type": "log", "after": after, "new": self.log[after - self.snapshot[0] :]}
-            elif everybody:
-                new = {"type": "all", "snapshot": self.snapshot, "log": self.log}
-            else:
-                continue
-            self.me.send(peer, {**new, "term": self.term, "decided": self.decided})
+        if name == "view change":
+            self.is_normal = False
+            self.proposed_view = max(self.view, self.proposed_view) + 1
+            self.supporters = {self.me.name}
+            self.broadcast(ProposeView(self.proposed_view))
+            self.reset_view_timer(RETRY_S)
+        elif self.is_primary():
+            self.send_heartbeats()
 
     def on_message(self, sender, message):
-        kind = message["type"]
-        if kind in ("shard", "thanks"):
-            if self.leads():
-                del message["type"]
-                self.from_afar(sender, kind, **message)
-            return
-        term = message["term"]
-        if kind == "leave?":
-            if term > self.term and not self.works:
-                self.me.send(sender, {"type": "yes", "term": term})
-        elif kind == "yes":
-            if term == self.wish > self.term:
-                self.agree.add(sender)
-                if len(self.agree) >= self.most:
-                    self.cast("enter", term)
-                    self.enter(term)
-        elif term < self.term:
-            self.me.send(sender, {"type": "enter", "term": self.term})
-        else:
-            if term > self.term:
-                self.enter(term)
-            if kind == "joined" and self.since < term:  # else I have led this term, perhaps before a restart
-                self.joined[sender] = message["mine"]
-                if len(self.joined) >= self.most:
-                    self.lead()
-            elif kind in ("log", "all"):
-                self.works = True
-                self.on_start()
-                self.take(sender, message)
-            elif kind == "have" and self.leads():
-                self.have[sender] = max(self.have.get(sender, -1), message["upto"])
-                reached = sorted([self.end(), *(self.have.get(peer, 0) for peer in self.peers)])[-self.most]
-                self.decided = max(self.decided, reached)
-                self.tell()
+        match message:
+            case InstallShard() | ShardInstalled():
+                if self.is_primary():
+                    self.on_migration(sender, message)
+            case ProposeView(view):
+                if view > self.view and not self.is_normal:
+                    self.me.send(sender, ProposeViewOk(view))
+            case ProposeViewOk(view):
+                if view == self.proposed_view > self.view:
+                    self.supporters.add(sender)
+                    if len(self.supporters) >= self.majority:
+                        self.broadcast(StartViewChange(view))
+                        self.start_view_change(view)
+            case _ if message.view < self.view:
+                self.me.send(sender, StartViewChange(self.view))
+            case _:
+                if message.view > self.view:
+                    self.start_view_change(message.view)
+                self.on_current_message(sender, message)
 
-    def take(self, leader, message):
-        """Within a term the log only grows, so a longer one is a newer one."""
-        if message["type"] == "all":
-            end = message["snapshot"][0] + len(message["log"])
-            if self.since != self.term or end > self.end():
-                self.adopt(message["snapshot"], message["log"])
-        else:
-            after, new = message["after"], message["new"]
-            if self.since != self.term or after > self.end():
-                return  # what came before is still on its way
-            end = after + len(new)
-            if end > self.end():
-                self.log += new[self.end() - after :]
-                self.save()
-        self.me.send(leader, {"type": "have", "term": self.term, "upto": end})
-        self.decided = max(self.decided, min(message["decided"], end))
-        self.tell()
+    def on_current_message(self, sender, message):
+        match message:
+            case DoViewChange() if self.last_normal_view < self.view:  # a view starts once, even after a restart
+                self.view_changes[sender] = message
+                if len(self.view_changes) >= self.majority:
+                    self.start_view()
+            case Prepare(_, prev_op_number, commands, commit_number):
+                self.is_normal = True
+                self.reset_view_timer()
+                self.on_prepare(prev_op_number, commands, commit_number)
+            case NewState(_, checkpoint, log, commit_number):
+                self.is_normal = True
+                self.reset_view_timer()
+                self.on_new_state(checkpoint, log, commit_number)
+            case PrepareOk(_, op_number) if self.is_primary():
+                self.on_prepare_ok(sender, op_number)
+
+    def start_view_change(self, view):
+        self.view, self.is_normal = view, False
+        self.waiting.clear()
+        message = DoViewChange(view, self.last_normal_view, self.op_number(), self.checkpoint, self.log)
+        self.view_changes = {self.me.name: message}
+        self.save()
+        self.reset_view_timer()
+        if self.primary() != self.me.name:
+            self.me.send(self.primary(), message)
+
+    def start_view(self):
+        newest = max(self.view_changes.values(), key=lambda message: (message.last_normal_view, message.op_number))
+        self.adopt(newest.checkpoint, newest.log)
+        self.is_normal, self.prepared = True, {}
+        self.me.cancel("view change")
+        self.send_heartbeats()
+
+    def adopt(self, checkpoint, log):
+        """Replace the log. The executed operations are committed, so the new checkpoint and log contain them too."""
+        self.last_normal_view, self.checkpoint, self.log = self.view, checkpoint, list(log)
+        if checkpoint[0] > self.state.op_number:
+            self.state = StateMachine(*checkpoint)
+        self.commit_number = max(self.commit_number, checkpoint[0])
+        self.save()
+
+    # Normal operation
+
+    def append(self, command):
+        self.log.append(command)
+        self.save()
+        self.send_prepares()
+
+    def send_heartbeats(self):
+        self.send_prepares(may_transfer_state=True)
+        self.send_shards()
+        self.me.timer("heartbeat", HEARTBEAT_S)
+
+    def on_prepare_ok(self, backup, op_number):
+        self.prepared[backup] = max(self.prepared.get(backup, 0), op_number)
+        op_numbers = sorted([self.op_number(), *(self.prepared.get(peer, 0) for peer in self.peers)])
+        self.commit_number = max(self.commit_number, op_numbers[-self.majority])
+        self.apply()
+
+    def send_prepares(self, may_transfer_state=False):
+        for peer in self.peers:
+            op_number = self.prepared.get(peer, -1)
+            if op_number >= self.checkpoint[0]:
+                self.me.send(peer, Prepare(self.view, op_number, self.log_after(op_number), self.commit_number))
+            elif may_transfer_state:  # a checkpoint is too large to send for every request
+                self.me.send(peer, NewState(self.view, self.checkpoint, self.log, self.commit_number))
+
+    def on_prepare(self, prev_op_number, commands, commit_number):
+        """Extend the log. There is no gap, because the primary omits only what this backup has saved in this view."""
+        op_number = prev_op_number + len(commands)
+        if op_number > self.op_number():
+            self.log += commands[self.op_number() - prev_op_number :]
+            self.save()
+        self.acknowledge(op_number, commit_number)
+
+    def on_new_state(self, checkpoint, log, commit_number):
+        op_number = checkpoint[0] + len(log)
+        if self.last_normal_view != self.view or op_number > self.op_number():  # within a view, the log only grows
+            self.adopt(checkpoint, log)
+        self.acknowledge(op_number, commit_number)
+
+    def acknowledge(self, op_number, commit_number):
+        self.me.send(self.primary(), PrepareOk(self.view, op_number))
+        self.commit_number = max(self.commit_number, min(commit_number, op_number))
+        self.apply()

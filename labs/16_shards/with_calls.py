@@ -3,188 +3,219 @@
 from contextlib import suppress
 from dataclasses import dataclass
 
+ELECTION_TIMEOUT_S = 0.5  # the least one; the greatest is twice as long
 HEARTBEAT_S = 0.15
+LEADER_SILENT_S = 0.45
+VOTE_TIMEOUT_S = 4.0
+CALL_TIMEOUT_S = 1.0
 KEPT = 15  # applied entries that stay in the log, for followers that lack a few
 
 
 @dataclass(frozen=True)
-class Vote:
+class RequestVote:
     term: int
-    last: tuple  # the term and the index of the candidate's last entry
-    is_trial: bool  # a pre-vote changes no state
+    last_log: tuple  # the term and the index of the candidate's last entry
+    is_pre_vote: bool  # a pre-vote changes no state
 
 
 @dataclass(frozen=True)
-class Append:
+class VoteReply:
     term: int
-    after: int
-    after_term: int
+    vote_granted: bool
+
+
+@dataclass(frozen=True)
+class AppendEntries:
+    term: int
+    prev_log_index: int
+    prev_log_term: int
     entries: list
-    commit: int
+    leader_commit: int
 
 
 @dataclass(frozen=True)
-class Snapshot:
+class AppendReply:
     term: int
-    index: int
-    index_term: int
+    success: bool
+    match_index: int  # after a failure, the follower's commit index
+
+
+@dataclass(frozen=True)
+class InstallSnapshot:
+    term: int
+    last_included_index: int
+    last_included_term: int
     state: dict
 
 
 @dataclass(frozen=True)
-class Transfer:
+class InstallShard:
     number: int
     shard: str
     content: tuple  # totals and sessions
 
 
 class Raft:
-    """A replicated state machine. A subclass has ``execute(*command)`` and ``answer(request)``."""
+    """A replicated state machine. A subclass has ``execute(*command)`` and ``try_reply(request)``."""
 
     def __init__(self, me, peers, state):
         self.me, self.peers = me, peers
-        # log[0] has the index `base`, and is there for its term. `state` includes the entries up to `commit`.
-        self.term, self.voted, self.base, self.log, self.commit, self.state = me.saved or (
-            0,
-            None,
-            0,
-            [(0, None)],
-            0,
-            state,
-        )
-        self.leads = self.has_leader = False
-        self.next, self.match, self.waiting = {}, {}, []
+        # log[0] has the index `first_index`, and is kept only for its term. `state` includes all committed entries.
+        saved = me.saved or (0, None, 0, [(0, None)], 0, state)
+        self.current_term, self.voted_for, self.first_index, self.log, self.commit_index, self.state = saved
+        self.is_leader = self.has_live_leader = False
+        self.next_index, self.match_index, self.waiting = {}, {}, []
 
     def save(self):
-        self.me.save((self.term, self.voted, self.base, self.log, self.commit, self.state))
+        self.me.save((self.current_term, self.voted_for, self.first_index, self.log, self.commit_index, self.state))
 
-    def last(self):
-        return self.log[-1][0], self.base + len(self.log) - 1
+    def term_at(self, index):
+        return self.log[index - self.first_index][0]
+
+    def last_index(self):
+        return self.first_index + len(self.log) - 1
+
+    def last_log(self):
+        return self.term_at(self.last_index()), self.last_index()
 
     def submit(self, request):
-        if not self.leads:
+        if not self.is_leader:
             request.fail("not the leader")
-        elif not self.answer(request):
+        elif not self.try_reply(request):
             self.waiting.append(request)
             self.propose((request.kind, *request.args))
 
     def propose(self, command):
-        if self.leads and all(other != command for _, other in self.log[self.commit - self.base + 1 :]):
+        uncommitted = self.log[self.commit_index - self.first_index + 1 :]
+        if self.is_leader and all(other != command for _, other in uncommitted):
             self.append(command)
 
+    # Leader election (section 5.2), with pre-vote
+
     def on_start(self):
-        self.me.timer("election", self.me.random.uniform(0.5, 1.0))
+        self.reset_election_timer()
+
+    def reset_election_timer(self):
+        self.me.timer("election", self.me.random.uniform(ELECTION_TIMEOUT_S, 2 * ELECTION_TIMEOUT_S))
 
     async def on_timer(self, name):
         with suppress(TimeoutError):
-            if name == "silence":
-                self.has_leader = False
-            elif name == "election" and not self.leads:
-                await self.stand()
-            elif name in self.peers and self.leads:
+            if name == "leader silent":
+                self.has_live_leader = False
+            elif name == "election" and not self.is_leader:
+                await self.run_election()
+            elif name in self.peers and self.is_leader:
                 await self.replicate(name)
 
-    async def stand(self):
-        self.on_start()
-        term = self.term + 1
-        if await self.wins(Vote(term, self.last(), True)) and self.term < term:
-            self.observe(term)
-            if await self.wins(Vote(term, self.last(), False)) and self.term == term:
-                self.leads = True
-                self.next, self.match = dict.fromkeys(self.peers, self.last()[1]), dict.fromkeys(self.peers, 0)
+    async def run_election(self):
+        self.reset_election_timer()
+        term = self.current_term + 1
+        if await self.wins(RequestVote(term, self.last_log(), True)) and self.current_term < term:
+            self.update_term(term)
+            if await self.wins(RequestVote(term, self.last_log(), False)) and self.current_term == term:
+                self.is_leader = True
+                self.next_index = dict.fromkeys(self.peers, self.last_index() + 1)
+                self.match_index = dict.fromkeys(self.peers, 0)
                 self.append(None)  # an entry of the new term commits the earlier ones
 
-    async def wins(self, vote):
-        replies = (await self.me.quorum(vote, timeout_s=4.0, nodes=[self.me.name, *self.peers])).values()
-        self.observe(max(term for term, _ in replies))
-        return all(is_granted for _, is_granted in replies)
+    async def wins(self, message):
+        replies = (await self.me.quorum(message, timeout_s=VOTE_TIMEOUT_S, nodes=[self.me.name, *self.peers])).values()
+        self.update_term(max(reply.term for reply in replies))
+        return all(reply.vote_granted for reply in replies)
 
-    def observe(self, term):
-        if term > self.term:
-            if self.leads:
-                self.on_start()
-            self.term, self.voted, self.leads, self.waiting = term, None, False, []
+    def update_term(self, term):
+        if term > self.current_term:
+            if self.is_leader:
+                self.reset_election_timer()
+            self.current_term, self.voted_for, self.is_leader, self.waiting = term, None, False, []
             self.save()
 
-    def vote(self, candidate, vote):
-        if vote.is_trial:
-            return vote.term > self.term and vote.last >= self.last() and not (self.leads or self.has_leader)
-        self.observe(vote.term)
-        if vote.term < self.term or self.voted not in (None, candidate) or vote.last < self.last():
+    def grant_vote(self, candidate, message):
+        is_up_to_date = message.last_log >= self.last_log()
+        if message.is_pre_vote:
+            has_leader = self.is_leader or self.has_live_leader
+            return message.term > self.current_term and is_up_to_date and not has_leader
+        self.update_term(message.term)
+        if message.term < self.current_term or self.voted_for not in (None, candidate) or not is_up_to_date:
             return False
-        self.voted = candidate
+        self.voted_for = candidate
         self.save()
-        self.on_start()
+        self.reset_election_timer()
         return True
 
     def on_call(self, sender, message):
-        if isinstance(message, Vote):
-            is_granted = self.vote(sender, message)
-            return self.term, is_granted
-        self.observe(message.term)
-        if message.term < self.term:
-            return self.term, False, 0
-        self.has_leader = True
-        self.me.timer("silence", 0.45)
-        self.on_start()
-        return self.term, *(self.follow if isinstance(message, Append) else self.install)(message)
+        if isinstance(message, RequestVote):
+            is_granted = self.grant_vote(sender, message)
+            return VoteReply(self.current_term, is_granted)
+        self.update_term(message.term)
+        if message.term < self.current_term:
+            return AppendReply(self.current_term, False, 0)
+        self.has_live_leader = True
+        self.me.timer("leader silent", LEADER_SILENT_S)
+        self.reset_election_timer()
+        if isinstance(message, InstallSnapshot):
+            return self.on_install_snapshot(message)
+        return self.on_append_entries(message)
+
+    # Log replication (section 5.3)
 
     def append(self, command):
-        self.log.append((self.term, command))
+        self.log.append((self.current_term, command))
         self.save()
         for peer in self.peers:
             self.me.timer(peer, 0)
 
     async def replicate(self, peer):
         self.me.timer(peer, HEARTBEAT_S)
-        term = self.term
-        theirs, has_matched, index = await self.me.call(peer, self.news(self.next[peer]), 1.0)
-        self.observe(theirs)
-        if self.term != term:
+        term = self.current_term
+        reply = await self.me.call(peer, self.message_after(self.next_index[peer] - 1), CALL_TIMEOUT_S)
+        self.update_term(reply.term)
+        if self.current_term != term:
             return
-        self.next[peer] = max(index, self.match[peer])
-        if not has_matched:
+        self.next_index[peer] = max(reply.match_index, self.match_index[peer]) + 1
+        if not reply.success:
             self.me.timer(peer, 0)
             return
-        self.match[peer] = self.next[peer]
-        stored = sorted([self.last()[1], *self.match.values()])[len(self.peers) // 2]
-        if stored > self.commit and self.log[stored - self.base][0] == term:
-            self.apply(stored)
+        self.match_index[peer] = self.next_index[peer] - 1
+        index = sorted([self.last_index(), *self.match_index.values()])[len(self.peers) // 2]
+        if index > self.commit_index and self.term_at(index) == term:
+            self.apply(index)
 
-    def news(self, after):
-        if after < self.base:
-            return Snapshot(self.term, self.commit, self.log[self.commit - self.base][0], self.state)
-        return Append(self.term, after, self.log[after - self.base][0], self.log[after - self.base + 1 :], self.commit)
+    def message_after(self, index):
+        if index < self.first_index:
+            return InstallSnapshot(self.current_term, self.commit_index, self.term_at(self.commit_index), self.state)
+        entries = self.log[index - self.first_index + 1 :]
+        return AppendEntries(self.current_term, index, self.term_at(index), entries, self.commit_index)
 
-    def follow(self, message):
-        at, entries = message.after - self.base, message.entries
-        if not 0 <= at < len(self.log) or self.log[at][0] != message.after_term:
-            return False, self.commit
-        if self.log[at + 1 : at + 1 + len(entries)] != entries:
-            self.log[at + 1 :] = entries
+    def on_append_entries(self, message):
+        offset, entries = message.prev_log_index - self.first_index, message.entries
+        if not 0 <= offset < len(self.log) or self.log[offset][0] != message.prev_log_term:
+            return AppendReply(self.current_term, False, self.commit_index)
+        if self.log[offset + 1 : offset + 1 + len(entries)] != entries:
+            self.log[offset + 1 :] = entries
             self.save()
-        self.apply(min(message.commit, message.after + len(entries)))
-        return True, message.after + len(entries)
+        self.apply(min(message.leader_commit, message.prev_log_index + len(entries)))
+        return AppendReply(self.current_term, True, message.prev_log_index + len(entries))
 
-    def install(self, snapshot):
-        if snapshot.index > self.commit:
-            at = snapshot.index - self.base
-            matches = at < len(self.log) and self.log[at][0] == snapshot.index_term
-            self.log = self.log[at:] if matches else [(snapshot.index_term, None)]
-            self.base = self.commit = snapshot.index
+    def on_install_snapshot(self, snapshot):
+        if snapshot.last_included_index > self.commit_index:
+            offset = snapshot.last_included_index - self.first_index
+            matches = offset < len(self.log) and self.log[offset][0] == snapshot.last_included_term
+            self.log = self.log[offset:] if matches else [(snapshot.last_included_term, None)]
+            self.first_index = self.commit_index = snapshot.last_included_index
             self.state = snapshot.state
             self.save()
-        return True, snapshot.index
+        return AppendReply(self.current_term, True, snapshot.last_included_index)
 
-    def apply(self, commit):
-        while self.commit < commit:
-            self.commit += 1
-            if (command := self.log[self.commit - self.base][1]) is not None:
+    def apply(self, commit_index):
+        while self.commit_index < commit_index:
+            self.commit_index += 1
+            if (command := self.log[self.commit_index - self.first_index][1]) is not None:
                 self.execute(*command)
-        self.waiting = [request for request in self.waiting if not self.answer(request)]
-        if self.commit - self.base > 2 * KEPT:
-            del self.log[: self.commit - KEPT - self.base]
-            self.base = self.commit - KEPT
+        self.waiting = [request for request in self.waiting if not self.try_reply(request)]
+        if self.commit_index - self.first_index > 2 * KEPT:
+            del self.log[: self.commit_index - KEPT - self.first_index]
+            self.first_index = self.commit_index - KEPT
 
 
 class Store(Raft):
@@ -192,7 +223,7 @@ class Store(Raft):
         names = sorted(me.nodes())
         self.group = 1 if me.name in names[:3] else 2
         own, self.others = (names[:3], names[3:]) if self.group == 1 else (names[3:], names[:3])
-        super().__init__(me, [name for name in own if name != me.name], {"shards": {}, "moved": {}, "leaving": {}})
+        super().__init__(me, [name for name in own if name != me.name], {"shards": {}, "last_move": {}, "outgoing": {}})
 
     def on_request(self, request):
         if request.kind != "totals":
@@ -200,18 +231,18 @@ class Store(Raft):
         return {key: total for totals, _ in self.state["shards"].values() for key, total in totals.items()}
 
     def owns(self, shard):
-        return shard in self.state["shards"] or (self.group == 1 and shard not in self.state["moved"])
+        return shard in self.state["shards"] or (self.group == 1 and shard not in self.state["last_move"])
 
     def has_moved(self, number, shard):
-        return self.state["moved"].get(shard, 0) >= number
+        return self.state["last_move"].get(shard, 0) >= number
 
-    def answer(self, request):
+    def try_reply(self, request):
         if request.kind == "move":
             number, shard, _ = request.args
             if self.has_moved(number, shard):
-                if shard not in self.state["leaving"]:
+                if shard not in self.state["outgoing"]:
                     request.reply(True)
-                return shard not in self.state["leaving"]
+                return shard not in self.state["outgoing"]
         else:
             client, number, (shard, *_), _ = request.args
             latest, total = self.state["shards"].get(shard, ({}, {}))[1].get(client, (0, 0))
@@ -223,7 +254,7 @@ class Store(Raft):
         return not self.owns(shard)
 
     def execute(self, kind, *arguments):
-        shards, moved, leaving = self.state["shards"], self.state["moved"], self.state["leaving"]
+        shards, last_move, outgoing = self.state["shards"], self.state["last_move"], self.state["outgoing"]
         match kind, *arguments:
             case "add", client, number, key, amount if self.owns(key[0]):
                 totals, sessions = shards.setdefault(key[0], ({}, {}))
@@ -231,31 +262,34 @@ class Store(Raft):
                     totals[key] = totals.get(key, 0) + amount
                     sessions[client] = number, totals[key]
             case "move", number, shard, group if self.owns(shard) and not self.has_moved(number, shard):
-                moved[shard] = number
+                last_move[shard] = number
                 shards.setdefault(shard, ({}, {}))
                 if group != self.group:
-                    leaving[shard] = Transfer(number, shard, shards.pop(shard))
-            case "take", Transfer(number, shard, content) if not self.has_moved(number, shard):
-                moved[shard], shards[shard] = number, tuple(map(dict, content))
-            case "arrived", number, shard if shard in leaving and leaving[shard].number == number:
-                del leaving[shard]
+                    outgoing[shard] = InstallShard(number, shard, shards.pop(shard))
+            case "install", InstallShard(number, shard, content) if not self.has_moved(number, shard):
+                last_move[shard], shards[shard] = number, tuple(map(dict, content))
+            case "delete", number, shard if shard in outgoing and outgoing[shard].number == number:
+                del outgoing[shard]
 
     async def on_timer(self, name):
         if name in self.others:
             await self.transfer(name)
-        for node in self.others if self.leads and self.state["leaving"] and name == self.peers[0] else ():
+        for node in self.others if self.is_leader and self.state["outgoing"] and name == self.peers[0] else ():
             self.me.timer(node, 0)
         await super().on_timer(name)
 
     async def transfer(self, node):
-        for transfer in list(self.state["leaving"].values()):
+        for transfer in list(self.state["outgoing"].values()):
             with suppress(TimeoutError):
-                if await self.me.call(node, transfer, 1.0) and self.state["leaving"].get(transfer.shard) == transfer:
-                    self.propose(("arrived", transfer.number, transfer.shard))
+                if (
+                    await self.me.call(node, transfer, CALL_TIMEOUT_S)
+                    and self.state["outgoing"].get(transfer.shard) == transfer
+                ):
+                    self.propose(("delete", transfer.number, transfer.shard))
 
     def on_call(self, sender, message):
-        if not isinstance(message, Transfer):
+        if not isinstance(message, InstallShard):
             return super().on_call(sender, message)
         if not self.has_moved(message.number, message.shard):
-            self.propose(("take", message))
+            self.propose(("install", message))
         return self.has_moved(message.number, message.shard)

@@ -11,7 +11,7 @@ leader = PolicySource("Leader", {REFERENCE.read_text(encoding="utf-8")!r})
 nodes = globals().get("nodes", 2) + 1
 cluster = await gs.simulate(nodes, protocol=leader, seed=1)
 def terms_are_small(nodes):
-    return all(node.term < 9 for node in nodes.values())
+    return all(node.current_term < 9 for node in nodes.values())
 cluster.always(terms_are_small)
 cluster.view(dock=nodes == 3)"""
 """A cell that shows three nodes in the dock, and one more node each time that it runs again."""

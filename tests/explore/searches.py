@@ -26,13 +26,13 @@ def searched(protocol: PolicySource, search: Options) -> Any:
     """The result of one search. ``begin``: lets a simulation run to the start, and returns further options.
     ``seed``: of that simulation.
 
-    ``others`` may be a function of the class.
+    ``others`` maps nodes to functions of the class.
     """
     options = {"nodes": 3, "max_states": WORLDS_MAX, "limit_s": 600, **search}
     begin: Begin | None = options.pop("begin", None)
     seed = options.pop("seed", 1)
-    if callable(options.get("others")):
-        options["others"] = options["others"](protocol)
+    if "others" in options:
+        options["others"] = {node: make(protocol) for node, make in options["others"].items()}
     with ExitStack() as stack:
         if begin is not None:
             cluster = stack.enter_context(gs.simulate(options["nodes"], protocol=protocol, seed=seed))
@@ -198,7 +198,7 @@ NODES = ["n1", "n2", "n3"]
 
 def entries_of(app):
     """Up to which number a node knows them as decided, and all commands of its log. For all three solutions."""
-    upto = next(getattr(app, name) for name in ("commit_index", "known", "decided") if hasattr(app, name))
+    upto = next(getattr(app, name) for name in ("commit_index", "chosen", "commit_number") if hasattr(app, name))
     return upto, [entry if isinstance(entry, str) else entry[1] for entry in app.log]
 
 
@@ -234,11 +234,11 @@ class Numbers:
 
 
 def leads(app):
-    return app.leads() if hasattr(app, "leads") else app.leader == app.me.name
+    return app.is_primary() if hasattr(app, "is_primary") else app.leader == app.me.name
 
 
 def term_of(app):
-    return app.term if hasattr(app, "term") else app.promised
+    return next(getattr(app, name) for name in ("current_term", "promised", "view") if hasattr(app, name))
 
 
 async def append(cluster, node, text, timeout_s=1.0):
@@ -366,31 +366,36 @@ def supports_one(nodes):
     """An honest node supports one text of each speaker. For the votes of the reference solution."""
     votes: dict[Any, str] = {}
     for app in nodes.values():
-        for (kind, speaker, text), names in getattr(app, "votes", {}).items():
+        for (kind, speaker, text), names in getattr(app, "senders", {}).items():
             for name in names:
-                if name != "n4" and kind != "heard" and votes.setdefault((kind, speaker, name), text) != text:
+                if name != "n4" and kind != "relay" and votes.setdefault((kind, speaker, name), text) != text:
                     return f"{name} sends {kind} for two texts of {speaker}"
     return None
 
 
 def sends(*messages, to):
-    """A node that sends all these at its start. As messages may get lost, this is any node that sends some of them."""
-    calls = (
-        "".join(f"        self.me.send({node!r}, {message!r})\n" for node in to for message in messages)
-        or "        pass"
-    )
-    return PolicySource("Sends", f"class Sends:\n    def on_start(self):\n{calls}")
+    """A node that sends all these at its start. As messages may get lost, this is any node that sends some of them.
+
+    Return a function of the searched class, because a message has only the types and fields which that class defines.
+    """
+
+    def sender_for(protocol):
+        types: dict[str, Any] = {"__name__": __name__}
+        exec(protocol.source, types)
+        typed = [types[kind](*map(fields.get, types[kind]._fields)) for kind, fields in messages if kind in types]
+        calls = "".join(f"        self.me.send({node!r}, {message!r})\n" for node in to for message in typed)
+        return PolicySource("Sends", f"{protocol.source}\nclass Sends:\n    def on_start(self):\n{calls}        pass")
+
+    return sender_for
 
 
 def votes(speaker, text, *names):
     """In the words of the reference solution. ``names``: as whom they are signed, where a class asks for it."""
-    return [
-        {"type": kind, "speaker": speaker, "text": text, "from": name} for kind in ("echo", "ready") for name in names
-    ]
+    return [(kind, {"speaker": speaker, "text": text, "voter": name}) for kind in ("Echo", "Ready") for name in names]
 
 
 def say(text, speaker="n4"):
-    return {"type": "say", "speaker": speaker, "text": text}
+    return "Initial", {"speaker": speaker, "text": text}
 
 
 FACES = '''
@@ -399,7 +404,7 @@ class Face:
     """What each half of the liar takes for its node."""
 
     def __init__(self, me):
-        self.me, self.name, self.peers = me, me.name, me.peers
+        self.me, self.name, self.peers, self.nodes = me, me.name, me.peers, me.nodes
 
     def send(self, to, message):
         self.me.send(to, message)
@@ -434,6 +439,8 @@ class Liar:
 
 
 def believed(value, text):
+    if isinstance(value, tuple):
+        return value._make(believed(item, text) for item in value)
     if isinstance(value, dict):
         return {name: believed(item, text) for name, item in value.items()}
     return text if value in ("yes", "no") else value
@@ -442,7 +449,7 @@ def believed(value, text):
 
 def two_faced(protocol):
     """A liar that speaks any protocol: it runs the class itself, once for each text."""
-    return {"n4": PolicySource("Liar", protocol.source + FACES)}
+    return PolicySource("Liar", protocol.source + FACES)
 
 
 VISIT = ["enter", "leave"]
@@ -531,8 +538,8 @@ SEARCHES: dict[str, list[Options]] = {
 
 OTHER_SOLUTIONS: dict[str, list[Options]] = {
     "14": [
-        {"nodes": 4, "check": honest({}), "others": two_faced},
-        {"nodes": 4, "check": honest({}), "others": lambda protocol: {"n3": SILENT, **two_faced(protocol)}},
+        {"nodes": 4, "check": honest({}), "others": {"n4": two_faced}},
+        {"nodes": 4, "check": honest({}), "others": {"n3": SILENT, "n4": two_faced}},
     ]
 }
 """Where a search speaks the language of the reference solution: what to search in the others."""

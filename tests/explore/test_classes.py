@@ -319,13 +319,13 @@ def test_ordered_channels_exclude_what_overtaking_needs():
 
 
 def test_a_lost_turn_is_a_request_without_an_answer():
-    forgets = reference("07_mutual_exclusion", "Turn", ("for peer, at in self.waiting:", "for peer, at in []:"))
+    forgets = reference("07_mutual_exclusion", "Turn", ("for peer, stamp in self.deferred:", "for peer, stamp in []:"))
     found = gs.explore(forgets, 3, ask={"n1": VISIT, "n2": VISIT}, check="lock")
     assert "can never be answered" in found.found
 
 
 def test_a_search_from_a_moment_of_a_simulation():
-    polite = reference("07_mutual_exclusion", "Turn", ("self.want is not None and self.want < at", "False"))
+    polite = reference("07_mutual_exclusion", "Turn", ("self.stamp is not None and self.stamp < stamp", "False"))
     with gs.simulate(3, protocol=polite, seed=1) as cluster:
 
         async def play():
@@ -360,7 +360,7 @@ def test_a_search_from_a_moment_of_a_simulation():
         cluster.run(end())
 
 
-@pytest.mark.parametrize("changes", [[("self.want is not None and self.want < at", "False")], []])
+@pytest.mark.parametrize("changes", [[("self.stamp is not None and self.stamp < stamp", "False")], []])
 def test_answers_to_earlier_requests_count(changes):
     """n1 is inside, n2 has given up, and n3 waits."""
     turn = reference("07_mutual_exclusion", "Turn", *changes)
@@ -495,7 +495,7 @@ def test_wrong_arguments():
 
 def test_the_command(tmp_path):
     file = tmp_path / "turn.py"
-    file.write_text((LABS / "07_mutual_exclusion/reference.py").read_text().replace("self.want < at", "False"))
+    file.write_text((LABS / "07_mutual_exclusion/reference.py").read_text().replace("self.stamp < stamp", "False"))
     asks = ["--ask", "n1:enter,leave", "--ask", "n2:enter,leave", "--check", "lock"]
     result = CliRunner().invoke(main, ["explore", f"{file}:Turn", *asks, "--json"])
     found = json.loads(result.stdout)

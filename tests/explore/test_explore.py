@@ -15,12 +15,12 @@ from tests.support.references import reference
 def one_leader(nodes):
     leads = {}
     for name, app in nodes.items():
-        if app.leader == name and leads.setdefault(app.term, name) != name:
-            return f"{leads[app.term]} and {name} both lead term {app.term}"
+        if app.leader == name and leads.setdefault(app.current_term, name) != name:
+            return f"{leads[app.current_term]} and {name} both lead term {app.current_term}"
     return None
 
 
-FORGETS = reference("12_raft_election", "Leader", ("self.me.save([term, voted])", "pass"))
+FORGETS = reference("12_raft_election", "Leader", ("self.me.save([term, voted_for])", "pass"))
 
 
 @pytest.fixture(scope="module")

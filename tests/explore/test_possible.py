@@ -162,7 +162,7 @@ def test_a_simulated_election_shows_no_state_that_is_impossible():
     leader = reference(
         "12_raft_election",
         "Leader",
-        ("        self.yes = set()\n", "        self.yes = set()\n        self.fired = 0\n"),
+        ("        self.votes = set()\n", "        self.votes = set()\n        self.fired = 0\n"),
         ("    def on_timer(self, name):\n", "    def on_timer(self, name):\n        self.fired += 1\n"),
     )
     rules = setup_for(gs.Specification(leader, 3)).rules("growing", Budget(3))

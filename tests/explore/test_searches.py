@@ -71,7 +71,7 @@ def test_a_right_lock_ignores_repeats():
     ask = {"n1": ["enter", "leave"], "n2": ["enter", "leave"]}
     for protocol, ignores in [
         (turn, True),
-        (reference("07_mutual_exclusion", "Turn", ("not in self.waiting", "is not None")), False),
+        (reference("07_mutual_exclusion", "Turn", ("not in self.deferred", "is not None")), False),
     ]:
         once = ExactlyOnceSearch(
             setup_for(gs.Specification(protocol, 3, ask=ask, check="lock")).rules("once", Budget())

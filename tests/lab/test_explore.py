@@ -12,7 +12,9 @@ def test_the_shortest_failure_is_shown_and_the_solution_passes():
     check = gs.lab("07").model_checking_finds_no_violation
     check(reference("07_mutual_exclusion", "Turn").source)
     with pytest.raises(AssertionError, match="n1 and n2 both hold the lock, after 10 steps"):
-        check(reference("07_mutual_exclusion", "Turn", ("self.want is not None and self.want < at", "False")).source)
+        check(
+            reference("07_mutual_exclusion", "Turn", ("self.stamp is not None and self.stamp < stamp", "False")).source
+        )
 
 
 def test_a_class_that_cannot_start_shows_its_line():
@@ -50,6 +52,6 @@ def test_what_a_class_delivers_that_cannot_be_copied_is_judged():
     check = gs.lab("02").model_checking_finds_no_violation
     with pytest.raises(AssertionError, match="^inconclusive: .*Post.spare holds a memoryview"):
         check(reference("02_exactly_once", "Post", spare).source)
-    early = ('self.early[sender][number] = message["text"]', 'self.me.deliver(message["text"])')
+    early = ("self.buffer[sender][seq] = text", "self.me.deliver(text)")
     with pytest.raises(AssertionError, match="n1 sent .* and n2 delivered"):
         check(reference("02_exactly_once", "Post", spare, early).source)

@@ -8,7 +8,7 @@ import pytest
 
 from gostore.lab import Lab, load_lab
 from gostore.lab.handout import skeleton
-from gostore.lab.mutants import NOT_RUN, Results, caught_by, mutants_in, mutants_of, try_mutants
+from gostore.lab.mutants import NOT_RUN, CheckRanking, Results, caught_by, mutants_in, mutants_of, try_mutants
 from tests.support import seeds
 
 LABS = Path(__file__).parents[2] / "labs"
@@ -28,7 +28,7 @@ class Bag:
 """
 
 
-def test_they_are_the_mistakes_that_people_make() -> None:
+def test_mutants_model_common_bugs() -> None:
     mutants = {mutant.name: mutant.source for mutant in mutants_of("mine", CLASS)}
     assert "self.held >= 2" in mutants["mine: >= instead of >: self.held > 2"]
     assert "if not request.args or self.held > 3:" in mutants["mine: one more: if not request.args or self.held > [2]:"]
@@ -62,16 +62,42 @@ def test_survivors_need_a_reason_and_are_tried_again_when_checks_change(bag: Lab
     assert len(again.survivors) < len(first.survivors)
 
 
+def test_an_interrupted_run_lists_the_ungraded_mutants_and_resumes(bag: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    def interrupt(text: str) -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("gostore.lab.mutants.caught_by", lambda *arguments: "")
+    explained = {mutant.name: "equivalent" for mutant in mutants_in(bag)}
+    Results(Results.of(bag).file, survivors=explained, checks="of earlier checks").write()
+    for graded in (1, 2):
+        with pytest.raises(KeyboardInterrupt):
+            try_mutants(bag, interrupt)
+        stored = Results.of(bag)
+        assert (len(stored.survivors), len(stored.ungraded)) == (graded, len(explained) - graded)
+    try_mutants(bag)
+    assert (Results.of(bag).survivors, Results.of(bag).ungraded) == (explained, {})
+
+
+def test_the_check_with_the_least_cost_per_catch_runs_first() -> None:
+    slow, useless, best = checks = load_lab(LABS, "03").checks[:3]
+    ranking = CheckRanking()
+    for _ in range(5):
+        ranking.record(slow, 10.0, has_caught=True)
+        ranking.record(useless, 0.1, has_caught=False)
+        ranking.record(best, 0.2, has_caught=True)
+    assert ranking.order(checks) == [best, useless, slow]
+
+
 GRADED = [folder.parent.name for folder in sorted(LABS.glob("*/lab.toml"))]
 
 
 @pytest.mark.parametrize("name", seeds.a_third_of(GRADED))
-def test_each_survivor_has_a_reason(name: str) -> None:
+def test_each_mutant_is_listed_and_each_survivor_explained(name: str) -> None:
     lab = load_lab(LABS, name)
     results = Results.of(lab)
     assert results.caught, f"run gostore lab prove {name} --mutants"
     assert results.unexplained == []
-    assert {*results.caught, *results.survivors} <= {mutant.name for mutant in mutants_in(lab)}
+    assert {*results.caught, *results.survivors, *results.ungraded} == {mutant.name for mutant in mutants_in(lab)}
 
 
 QUICK = ("02_exactly_once", "06_chandy_lamport")

@@ -25,8 +25,8 @@ from tests.support import seeds
 from tests.support.references import reference
 
 VISIT = ["enter", "leave"]
-CARELESS = reference("07_mutual_exclusion", "Turn", ("self.want is not None and self.want < at", "False"))
-FORGETS = reference("12_raft_election", "Leader", ("self.me.save([term, voted])", "self.me.save([term, None])"))
+CARELESS = reference("07_mutual_exclusion", "Turn", ("self.stamp is not None and self.stamp < stamp", "False"))
+FORGETS = reference("12_raft_election", "Leader", ("self.me.save([term, voted_for])", "self.me.save([term, None])"))
 
 
 @pytest.fixture(scope="module")

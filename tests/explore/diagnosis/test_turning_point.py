@@ -14,7 +14,7 @@ from tests.support.references import reference
 VISIT = ["enter", "leave"]
 TWICE = {"n1": VISIT * 2, "n2": VISIT * 2}
 ENOUGH = "len(self.granted) == len(self.me.peers)"
-FIRST = "self.want is not None and self.want < at"
+FIRST = "self.stamp is not None and self.stamp < stamp"
 
 
 def one_name(answers):
@@ -38,35 +38,35 @@ def leaders(*changes):
 LOOKED_AT = [
     (
         lambda: turns((FIRST, "False")),
-        "n1", 'receives "ask at: [2, n2]" from n2, and answers "yes', "self.me.send(sender", 3,
+        "n1", 'receives "Request(stamp=[2, n2])" from n2, and answers "Reply', "self.me.send(sender", 3,
     ),
     (
         lambda: turns((ENOUGH, "len(self.granted) >= 3"), nodes=5, ask={"n1": VISIT, "n2": VISIT}),
         "n2", "from n5, and replies to its client", "self.request.reply()", 0,
     ),
     (
-        lambda: turns(("elif at == self.want:", "elif self.want is not None:")),
-        "n1", 'receives "yes at: [1, n1]" from n2', "", 1,
+        lambda: turns(("if stamp == self.stamp:", "if self.stamp is not None:")),
+        "n1", 'receives "Reply(stamp=[1, n1])" from n2', "", 1,
     ),
     (
-        lambda: turns(("for peer, at in self.waiting:", "for peer, at in []:")),
+        lambda: turns(("for peer, stamp in self.deferred:", "for peer, stamp in []:")),
         "n1", "a client sends leave to n1", "request.reply()", 4,
     ),
     (
-        lambda: leaders(("self.me.save([term, voted])", "self.me.save([term, None])")),
-        "n3", "crashes before its state is saved, and forgets voted = n1", "self.me.save([term, None])", 2,
+        lambda: leaders(("self.me.save([term, voted_for])", "self.me.save([term, None])")),
+        "n3", "crashes before its state is saved, and forgets voted_for = n1", "self.me.save([term, None])", 2,
     ),
     (
         lambda: leaders(
-            ("                self.leader = None  # whoever led until now does not lead this term\n", ""),
-            ("            self.leader = None\n            self.ask", "            self.ask"),
-            ("                self.wait()\n            self.leader = None\n", "                self.wait()\n"),
+            ("                self.leader = None  # a heartbeat may have arrived during the pre-vote\n", ""),
+            ("            self.leader = None\n            self.start_election", "            self.start_election"),
+            ("timer()\n        self.leader = None\n", "timer()\n"),
         ),
-        "n1", 'receives "RequestVote term: 2" from n2', "self.me.send(sender", 1,
+        "n1", 'receives "RequestVote(term=2)" from n2', "self.me.send(sender", 1,
     ),
     (
-        lambda: leaders((" and self.voted in (None, sender)", "")),
-        "n1", 'receives "RequestVote term: 1" from n2, and answers "Vote', "self.me.send(sender", 3,
+        lambda: leaders((" if self.voted_for in (None, sender)", "")),
+        "n1", 'receives "RequestVote(term=1)" from n2, and answers "Vote', "self.me.send(sender", 3,
     ),
 ]  # fmt: skip
 """The class, and what is to be seen of the turning point: the node, what it does, its line, and the steps after it."""
@@ -95,7 +95,7 @@ def quiet_end(game: Game, rng: random.Random) -> bool:
 
 
 def test_a_player_cannot_save_it_any_more_after_this_step_and_could_before():
-    found = turns((FIRST, "self.want is not None and (self.want[0] < at[0] or self.request is None)"))
+    found = turns((FIRST, "self.stamp is not None and (self.stamp[0] < stamp[0] or self.request is None)"))
     step = found.turning_point().step
     game = make_player(found.trace.setup).game
     game.load(found.counterexample.steps)
@@ -114,7 +114,7 @@ def test_the_diagram_shows_it_and_the_result_says_it():
     found = turns((FIRST, "False"))
     diagram = found.turning_point().space_time()
     assert diagram == found.space_time()
-    assert diagram.rows[diagram.too_late].words == 'sends "yes at: [2, n2]" to n2'
+    assert diagram.rows[diagram.too_late].words == 'sends "Reply(stamp=[2, n2])" to n2'
     assert "The violation is now unavoidable." in diagram.svg()
     assert "turning  ~~~" in diagram.text()
     assert "The violation is unavoidable after step 7: n1 receives" in found._repr_html_()
@@ -150,7 +150,7 @@ def test_a_check_of_a_run_says_it_too():
         answer = gs.check(cluster, "lock")
         point = answer.turning_point()
         again = gs.replay(cluster.recording_sync(), careless, check="lock").turning_point()
-    assert point.text == 'n1 receives "ask at: [2, n2]" from n2'
+    assert point.text == 'n1 receives "Request(stamp=[2, n2])" from n2'
     assert point.violation == "n1 and n2 both hold the lock"
     assert (point.step, point.steps_to_violation) == (again.step, again.steps_to_violation)
 
@@ -231,11 +231,11 @@ class Seat:
         if message == "enter":
             free = not self.taken or self.times > 1
             self.taken, self.times = True, self.times + free
-            self.me.send(sender, "yes" if free else "no")
+            self.me.send(sender, "Reply" if free else "no")
         elif message == "leave":
             self.taken = False
-            self.me.send(sender, "yes")
-        elif message == "yes":
+            self.me.send(sender, "Reply")
+        elif message == "Reply":
             self.request.reply()
 
 

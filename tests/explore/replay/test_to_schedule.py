@@ -13,8 +13,8 @@ VISIT = ["enter", "leave"]
 @pytest.mark.parametrize(
     "change",
     [
-        ("self.want is not None and self.want < at", "False"),
-        ("self.clock = max(self.clock, at[0])", "pass"),
+        ("self.stamp is not None and self.stamp < stamp", "False"),
+        ("self.clock = max(self.clock, stamp[0])", "pass"),
     ],
 )
 def test_a_schedule_shows_the_failure_in_a_simulation(change):
@@ -27,7 +27,7 @@ def test_a_schedule_shows_the_failure_in_a_simulation(change):
 
 def test_a_schedule_exposes_a_planted_node():
     lab = gs.lab("07")
-    careless = reference("07_mutual_exclusion", "Turn", ("self.want is not None and self.want < at", "False"))
+    careless = reference("07_mutual_exclusion", "Turn", ("self.stamp is not None and self.stamp < stamp", "False"))
     found = gs.explore(careless, 3, ask={"n1": VISIT, "n2": VISIT}, check="lock")
     player = found.play()
     assert player.schedule is None, "nothing is wrong at the start"
@@ -37,10 +37,10 @@ def test_a_schedule_exposes_a_planted_node():
 
 
 def test_what_a_schedule_cannot_express():
-    leader = reference("12_raft_election", "Leader", ("and self.voted in (None, sender)", ""))
+    leader = reference("12_raft_election", "Leader", ("if self.voted_for in (None, sender)", ""))
 
     def one_leader(nodes):
-        leads = [(app.term, name) for name, app in nodes.items() if app.leader == name]
+        leads = [(app.current_term, name) for name, app in nodes.items() if app.leader == name]
         return None if len({term for term, _ in leads}) == len(leads) else "two lead one term"
 
     found = gs.explore(leader, 3, always=one_leader, timers=2)

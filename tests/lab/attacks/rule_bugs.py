@@ -31,17 +31,17 @@ TWO_PHASE_COMMIT = {
 }
 
 ELECTION = {
-    "the vote is not saved": [("self.me.save([term, voted])", "self.me.save([term, None])")],
-    "the term is not saved": [("self.me.save([term, voted])", "self.me.save([0, voted])")],
-    "votes twice in a term": [(" and self.voted in (None, sender)", "")],
-    "a candidate keeps its vote free": [("self.enter(term, self.me.name)", "self.enter(term, None)")],
-    "a minority elects": [("len(self.yes) > (", "len(self.yes) >= (")],
-    "counts votes of other elections": [("if question != self.question:", "if self.question is None:")],
-    "accepts messages of old terms": [("        if term < self.term:", "        if False:")],
+    "the vote is not saved": [("save([term, voted_for])", "save([term, None])")],
+    "the term is not saved": [("save([term, voted_for])", "save([0, voted_for])")],
+    "votes twice in a term": [(" if self.voted_for in (None, sender)", "")],
+    "a candidate keeps its vote free": [("self.set_term(term, self.me.name)", "self.set_term(term, None)")],
+    "a minority elects": [(">= self.majority:", ">= self.majority - 1:")],
+    "counts votes of other elections": [("if (phase, term) != self.election:", "if self.election is None:")],
+    "accepts messages of old terms": [("if message.term < self.current_term:", "if False:")],
     "votes before it saves": [
         (
-            'self.enter(term, sender)\n            self.me.send(sender, {"type": "Vote", "to": kind, "term": term})',
-            'self.me.send(sender, {"type": "Vote", "to": kind, "term": term})\n            self.enter(term, sender)',
+            "self.set_term(term, sender)\n                self.me.send(sender, VoteGranted(term))",
+            "self.me.send(sender, VoteGranted(term))\n                self.set_term(term, sender)",
         ),
     ],
 }
@@ -90,49 +90,10 @@ COMPACTION = SNAPSHOTS | {
     "totals are not saved": [("self.state()])", "[{}, self.sessions]])")],
 }
 
-
-def raft(last, peers):
-    """Figure 2 of the paper. ``last`` is the reference's name for the last entry, and ``peers`` that of its group."""
-    newer = f' and message["{last}"] >= self.{last}()'
-    return {
-        "the vote is not saved": [("self.me.save([self.term, self.voted,", "self.me.save([self.term, None,")],
-        "the term is not saved": [("self.me.save([self.term, self.voted,", "self.me.save([0, self.voted,")],
-        "a follower does not save entries": [("new\n            self.save()\n", "new\n")],
-        "a leader does not save entries": [("command])\n        self.save()\n", "command])\n")],
-        "votes twice in a term": [(" and self.voted in (None, sender)", "")],
-        "votes without comparing logs": [(newer, "")],
-        "compares only the last indexes": [(newer, f' and message["{last}"][1] >= self.{last}()[1]')],
-        "compares only the last terms": [(newer, f' and message["{last}"][0] >= self.{last}()[0]')],
-        "a minority elects": [(f"len(self.yes) > (len({peers})", f"len(self.yes) >= (len({peers})")],
-        "accepts entries of old terms": [
-            ("        if term < self.term:", '        if term < self.term and kind != "entries":')
-        ],
-        "a leader ignores a higher term": [
-            (
-                "        if term > self.term:\n            self.enter(term, None)",
-                "        if term > self.term and self.leader != self.me.name:\n            self.enter(term, None)",
-            )
-        ],
-        "a follower commits all that it has": [('min(message["known"], after + len(new))', "after + len(new)")],
-    }
-
-
-GROUP_SNAPSHOTS = {
-    "omits the consistency check": [(' or (not cut and self.log[at][0] != message["of"])', "")],
-    "truncates without a conflict": [("self.log[at + 1 : at + 1 + len(new)] != new", "self.log[at + 1 :] != new")],
-    "a snapshot keeps a conflicting suffix": [(' and self.log[at][0] == message["of"]', "")],
+SHARDS = SNAPSHOTS | {
+    "sessions do not move": [("[number, group, content]\n", "[number, group, [content[0], {}]]\n")],
+    "the old owner keeps the shard": [("self.shards.pop(shard, [{}, {}])", "self.shards.setdefault(shard, [{}, {}])")],
 }
-
-SHARDS = (
-    raft("newest", "self.peers")
-    | GROUP_SNAPSHOTS
-    | {
-        "sessions do not move": [("[number, group, content]\n", "[number, group, [content[0], {}]]\n")],
-        "the old owner keeps the shard": [
-            ("self.shards.pop(shard, [{}, {}])", "self.shards.setdefault(shard, [{}, {}])")
-        ],
-    }
-)
 del SHARDS["a minority elects"]  # in a group of three, the first vote from another node makes a majority
 
 PAXOS = {

@@ -17,10 +17,13 @@ TEXTBOOK = Path(__file__).with_name("textbook_raft.py")
 
 BUGS = {
     "the vote is not saved": ("save((self.term, self.voted,", "save((self.term, None,"),
-    "leads without checking the term after an await": (" and self.term == term:", ":"),
     "counts votes of old terms": ("if term < self.term:", 'if term < self.term and kind != "vote":'),
     "counts a duplicated vote": ("self.votes.add(voter)", "self.votes.add(len(self.votes))"),
-    "a heartbeat clears the vote": ("self.calm = sender, True", "self.calm, self.voted = sender, True, None"),
+}
+BUGS_WITH_CALLS = {
+    "the vote is not saved": ("save((self.current_term, self.voted_for,", "save((self.current_term, None,"),
+    "leads without checking the term after an await": (" and self.current_term == term:", ":"),
+    "a heartbeat clears the vote": (" = sender, True", ", self.voted_for = sender, True, None"),
 }
 
 
@@ -33,7 +36,8 @@ def no_random_plans(monkeypatch):
 def source_of(lab, solution, bug=None):
     [file] = [TEXTBOOK] if solution == "textbook" else LABS.glob(f"{lab}_*/{solution}.py")
     source = file.read_text(encoding="utf-8")
-    return Mistake(bug, "", "", BUGS[bug]).applied_to(source) if bug else source
+    bugs = BUGS if solution == "textbook" else BUGS_WITH_CALLS
+    return Mistake(bug, "", "", bugs[bug]).applied_to(source) if bug else source
 
 
 @pytest.mark.parametrize(

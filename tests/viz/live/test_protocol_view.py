@@ -27,8 +27,8 @@ def test_an_election_shows_leader_terms_timers_and_message_types():
         view.step(1.2)
         leader = cluster.instances()["n1"].leader
         assert roles(view) == {leader: "leader"}
-        assert set(labels(view, "term").values()) == {"1"}
-        assert f"{leader}: term 0 → 1" in lines(view)
+        assert set(labels(view, "current_term").values()) == {"1"}
+        assert f"{leader}: current_term 0 → 1" in lines(view)
         assert not any("saved" in line for line in lines(view))
         timers = view.picture["motion"]["timers"]
         assert {name: {timer[0] for timer in timers[name]} for name in timers} == {
@@ -38,7 +38,7 @@ def test_an_election_shows_leader_terms_timers_and_message_types():
         assert "RequestVote" in types
         assert types == Debugger(cluster.space_time()).document()["types"], "the same order gives the same colours"
         assert ">leader<" in view.svg()
-        assert ">term 1<" in view.svg()
+        assert ">current_term 1<" in view.svg()
         json.dumps(view.picture, allow_nan=False)
         assert use(view, type="act", what="kill", node=leader) == ""
         assert roles(view) == {}, "a node that is down leads nothing"
