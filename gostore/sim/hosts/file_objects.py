@@ -127,7 +127,9 @@ def open_file(
     stream = files.streams[fd] = _thread_safe(buffered)(raw, buffering if buffering > 1 else io.DEFAULT_BUFFER_SIZE)
     if "b" in mode:
         return stream
-    text = io.TextIOWrapper(stream, encoding or "utf-8", errors, newline, line_buffering=buffering == 1)
+    if encoding in (None, "locale"):  # a run must not depend on the locale; pathlib asks for it by name
+        encoding = "utf-8"
+    text = io.TextIOWrapper(stream, encoding, errors, newline, line_buffering=buffering == 1)
     vars(text)["mode"] = mode
     files.streams[fd] = text
     return text

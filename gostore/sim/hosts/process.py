@@ -238,7 +238,7 @@ class HostProcess(SimLoop):
         self.clock_readings = 0
         self.is_isolated = False
         """Whether all the user's modules, the environment and the output are the process's own."""
-        self._globals: list[tuple[dict[str, Any], str, Any]] = []
+        self._globals: list[list[Any]] = []
         self._parts: dict[Any, Any] = {}
         self._context = Context()
 
@@ -251,12 +251,13 @@ class HostProcess(SimLoop):
 
     def set_global(self, owner: object, name: str, value: object) -> None:
         """Give the process its own value of an attribute, such as ``sys.argv``, before it first runs."""
-        self._globals.append((vars(owner), name, value))
+        self._globals.append([owner, name, value])
 
     def swap_globals(self) -> None:
-        for index, (namespace, name, value) in enumerate(self._globals):
-            self._globals[index] = namespace, name, namespace.get(name)
-            namespace[name] = value
+        for entry in self._globals:
+            owner, name, value = entry
+            namespace = owner.__dict__  # if that were stored, closing would search all of ``sys`` for coroutines
+            entry[2], namespace[name] = namespace.get(name), value
 
     def report(self, error: BaseException) -> None:
         """Report an exception that no code of the program has handled."""
