@@ -35,7 +35,7 @@ class IdOrders:
             name = uuid.UUID(int=number, version=4)
             values += [name, str(name), name.hex, name.hex[:8], name.int]
         for value in values:
-            notation = len(value) if isinstance(value, str) else type(value)
+            notation = len(value) if isinstance(value, str) else type(value).__name__
             self._values[value] = serial, (possible, notation)
 
     def covers(self, one: object, other: object) -> bool:

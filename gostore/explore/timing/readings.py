@@ -362,7 +362,7 @@ class Reading(SymbolicTime):
     def _rounded(self, function: Rounding, unit: str = "int") -> Any:
         function(self._example())  # This raises TypeError for a date or a duration.
         run = ClockRun.active
-        is_fine = all(abs(factor) >= NANOSECONDS for _, factor in self._terms)  # The model counts nanoseconds anyway.
+        is_fine = all(abs(Fraction(factor)) >= NANOSECONDS for _, factor in self._terms)  # the unit of the model
         if is_fine or self._unit in _WHOLE_NUMBERS:
             return self._scaled(1, unit)
         if run is None or self._terms == _OPAQUE or run.only_prints() or (run.is_at_origin and run.jittered):
