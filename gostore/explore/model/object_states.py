@@ -145,6 +145,7 @@ class LocalCallbacks:
         self._answers = answers
         self._shared = shared
         self.find_line = LineFinder(program.source for program in programs)
+        self._new_probe = functools.partial(Probe, self.find_line, answers.next_id_ranks)
         self._ids = IdUses(self._note_misused_id, answers.orders)
         self._record_in_property: Callable[[Cause, str], None] | None = None
         """The search's own record, once a property has a view. It may call the view's methods outside any callback."""
@@ -242,8 +243,7 @@ class LocalCallbacks:
         approximations: dict[Approximation, None] = {}
         runs_max = SAMPLING_RUNS_MAX if answers.kind == SAMPLING else RUNS_MAX
         only_durations = draws_only_durations(self._programs[node].source.source)
-        new_probe = functools.partial(Probe, find_line=self.find_line, next_id_ranks=answers.next_id_ranks)
-        for result, timer_ranges, gap in branches_of(run, runs_max, new_probe, only_durations=only_durations):
+        for result, timer_ranges, gap in branches_of(run, runs_max, self._new_probe, only_durations=only_durations):
             if not result.draws:
                 return result
             gaps = [Approximation(Cause.RANDOMNESS, gap)] if gap else []

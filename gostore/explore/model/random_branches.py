@@ -96,7 +96,7 @@ class Branch(NamedTuple, Generic[T]):
 class Probe:
     """Chooses the draws of one run along ``path``, and collects the ``alternatives`` that branch off it."""
 
-    def __init__(self, path: Path, find_line: LineFinder, next_id_ranks: Callable[[], int]) -> None:
+    def __init__(self, find_line: LineFinder, next_id_ranks: Callable[[], int], path: Path) -> None:
         self._next_id_ranks = next_id_ranks
         self._find_line = find_line
         self._lines: dict[int, RunningLine] = {}

@@ -43,7 +43,7 @@ from gostore.usercode.runtime.error_reports import quiet
 CALLBACKS_MAX: Final = 150
 """The length of a run, in messages, timers and requests."""
 
-SLICE_CALLBACKS: Final = 10
+SLICE_CALLBACKS: Final = 25
 """The number of callbacks after which a run looks at the limits of the search."""
 
 HORIZON_S: Final = 2.0**31
@@ -77,6 +77,7 @@ class ClusterRun:
         self.has_faults = self.steering.groups is not None
         self._monitor = rules.clients.monitor
         self._goal = goal
+        self._reads_messages = bool(config.spec.message_functions)
         self._checks = PropertyChecks(config.spec)
         self._checked_effects = 0
         self._callbacks = 0
@@ -189,7 +190,7 @@ class ClusterRun:
         else:
             self.clocks.advance_to_deadline(node, deadline_s)
         # A message that is about to be handled is neither in flight nor at its node.
-        if self.config.parts.clock and not self.config.spec.message_functions:
+        if self.config.parts.clock and not self._reads_messages:
             self._check_state()
         return not self._is_over
 
@@ -225,7 +226,7 @@ class ClusterRun:
         is_transient = cluster.is_within_round or (spec.channels == "lossy" and not are_up)
         if self._is_over or is_transient or not self._has_started:
             return
-        messages = cluster.messages_in_flight() if spec.message_functions else None
+        messages = cluster.messages_in_flight() if self._reads_messages else None
         with self._evaluating():
             if violation := self._checks.invariant(nodes, messages):
                 self._fail(FailureKind.INVARIANT, violated_invariant(violation), str(violation))
@@ -235,6 +236,8 @@ class ClusterRun:
 
     def _check_effects(self) -> None:
         """Check the replies and deliveries for safety, if there are new ones."""
+        if self.config.check is None:
+            return
         effects = len(self.cluster.deliveries) + sum(operation.finished for operation in self.cluster.history)
         if self._is_over or effects == self._checked_effects or self._monitor.checks_only_at_end:
             return
