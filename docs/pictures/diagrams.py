@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 import textwrap
 import tomllib
@@ -9,6 +10,9 @@ from collections.abc import Callable, Iterable
 from html import escape
 from pathlib import Path
 from typing import Any, Final
+
+from matplotlib.axes import Axes
+from matplotlib.legend import Legend
 
 import gostore as gs
 from docs.generate import GROUPS
@@ -198,6 +202,18 @@ def draw_sweep(target: Path) -> None:
     axes = gs.plot(table, x="nodes", y="rounds", by="fanout")
     axes.set(ylabel="gossip rounds to inform all nodes")
     axes.save(target)
+    svg = target.read_text(encoding="utf-8").replace("</svg>", f"<desc>{escape(_describe_plot(axes))}</desc>\n</svg>")
+    target.write_text(svg, encoding="utf-8", newline="\n")
+
+
+def _describe_plot(axes: Axes) -> str:
+    """Return a plot's labels and data. Unlike its SVG, they are the same with every version of matplotlib."""
+    legend = [text.get_text() for found in axes.figure.findobj(Legend) for text in found.get_texts()]
+    lines = [[line.get_color(), line.get_marker(), line.get_xydata().round(3).tolist()] for line in axes.lines]
+    paths = (path for collection in axes.collections for path in collection.get_paths())
+    intervals = [sorted({(round(x, 3), round(y, 3)) for x, y in path.vertices.tolist()}) for path in paths]
+    scales = [[axes.get_xlabel(), axes.get_xscale()], [axes.get_ylabel(), axes.get_yscale()]]
+    return json.dumps({"axes": scales, "legend": legend, "lines": lines, "intervals": intervals})
 
 
 def _text(x: float, y: float, text: str, look: str, anchor: str = "start") -> str:

@@ -36,6 +36,7 @@ from gostore.viz.live.page_controller import PageController
 FRAME_S: Final = 0.1
 SPEED: Final = 1.5
 """The animation plays this much faster than the cluster ran."""
+PLAYED_FRAMES: Final = 8
 ANIMATION_SIZE_BYTES_MAX: Final = 1_500_000
 
 
@@ -86,6 +87,18 @@ class WidgetPage:
         self.driver.execute_script("return advance(performance.now(), [])")
         save_screenshot(self.image("body", margin_px=12), target)
 
+    def film(self, frames: list[tuple[float, list[Any]]], target: Path) -> None:
+        """Write an animation of the live view, given each frame's time and updates. A PNG file gets the last frame."""
+        if target.suffix == ".png":
+            self.advance(frames[-1][0], [update for _, updates in frames for update in updates])
+            self.save(target)
+            return
+        images = []
+        for time_s, updates in frames:
+            self.advance(time_s, updates)
+            images.append(self.image(".gs-legend", margin_px=4))
+        save_animation(images, target)
+
 
 @contextmanager
 def open_page(
@@ -108,6 +121,11 @@ def open_page(
         driver.get(page.as_uri())
         driver.execute_script("return mount(...arguments)", code, traits)
         yield WidgetPage(driver)
+
+
+def traits_of(view: Any) -> dict[str, Any]:
+    """Return a live view's state as a notebook has it, outside the dock."""
+    return {name: getattr(view, name) for name in TRAITS} | {"docking": {"wanted": False, "since_s": 0}}
 
 
 def open_widget(widget: Any, width: int, height: int) -> Any:
@@ -138,11 +156,11 @@ def photograph_game(target: Path) -> None:
 
 
 def photograph_grade_table(target: Path) -> None:
-    """Grade the first planted bug of the lab on mutual exclusion."""
+    """Grade a lock that grants a permission while it is held."""
     lab = gs.lab("07")
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder, "turn.py")
-        file.write_text(mistakes_of(lab.lab)[0].applied_to(lab.lab.reference.read_text(encoding="utf-8")), "utf-8")
+        file.write_text(mistakes_of(lab.lab)[2].applied_to(lab.lab.reference.read_text(encoding="utf-8")), "utf-8")
         table = Table(lab.grade(str(file), seeds=1))
     with open_widget(table, 960, 900) as page:
         page.save(target)
@@ -155,7 +173,7 @@ class ViewRecording:
         cluster.watch_sync(*SEEN)
         self.cluster, self.updates, self._start_s = cluster, [], time.monotonic()
         self.view = PageController(cluster, self._add)
-        self.traits = json.loads(json.dumps({name: getattr(self.view, name) for name in TRAITS}))
+        self.traits = json.loads(json.dumps(traits_of(self.view)))
 
     def _add(self, update: dict[str, Any]) -> None:
         self.updates.append((time.monotonic() - self._start_s, json.loads(json.dumps(update))))
@@ -190,13 +208,21 @@ class ViewRecording:
         return open_page(script(), style(), self.traits, width, height, scale)
 
     def play_to_the_end(self, page: WidgetPage) -> None:
-        for time_s, updates in self.frames(0.3):
+        """Play until the last replicas are in flight. The early updates come at once, as their messages are gone."""
+        frames = list(self.frames(0.2))
+        del frames[max(index for index, (_, updates) in enumerate(frames[:-1]) if _has_copies(updates)) + 2 :]
+        page.advance(0, [update for _, updates in frames[:-PLAYED_FRAMES] for update in updates])
+        for time_s, updates in frames[-PLAYED_FRAMES:]:
             page.advance(time_s, updates)
 
     def frames(self, step_s: float) -> Iterator[tuple[float, list[Any]]]:
         """Yield the time of each frame, and the updates since the previous one."""
         for frame in range(int(self._end_s / step_s)):
             yield frame * step_s, [update for time_s, update in self.updates if int(time_s / step_s) == frame]
+
+
+def _has_copies(updates: list[Any]) -> bool:
+    return any(pulse[2] == "copy" for update in updates for pulse in update.get("message", {}).get("pulses", ()))
 
 
 def photograph_live_view(target: Path) -> None:
@@ -231,12 +257,8 @@ def film_live_view(target: Path) -> None:
         recording.lose_node(lambda: cluster.faults.kill_sync("n2"))
         cluster.faults.restart_sync("n2")
         recording.write_files(2, after="all healthy")
-    images = []
     with recording.open_page(1000, 740, 1) as page:
-        for time_s, updates in recording.frames(FRAME_S * SPEED):
-            page.advance(time_s, updates)
-            images.append(page.image(".gs-legend", margin_px=4))
-    save_animation(images, target)
+        page.film(list(recording.frames(FRAME_S * SPEED)), target)
 
 
 def reference_of(lab: str, name: str) -> PolicySource:
@@ -274,14 +296,8 @@ def film_election(target: Path) -> None:
             if not is_last:
                 cluster.faults.kill_sync(leaders_in(view)[0])
                 view.pause()
-    images = []
-    with open_page(
-        script(), style(), {"picture": frames[0], "ring": view.ring, "walkthrough": {}}, 900, 740, 1
-    ) as page:
-        for number, picture in enumerate(frames):
-            page.advance(number * FRAME_S, [{"traits": {"picture": picture}}])
-            images.append(page.image(".gs-legend", margin_px=4))
-    save_animation(images, target)
+    with open_page(script(), style(), traits_of(view) | {"picture": frames[0]}, 900, 740, 1) as page:
+        page.film([(number * FRAME_S, [{"traits": {"picture": one}}]) for number, one in enumerate(frames)], target)
 
 
 def photograph_protocol_view(target: Path) -> None:
@@ -302,7 +318,7 @@ def photograph_protocol_view(target: Path) -> None:
         view.receive({"type": "request", "node": new, "text": "append d"})
         for _ in range(3):
             view.next_event()
-        traits = {name: getattr(view, name) for name in TRAITS}
+        traits = traits_of(view)
     with open_page(script(), style(), traits, 1000, 780) as page:
         page.save(target)
 
@@ -328,7 +344,7 @@ def photograph_graph_view(target: Path) -> None:
         closing(cluster.view(color="depth", edges="parent", label=False)) as view,
     ):
         view.step(0.27)
-        traits = {name: getattr(view, name) for name in TRAITS}
+        traits = traits_of(view)
     with open_page(script(), style(), traits, 1100, 800) as page:
         page.click(".gs-to-table")
         page.save(target)
