@@ -48,7 +48,7 @@ class RecordedMembership:
 def _members(recorded_peers: object) -> Sequence[str]:
     """Return the other members of the cluster that a node knows of. On a graph, these are more than its peers."""
     peers = peers_from_wire(recorded_peers)
-    return peers if (graph := on_graph(peers)) is None else graph.nodes
+    return peers if (graph := on_graph(peers)) is None else graph.all_nodes()
 
 
 class RecordedLosses:
