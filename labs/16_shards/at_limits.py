@@ -1,0 +1,4 @@
+"""The reference of lab 16 at its limits: two election timeouts take up to seven of the eight seconds."""
+
+ELECTION_TIMEOUT_S = 1.75
+HEARTBEAT_S = 0.5
