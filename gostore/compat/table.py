@@ -760,7 +760,7 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.programs.threads:Threads": "gostore.programs.idle_detection:IdleDetector",
     "gostore.protocol.channels:Ordered": "gostore.protocol.channels:FifoChannelEndpoint",
     "gostore.protocol.driver:Figures": "gostore.protocol.driver:NodeCounters",
-    "gostore.protocol.driver:NOTE_CHARACTERS": "gostore.usercode.runtime.output_capture:NOTE_CHARACTERS",
+    "gostore.protocol.driver:NOTE_CHARACTERS": "gostore.usercode.runtime.output_interface:NOTE_CHARACTERS",
     "gostore.protocol.driver:Postmark": "gostore.protocol.driver:MessageStamper",
     "gostore.protocol.node:LABEL_CHARACTERS": "gostore.protocol.message_labels:LABEL_CHARACTERS",
     "gostore.protocol.node:label_of": "gostore.protocol.message_labels:label_of",

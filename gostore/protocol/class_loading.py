@@ -31,7 +31,7 @@ from gostore.usercode.runtime.error_reports import describe_failure
 from gostore.usercode.runtime.loader import ROLE, Code
 from gostore.usercode.runtime.module_isolation import IsolatedModules
 from gostore.usercode.runtime.original_classes import ORIGINALS, compare_across_copies
-from gostore.usercode.runtime.output_capture import NodeOutput
+from gostore.usercode.runtime.output_capture import ROUTING, NodeOutput
 from gostore.usercode.runtime.resource_limits import ResourceLimits
 from gostore.usercode.runtime.virtual_time import Clock
 
@@ -170,7 +170,7 @@ class Program:
         )
         if history is not None:
             cast(SuspendingCore, core).history = history
-        outside.note = core.note
+        outside.note, core.routing = core.note, ROUTING
         names = self._code.latest
         core.classes = NodeClasses(partial(self._node_classes, names, outside.modules), self._codecs)
         if BYZANTINE in names:

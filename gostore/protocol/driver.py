@@ -36,7 +36,8 @@ from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.value_walk import is_plain_value
 from gostore.protocol.values import map_scalars, pack, short, unpack
 from gostore.usercode.runtime.error_reports import failure_facts
-from gostore.usercode.runtime.output_capture import NOTE_CHARACTERS, attributed_to
+from gostore.usercode.runtime.output_capture import attributed_to
+from gostore.usercode.runtime.output_interface import NOTE_CHARACTERS
 from gostore.usercode.runtime.resource_limits import lift
 from gostore.usercode.runtime.virtual_time import Clock
 

@@ -43,7 +43,7 @@ from gostore.protocol.values import pack, short, unpack
 from gostore.usercode.runtime.bounded_iterators import ENDLESS, EndlessLoop
 from gostore.usercode.runtime.class_contract import instantiate
 from gostore.usercode.runtime.error_reports import raised_at
-from gostore.usercode.runtime.output_capture import NOTE_CHARACTERS, ROUTING, runs_callbacks
+from gostore.usercode.runtime.output_interface import NOTE_CHARACTERS, OutputRouting, runs_callbacks
 from gostore.usercode.runtime.step_limit import StepBudget
 
 ACTIONS_MAX: Final = 20_000
@@ -371,6 +371,9 @@ class Core:
     classes: ClassTable = NO_CLASSES
     """The classes of the typed values that this node sends and receives."""
 
+    routing: OutputRouting | None = None
+    """Leads what the callbacks write to the standard streams to :meth:`write_output`."""
+
     _unfinished_line: Note | None = None
 
     on_life_read: Callable[[], None] | None = None
@@ -652,8 +655,8 @@ class Core:
         """
         if self.failed:
             return []
-        if not ROUTING.users:  # a simulation routes the streams once for all its callbacks
-            with ROUTING:
+        if (routing := self.routing) is not None and not routing.users:  # a simulation enters it once for all callbacks
+            with routing:
                 return Core._run(self, name, call, first, second)
         actions: list[Action] = []
         self.actions = actions

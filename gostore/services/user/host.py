@@ -27,7 +27,7 @@ from gostore.services.user.task_failures import watch_failures
 from gostore.usercode.module_origin import is_own
 from gostore.usercode.runtime.class_contract import instantiate
 from gostore.usercode.runtime.module_isolation import modules_of
-from gostore.usercode.runtime.output_capture import display
+from gostore.usercode.runtime.output_interface import display
 
 
 class ServiceHost:

@@ -20,7 +20,8 @@ from gostore.protocol.callback_names import misspelled
 from gostore.services.user.decorators import CALLBACKS
 from gostore.services.user.main_loops import is_in_main_loop
 from gostore.usercode.runtime.error_reports import describe_failure, describe_user_error
-from gostore.usercode.runtime.output_capture import NOTE_CHARACTERS, NodeOutput, current_output
+from gostore.usercode.runtime.output_capture import NodeOutput, current_output
+from gostore.usercode.runtime.output_interface import NOTE_CHARACTERS
 
 if TYPE_CHECKING:
     from gostore.services.user.node_api import Membership

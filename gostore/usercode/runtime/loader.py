@@ -23,7 +23,7 @@ from gostore.usercode.module_bundle import install
 from gostore.usercode.runtime.error_reports import describe_failure, line_of
 from gostore.usercode.runtime.operand_hooks import COMPARED, insert_operand_hooks
 from gostore.usercode.runtime.original_classes import ORIGINALS, use_originals
-from gostore.usercode.runtime.output_capture import display
+from gostore.usercode.runtime.output_interface import display
 from gostore.usercode.runtime.step_limit import UNCOUNTED, StepBudget, insert_step_counting
 from gostore.usercode.syntax_trees import compile_tree, fill_locations, parse
 

@@ -27,7 +27,7 @@ from gostore.usercode.literals import NOTHING, is_plain, refilled
 from gostore.usercode.module_origin import GIVEN, imported, is_own
 from gostore.usercode.runtime.cluster_start_guard import loading
 from gostore.usercode.runtime.original_classes import compare_across_copies, share_sentinel
-from gostore.usercode.runtime.output_capture import display
+from gostore.usercode.runtime.output_interface import display
 from gostore.usercode.runtime.proxies import ProxyModule
 from gostore.usercode.runtime.step_limit import UNCOUNTED
 from gostore.usercode.syntax_trees import parse

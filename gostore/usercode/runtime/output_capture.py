@@ -18,12 +18,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from types import FrameType, SimpleNamespace
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
-F = TypeVar("F", bound=Callable[..., Any])
-
-NOTE_CHARACTERS: Final = 500
-"""The length at which one output of a node is cut in its event."""
+from gostore.usercode.runtime.output_interface import CALLBACK_RUNNERS, NOTE_CHARACTERS
 
 _OWN_LOGGERS: Final = ("gostore", "asyncio", "aiohttp")
 """The loggers of the node itself, which may run in the context of the user's code."""
@@ -33,30 +30,15 @@ _FORMATTER: Final = logging.Formatter("%(levelname)s %(name)s: %(message)s")
 
 current_output: Final[ContextVar[NodeOutput | None]] = ContextVar("current_output", default=None)
 
-_callback_runners: Final[set[int]] = set()
-"""The ids of the code objects that :func:`runs_callbacks` has registered."""
-
-
-def runs_callbacks(method: F) -> F:
-    """Mark a method below which all output goes to ``self.write_output(text)``, while the streams are routed."""
-    _callback_runners.add(id(method.__code__))
-    return method
-
 
 def _running_output() -> NodeOutput | None:
     output = current_output.get()
     frame: FrameType | None = sys._getframe()
     while output is None and frame is not None and ROUTING.users:
-        if id(frame.f_code) in _callback_runners:
+        if id(frame.f_code) in CALLBACK_RUNNERS:
             output = _CallbackOutput(frame.f_locals["self"])
         frame = frame.f_back
     return output
-
-
-def display(*values: object, **options: object) -> None:
-    """Print each value's ``repr``. On every node, this stands in for the function that a notebook predefines."""
-    for value in values:
-        print(repr(value))
 
 
 class NodeOutput:
