@@ -112,4 +112,5 @@ def test_the_container_file_copies_what_the_package_is_built_of() -> None:
     copied = re.findall(r"^COPY (.+) /src/", (ROOT / "docs" / "container" / "Dockerfile").read_text(), re.M)
     wheel = PYPROJECT["tool"]["hatch"]["build"]["targets"]["wheel"]
     needed = {"pyproject.toml", PYPROJECT["project"]["readme"], *PYPROJECT["project"]["license-files"]}
-    assert {name for line in copied for name in line.split()} == needed | {*wheel["packages"], *wheel["force-include"]}
+    folders = {path.partition("/")[0] for path in (*wheel["packages"], *wheel["force-include"])}
+    assert {name for line in copied for name in line.split()} == needed | folders

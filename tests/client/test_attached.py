@@ -38,7 +38,8 @@ def test_it_has_what_a_testbed_has(cluster: Testbed, monkeypatch: pytest.MonkeyP
     assert cluster.call_sync("n1", "admin", "links") == []  # its faults went with it
     cluster.wait_settled_sync()
     monkeypatch.setenv("GOSTORE_SECRET", place._secret)
-    result = CliRunner().invoke(main, ["status", "--at", at, "--json"])
+    result = CliRunner().invoke(main, ["status", "--at", at, "--json"], catch_exceptions=False)
+    assert result.stdout, result.stderr
     told = json.loads(result.stdout.splitlines()[-1])
     assert [(node["name"], node["state"]) for node in told["nodes"]] == [(f"n{n}", "online") for n in (1, 2, 3)]
     assert (result.exit_code, told["problems"]) == (0, [])

@@ -23,18 +23,18 @@ class Window:
 @pytest.fixture(scope="module")
 def spec():
     with closing(ProtocolSubject(PolicySource("Window", SOURCE))) as subject:
-        yield gs.Specification(subject.program(), 1, ask={"n1": ["go"]}, peek="hit?")
+        yield gs.Specification(subject.program(), 1, ask={"n1": ["go"]})
 
 
 @pytest.mark.parametrize("time", [{}, {"clock_drift": 0.1}, {"max_delay_s": 1}])
 @pytest.mark.parametrize("argument", ["always", "sometimes", "eventually"])
 def test_a_sample_of_times_is_no_proof(spec, time, argument):
     function = {argument: lambda hits: hits["n1"] == (argument == "sometimes")}
-    result = gs.explore(spec, simulations=0, max_states=200, **time, **function)
+    result = gs.explore(spec, peek="hit?", simulations=0, max_states=200, **time, **function)
     assert result.outcome == "inconclusive"
     assert "clock" in dict(result.checked.approximations) or result.stopped
 
 
 def test_twins_are_refused(spec):
     with pytest.raises(ConfigError, match="no twins"):
-        gs.explore(spec, byzantine={"n1": "twins"}, always=lambda hits: True)
+        gs.explore(spec, byzantine={"n1": "twins"}, peek="hit?", always=lambda hits: True)
