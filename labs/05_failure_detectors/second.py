@@ -1,33 +1,18 @@
-"""Another correct solution of lab 05: each node probes all others in turn, at a fixed rate, and does not gossip.
+"""Another correct solution of lab 05: each node probes all others in turn, at a fixed rate, and spreads no news.
 
 Each node must therefore detect a crash by itself, which takes longer in a larger cluster.
 """
 
-from typing import NamedTuple
-
 ROUND_S = 0.25
-PROBES = 3
-SILENT_MAX = 8  # rounds without an ack
-
-
-class Ping(NamedTuple):
-    path: list  # the nodes through which the ack returns, last to first
-
-
-class PingReq(NamedTuple):
-    target: str
-
-
-class Ack(NamedTuple):
-    target: str
-    path: list
+AT_ONCE = 3
+SILENT_MAX = 8  # rounds without an answer
 
 
 class Watch:
     def __init__(self, me):
         self.me = me
         self.silent = dict.fromkeys(me.peers, 0)
-        self.next_target = 0
+        self.next = 0
         me.timer("round", ROUND_S)
 
     def on_request(self, request):
@@ -35,28 +20,29 @@ class Watch:
 
     def on_timer(self, name):
         self.me.timer("round", ROUND_S)
-        suspects = [peer for peer, rounds in self.silent.items() if 0 < rounds < SILENT_MAX]
-        for _ in range(min(PROBES, len(self.me.peers))):
-            peer = self.me.peers[self.next_target % len(self.me.peers)]
-            self.next_target += 1
-            if peer not in suspects:
+        doubtful = [peer for peer, rounds in self.silent.items() if 0 < rounds < SILENT_MAX]
+        for _ in range(min(AT_ONCE, len(self.me.peers))):
+            peer = self.me.peers[self.next % len(self.me.peers)]
+            self.next += 1
+            if peer not in doubtful:
                 self.silent[peer] += 1
-                self.me.send(peer, Ping([self.me.name]))
-        for peer in suspects:
+                self.me.send(peer, {"type": "hello", "way": [self.me.name]})
+        for peer in doubtful:
             self.silent[peer] += 1
-            self.me.send(peer, Ping([self.me.name]))
-            for helper in self.me.random.sample(self.me.peers, min(3, len(self.me.peers))):
-                if helper != peer:
-                    self.me.send(helper, PingReq(peer))
+            self.me.send(peer, {"type": "hello", "way": [self.me.name]})
+            for other in self.me.random.sample(self.me.peers, min(3, len(self.me.peers))):
+                if other != peer:
+                    self.me.send(other, {"type": "pass on", "way": [self.me.name], "to": peer})
 
     def on_message(self, sender, message):
+        """``way``: the nodes that the answer has to go back through."""
         self.silent[sender] = 0
-        match message:
-            case PingReq(target):
-                self.me.send(target, Ping([sender, self.me.name]))
-            case Ping(path):
-                self.me.send(path[-1], Ack(self.me.name, path[:-1]))
-            case Ack(target, path):
-                self.silent[target] = 0
-                if path:
-                    self.me.send(path[-1], Ack(target, path[:-1]))
+        kind, way = message["type"], message["way"]
+        if kind == "pass on":
+            self.me.send(message["to"], {"type": "hello", "way": [*way, self.me.name]})
+        elif kind == "hello":
+            self.me.send(way[-1], {"type": "here", "way": way[:-1], "who": self.me.name})
+        else:
+            self.silent[message["who"]] = 0
+            if way:
+                self.me.send(way[-1], {"type": "here", "way": way[:-1], "who": message["who"]})

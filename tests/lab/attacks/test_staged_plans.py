@@ -54,7 +54,7 @@ BUGS = [
     bug(
         "texts behind a gap are not repaired",
         "04",
-        ("if key[1] > versions", "if self.versions.get(key[0], 0) >= key[1] > versions"),
+        ("if key[1] > theirs", "if self.upto.get(key[0], 0) >= key[1] > theirs"),
     ),
     bug(
         "sequence numbers wrap",
@@ -76,7 +76,7 @@ BUGS = [
     bug(
         "new texts postpone anti-entropy",
         "04",
-        ("seq] = ROUNDS\n", "seq] = ROUNDS\n                self.me.timer('anti-entropy', ANTI_ENTROPY_S)\n"),
+        ("number] = ROUNDS\n", "number] = ROUNDS\n                self.me.timer('compare', COMPARE_S)\n"),
         hint=search.LOADED,
     ),
     bug(
