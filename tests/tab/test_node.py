@@ -78,4 +78,4 @@ def test_an_error_has_the_same_line_where_there_are_no_processes(monkeypatch: py
         monkeypatch.setattr("gostore.lab.class_under_test.IN_TAB", in_tab)
         found.append(grade(lab, wrong.applied_to(text), seeds=1, only=[wrong.check]).checks[0].message)
     assert found[0] == found[1]
-    assert "line 19: del self.things[item]" in found[0]
+    assert "line 19: del self.dots[item]" in found[0]
