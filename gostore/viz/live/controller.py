@@ -112,6 +112,8 @@ class LiveViewController(Following, Steering):
         # first.
         self._counting = threading.Lock()
         self._drawing = threading.RLock()
+        self._navigating = threading.RLock()
+        """Takes the place of the clock's lock for real processes. Acquire it before the other two."""
         self._sampler = Sampler()
         self._gauges = Gauges()
         self._mark: dict[str, Any] | None = None

@@ -39,6 +39,7 @@ class Steering:
     picture: Any
     _source: Any
     _clock: SimulationClock | None
+    _navigating: contextlib.AbstractContextManager[Any]
     _perform: Callable[..., None]
     _show_now: Callable[..., None]
     _show_debugger: Callable[..., None]
@@ -124,8 +125,8 @@ class Steering:
         return control
 
     def _exclusive(self) -> contextlib.AbstractContextManager[Any]:
-        """Keep the clock from advancing a simulation within a block."""
-        return contextlib.nullcontext() if self._clock is None else self._clock.lock
+        """Keep the clock from advancing a simulation, and other threads from changing the run, within a block."""
+        return self._navigating if self._clock is None else self._clock.lock
 
     def _navigate(self, move: Callable[[RunNavigator], None]) -> None:
         runs = self._runs()
