@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import atexit
 import gc
 import os
@@ -43,11 +44,14 @@ def pytest_collection_finish() -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, None, None]:
-    """Exclude the objects that outlive a file's tests from later garbage collections."""
+    """Exclude the objects that outlive a file's tests from later garbage collections, and detect a leaked loop."""
     yield
     if nextitem is None or nextitem.path != item.path:
         gc.collect()
         gc.freeze()
+    if (loop := asyncio._get_running_loop()) is not None:
+        asyncio._set_running_loop(None)  # otherwise asyncio.run would fail in unrelated later tests
+        pytest.fail(f"the test left {loop!r} registered as the running event loop")
 
 
 def pytest_report_header() -> str:

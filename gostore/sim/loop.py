@@ -225,7 +225,11 @@ class SimLoop(asyncio.AbstractEventLoop):
         scheduler = self.scheduler
         if self._free_at <= scheduler.now and not scheduler.busy and self.turn_s is None:
             self._armed = True
-            self._run(handle)
+            if scheduler.running:
+                self._run(handle)
+            else:  # the user's program intervenes between two steps
+                with scheduler.stepping():
+                    self._run(handle)
         else:
             self._ready.append(handle)
             self._arm()

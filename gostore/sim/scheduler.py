@@ -224,7 +224,7 @@ class Scheduler:
         if predicate is not None and predicate():
             return
         limit = sys.maxsize if count_max is None else self.count + count_max
-        with self._stepping():
+        with self.stepping():
             while not self.halted and self.count < limit:
                 if self.count >= self._collect_at:
                     self._collect()
@@ -275,7 +275,8 @@ class Scheduler:
         asyncio._set_running_loop(None)
 
     @contextmanager
-    def _stepping(self) -> Iterator[None]:
+    def stepping(self) -> Iterator[None]:
+        """Let simulated code run within a block, and restore the caller's event loop afterwards."""
         outer = asyncio._get_running_loop()
         outer_task = None if outer is None else asyncio.current_task(outer)
         if outer is not None and outer_task is not None:
