@@ -341,6 +341,8 @@ def _encoder(code: int, name: str, cls: type) -> Encoder:
     words = declared_fields(cls)
     header = " ".join((name, *words.values()))
     if code == NAMED_TUPLE:
+        if not cls.__dictoffset__:  # a tuple cannot have slots either, so there is no attribute to warn of
+            return lambda value: (code, [header, *value])
         return lambda value: (code, [header, *without_attributes(value, tuple)])
     base = _builtin_base(cls)
     if base is not object and not issubclass(base, BaseException):

@@ -48,7 +48,7 @@ from gostore.system.process.children import private_streams
 from gostore.usercode.runtime.bounded_iterators import EndlessLoop
 from gostore.usercode.runtime.environment import ProtocolEnvironment
 from gostore.usercode.runtime.error_reports import failure_facts
-from gostore.usercode.runtime.output_capture import NodeOutput
+from gostore.usercode.runtime.output_capture import ROUTING, NodeOutput
 from gostore.usercode.runtime.step_limit import STEPS_MAX
 from gostore.usercode.runtime.virtual_random import os_module
 from gostore.usercode.runtime.virtual_time import EPOCH_S, Clock, functions_of
@@ -438,9 +438,10 @@ def _serve(read: Callable[[int], bytes], write: Callable[[bytes | memoryview], i
         pipe_framing.send(write, _pack(str(error) or type(error).__name__))
         return
     answer: Any = ""
-    while True:
-        pipe_framing.send(write, _pack(answer))
-        answer = runner.answer(msgpack.unpackb(pipe_framing.receive_only(read), strict_map_key=False))
+    with ROUTING:  # otherwise, each callback replaces the standard streams anew
+        while True:
+            pipe_framing.send(write, _pack(answer))
+            answer = runner.answer(msgpack.unpackb(pipe_framing.receive_only(read), strict_map_key=False))
 
 
 if __name__ == "__main__":
