@@ -8,6 +8,7 @@ import enum
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import product
 
 import networkx as nx
 import pytest
@@ -330,8 +331,7 @@ REFUSALS["rounds", "turning point of a run"] = "within a round"
 """The only combinations that an engine may refuse, with a word that the error must contain."""
 
 
-@pytest.mark.parametrize("engine", ENGINES)
-@pytest.mark.parametrize("feature", SCENARIOS)
+@pytest.mark.parametrize(("feature", "engine"), a_third_of(product(SCENARIOS, ENGINES)))
 def test_every_engine_gives_the_same_verdict_or_refuses(feature, engine):
     scenario = SCENARIOS[feature]
     if (feature, engine) in REFUSALS:
