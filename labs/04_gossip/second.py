@@ -1,74 +1,105 @@
-"""Another correct solution of lab 04: one node collects texts and tells all; when it is silent, the next one does."""
+"""Another correct solution of lab 04: a relay node collects the texts, and broadcasts them in batches.
+
+A node fails over to the next relay if it gets no acknowledgement. Anti-entropy repairs lost broadcasts.
+"""
+
+from typing import NamedTuple
+
+TICK_S = 0.2
+ANTI_ENTROPY_S = 1.0
+RETRY_TICKS = 4
+FAILOVER_TICKS = 8
+
+
+class Submit(NamedTuple):
+    texts: dict
+
+
+class Ack(NamedTuple):
+    ids: list
+
+
+class Push(NamedTuple):
+    texts: dict
+
+
+class Digest(NamedTuple):
+    counts: dict  # origin -> the number of its texts that the sender has
+
+
+def origin_of(id):
+    return id.partition("-")[0]
 
 
 class Rumour:
     def __init__(self, me):
         self.me = me
-        self.known = {}  # id -> text
-        self.count = 0
-        self.outbox = {}  # my own texts that no collector has confirmed
-        self.fresh = {}  # what I tell everybody next, as the collector
-        self.names = sorted([me.name, *me.peers])
-        self.collector = 0
-        self.silent = 0
-        me.timer("tick", 0.2)
-        me.timer("check", 0.5 + me.random.random())
+        self.texts = {}  # ID -> text
+        self.seq = 0
+        self.unacked = {}  # this node's texts that no relay has acknowledged
+        self.batch = {}  # the next broadcast of this node as a relay
+        self.nodes = sorted(me.nodes())
+        self.failovers = 0
+        self.silent_ticks = 0
+        me.timer("tick", TICK_S)
+        me.timer("anti-entropy", ANTI_ENTROPY_S * (0.5 + me.random.random()))
 
     def on_request(self, request):
         if request.kind == "heard":
-            request.reply(list(self.known.values()))
+            request.reply(list(self.texts.values()))
             return
-        self.count += 1
-        id = f"{self.me.name}-{self.count}"
-        self.known[id] = self.outbox[id] = request.args[0]
+        self.seq += 1
+        id = f"{self.me.name}-{self.seq}"
+        self.texts[id] = self.unacked[id] = request.args[0]
         request.reply()
 
     def on_timer(self, name):
-        if name == "check":
-            self.me.timer("check", 1.0)
-            peer = self.me.random.choice(self.me.peers)
-            self.me.send(peer, {"type": "compare", "counts": self.counts()})
+        if name == "anti-entropy":
+            self.me.timer("anti-entropy", ANTI_ENTROPY_S)
+            self.me.send(self.me.random.choice(self.me.peers), Digest(self.counts()))
             return
-        self.me.timer("tick", 0.2)
-        if self.fresh:
+        self.me.timer("tick", TICK_S)
+        if self.batch:
             for peer in self.me.peers:
-                self.me.send(peer, {"type": "all", "texts": self.fresh})
-            self.fresh = {}
-        if not self.outbox:
-            return
-        collector = self.names[self.collector % len(self.names)]
-        if collector == self.me.name:
-            self.fresh.update(self.outbox)
-            self.outbox = {}
-        elif self.silent % 4 == 0:
-            self.me.send(collector, {"type": "tell", "texts": self.outbox})
-        self.silent += 1
-        if self.silent == 8:
-            self.collector, self.silent = self.collector + 1, 0
+                self.me.send(peer, Push(self.batch))
+            self.batch = {}
+        if self.unacked:
+            self.submit()
+
+    def submit(self):
+        relay = self.nodes[self.failovers % len(self.nodes)]
+        if relay == self.me.name:
+            self.batch.update(self.unacked)
+            self.unacked = {}
+        elif self.silent_ticks % RETRY_TICKS == 0:
+            self.me.send(relay, Submit(self.unacked))
+        self.silent_ticks += 1
+        if self.silent_ticks == FAILOVER_TICKS:
+            self.failovers += 1
+            self.silent_ticks = 0
 
     def on_message(self, sender, message):
-        kind = message["type"]
-        if kind == "tell":
-            new = {id: text for id, text in message["texts"].items() if id not in self.known}
-            self.known.update(new)
-            self.fresh.update(new)
-            self.me.send(sender, {"type": "told", "ids": list(message["texts"])})
-        elif kind == "told":
-            self.silent = 0
-            for id in message["ids"]:
-                self.outbox.pop(id, None)
-        elif kind == "all":
-            self.known.update(message["texts"])
-        else:
-            mine, theirs = self.counts(), message["counts"]
-            short = {name for name in mine if mine[name] > theirs.get(name, 0)}
-            missing = {id: text for id, text in self.known.items() if id.partition("-")[0] in short}
-            if missing:
-                self.me.send(sender, {"type": "all", "texts": missing})
+        match message:
+            case Submit(texts):
+                new = {id: text for id, text in texts.items() if id not in self.texts}
+                self.texts.update(new)
+                self.batch.update(new)
+                self.me.send(sender, Ack(list(texts)))
+            case Ack(ids):
+                self.silent_ticks = 0
+                for id in ids:
+                    self.unacked.pop(id, None)
+            case Push(texts):
+                self.texts.update(texts)
+            case Digest(counts):
+                origins = {origin for origin, count in self.counts().items() if count > counts.get(origin, 0)}
+                if origins:
+                    self.me.send(
+                        sender, Push({id: text for id, text in self.texts.items() if origin_of(id) in origins})
+                    )
 
     def counts(self):
-        found = {}
-        for id in self.known:
-            name = id.partition("-")[0]
-            found[name] = found.get(name, 0) + 1
-        return found
+        counts = {}
+        for origin in map(origin_of, self.texts):
+            counts[origin] = counts.get(origin, 0) + 1
+        return counts

@@ -1,3 +1,3 @@
 """The reference of lab 05 at its limits: with its probes, a suspicion takes most of the five seconds."""
 
-PATIENCE_S = 2.75
+SUSPICION_TIMEOUT_S = 2.75

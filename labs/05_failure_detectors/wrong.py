@@ -7,7 +7,7 @@ from gostore.lab.proof import Mistake
 PROBES = (Path(__file__).parent / "second.py").read_text(encoding="utf-8")
 GOSSIP = (Path(__file__).parent / "third.py").read_text(encoding="utf-8")
 
-# Everybody counts its own signs of life and passes on the highest counts that it knows of all (van Renesse, 1998).
+# Gossiped heartbeat counters, all of them in every message (van Renesse and others, 1998).
 COUNTS = """
 class Watch:
     def __init__(self, me):
@@ -33,7 +33,7 @@ class Watch:
                 self.counts[name], self.silent[name] = count, 0
 """
 
-# A sign of life says when it was sent.
+# A heartbeat carries the time of its sender's clock.
 CLOCK = """
 class Watch:
     def __init__(self, me):
@@ -53,11 +53,11 @@ class Watch:
         self.last[sender] = message["at"]
 """
 
-# The same, with the receiver's clock: right about clocks, and nobody asks anybody else.
+# The same with the receiver's clock. It tolerates clock skew, but has no indirect probes.
 DIRECT = CLOCK.replace('message["at"]', "self.me.now()")
 
-# Whoever was silent for three seconds is reported as dead to all others, who believe it. With each message a node looks
-# who that is; after a long sleep, it is everybody but the sender of the first.
+# A node reports each peer that was silent for three seconds as dead, and the others believe the report.
+# After a long pause, it reports every peer but the sender of the first message.
 ACCUSES = """
 class Watch:
     def __init__(self, me):
@@ -87,7 +87,7 @@ class Watch:
                     self.me.send(other, {"type": "dead", "who": peer})
 """
 
-# The first node asks all others, and tells them.
+# A central monitor: n1 receives all heartbeats, and broadcasts its list.
 ONE = """
 class Watch:
     def __init__(self, me):
@@ -118,108 +118,144 @@ class Watch:
 
 
 def adaptive(limit):
-    """Return second.py with a timeout per peer, which becomes ``limit`` whenever that peer sends a message."""
+    """Return second.py with a timeout per peer, which becomes ``limit`` whenever that peer answers a probe."""
     return (
         PROBES.replace(
-            "        self.next = 0\n", "        self.next = 0\n        self.limit = dict.fromkeys(me.peers, 8)\n"
+            "        self.me = me\n",
+            "        self.me = me\n        self.limit = dict.fromkeys(me.peers, 8)\n",
         )
         .replace("< SILENT_MAX", "< self.limit[peer]")
         .replace(
-            "        self.silent[sender] = 0\n",
-            f"        self.limit[sender] = {limit}\n        self.silent[sender] = 0\n",
+            "self.silent[target] = 0",
+            f"self.limit[target] = {limit}\n                self.silent[target] = 0",
         )
     )
 
 
 MISTAKES = [
     Mistake(
-        "everybody pings everybody", "traffic_per_node",
+        "everybody pings everybody",
+        "traffic_per_node",
         "A node's message rate must not grow with the cluster. Probe a fixed number of peers per round.",
         source=DIRECT,
     ),
     Mistake(
-        "one missed answer is death", "message_loss_causes_no_false_alarm",
+        "one missed answer is death",
+        "message_loss_causes_no_false_alarm",
         "One message in ten is lost. How likely is it that all your probes of a running node fail?",
-        ("if rounds == 3:\n                self.learn(peer, self.known[peer][0], SUSPECT)",
-         "if rounds == 1:\n                self.learn(peer, self.known[peer][0], DEAD)"),
+        (
+            "if periods == SUSPECT_AFTER:\n                self.update(peer, self.members[peer][0], SUSPECT)",
+            "if periods == 1:\n                self.update(peer, self.members[peer][0], DEAD)",
+        ),
     ),
     Mistake(
-        "dead for ever", "returning_node_is_listed_again",
+        "dead for ever",
+        "returning_node_is_listed_again",
         "n3 has restarted. How does it refute the news of its crash?",
-        ("elif [number, state] > self.known[name]:", "elif [number, state] > self.known[name] != [0, DEAD]:"),
+        (
+            "elif [incarnation, state] > self.members[name]:",
+            "elif [incarnation, state] > self.members[name] != [0, DEAD]:",
+        ),
     ),
     Mistake(
-        "lists what it knows instead of the names", "every_node_detects_a_crash",
+        "lists what it knows instead of the names",
+        "every_node_detects_a_crash",
         'request.reply(["n1", "n3"]), for example.',
         ("[peer for peer, [_, state] in", "[[peer, state] for peer, [_, state] in"),
     ),
-    Mistake("compares wall clocks", "clocks_may_differ",
-            "The clocks differ. Do you compare a time from another node with your own clock?", source=CLOCK),
     Mistake(
-        "asks only directly", "cut_link_causes_no_false_alarm",
-        "Only one link is cut. Probe indirectly: ask other nodes to reach the silent one.", source=DIRECT,
+        "compares wall clocks",
+        "clocks_may_differ",
+        "The clocks differ. Do you compare a time from another node with your own clock?",
+        source=CLOCK,
     ),
     Mistake(
-        "tells nobody", "every_node_detects_a_crash",
+        "asks only directly",
+        "cut_link_causes_no_false_alarm",
+        "Only one link is cut. Probe indirectly: ask other nodes to reach the silent one.",
+        source=DIRECT,
+    ),
+    Mistake(
+        "tells nobody",
+        "every_node_detects_a_crash",
         "A crashed node sends nothing. Which node notices that, and how does the news reach all others in time?",
-        ("TOLD = 8", "TOLD = 1"),
-        ("for name in [to, *told]]", "for name in [to]]"),
+        ("RETRANSMITS = 8", "RETRANSMITS = 1"),
+        ("for name in [to, *newest]]", "for name in [to]]"),
     ),
     Mistake(
-        "who slept accuses everybody", "returning_node_is_listed_again",
+        "who slept accuses everybody",
+        "returning_node_is_listed_again",
         "n3 was paused, so all its timeouts expired. Do the others believe its accusations without a check?",
         source=ACCUSES,
     ),
     Mistake(
-        "begins anew with old numbers", "returning_node_is_listed_again",
+        "begins anew with old numbers",
+        "returning_node_is_listed_again",
         "n3 lost its counters in the restart. Do its new updates override its older ones? See me.life.",
-        ("and number >= self.number:", "and number == self.number:"),
+        ("and incarnation >= self.incarnation:", "and incarnation == self.incarnation:"),
     ),
     Mistake(
-        "one node watches all", "load_is_balanced",
+        "one node watches all",
+        "load_is_balanced",
         "One node does most of the work. Spread the probes evenly over the nodes.",
         source=ONE,
     ),
     Mistake(
-        "nobody watches the first", "every_node_detects_a_crash",
+        "nobody watches the first",
+        "every_node_detects_a_crash",
         "A crashed node sends nothing. Which node notices that, and how does the news reach all others in time?",
         source=ONE,
     ),
     Mistake(
-        "only a majority may declare a death", "each_side_of_a_partition_agrees",
+        "only a majority may declare a death",
+        "each_side_of_a_partition_agrees",
         "Each side of a partition must remove the other side, even if it is a minority.",
-        ("if self.known[name][1] == SUSPECT:",
-         "states = [state for _, state in self.known.values()]\n"
-         "            if self.known[name][1] == SUSPECT and states.count(ALIVE) * 2 >= len(states):"),
+        (
+            "elif self.members[name][1] == SUSPECT:",
+            "elif self.members[name][1] == SUSPECT:\n"
+            "            states = [state for _, state in self.members.values()]\n"
+            "            if states.count(ALIVE) * 2 < len(states):\n"
+            "                return",
+        ),
     ),
     Mistake(
-        "never asks the dead again", "each_side_of_a_partition_agrees",
+        "never asks the dead again",
+        "each_side_of_a_partition_agrees",
         "Each side has declared the other dead. Do you still probe dead nodes?",
-        ("            self.asked.setdefault(self.turn.pop(), 0)\n",
-         "            peer = self.turn.pop()\n            if self.known[peer][1] != DEAD:\n"
-         "                self.asked.setdefault(peer, 0)\n"),
+        (
+            "            self.unacked.setdefault(self.probe_order.pop(), 0)\n",
+            "            peer = self.probe_order.pop()\n"
+            "            if self.members[peer][1] != DEAD:\n"
+            "                self.unacked.setdefault(peer, 0)\n",
+        ),
     ),
     Mistake(
-        "everything known in every message", "traffic_per_node",
+        "everything known in every message",
+        "traffic_per_node",
         "The number of messages is fine, but their size grows with the cluster. Send only recent changes.",
         source=COUNTS,
     ),
     Mistake(
-        "the time-out is hardly longer than the pause", "message_loss_causes_no_false_alarm",
+        "the time-out is hardly longer than the pause",
+        "message_loss_causes_no_false_alarm",
         "One message in ten is lost. How likely is it that all your probes of a running node fail?",
         source=DIRECT.replace("< 3]", "< 0.45]"),
         origin="Chandra and Toueg: Unreliable Failure Detectors (JACM 43(2), 1996): a false alarm should lengthen it",
     ),
     Mistake(
-        "vouches for others without asking them", "every_node_detects_a_crash",
+        "vouches for others without asking them",
+        "every_node_detects_a_crash",
         "A crashed node sends nothing. Which node notices that, and how does the news reach all others in time?",
-        ('            self.send(message["who"], "ping", helped=sender)\n',
-         '            who = message["who"]\n            if self.known[who][1] != DEAD:\n'
-         '                self.send(sender, "found", who=who, its=self.known[who][0])\n'),
+        (
+            "self.send(target, Ping, sender)",
+            "if self.members[target][1] != DEAD:\n"
+            "                    self.send(sender, IndirectAck, target, self.members[target][0])",
+        ),
         origin="Das, Gupta and Motivala (2002), section 3.1: an indirect probe reaches the node itself",
     ),
     Mistake(
-        "forgets the dead, and believes old counts again", "every_node_detects_a_crash",
+        "forgets the dead, and believes old counts again",
+        "every_node_detects_a_crash",
         "A crashed node sends nothing. Which node notices that, and how does the news reach all others in time?",
         source=COUNTS.replace(
             "            self.silent[peer] += 1\n",
@@ -229,51 +265,61 @@ MISTAKES = [
         origin="van Renesse, Minsky and Hayden: A Gossip-Style Failure Detection Service (1998)",
     ),
     Mistake(
-        "counts from zero after a restart", "returning_node_is_listed_again",
+        "counts from zero after a restart",
+        "returning_node_is_listed_again",
         "n3 lost its counters in the restart. Do its new updates override its older ones? See me.life.",
         source=COUNTS.replace("[self.me.life, self", "[1, self"),
         origin="van Renesse, Minsky and Hayden (1998): a restarted member must have a higher count",
     ),
     Mistake(
-        "a time-out that fits five nodes", "message_loss_causes_no_false_alarm",
+        "a time-out that fits five nodes",
+        "message_loss_causes_no_false_alarm",
         "With 25 nodes, you hear from each one less often. Does your timeout allow for that?",
-        source=GOSSIP.replace("DOUBT, DEAD = 9, 18", "DOUBT, DEAD = 99, 12"),
+        source=GOSSIP.replace("SUSPECT_AGE, FAIL_AGE = 9, 18", "SUSPECT_AGE, FAIL_AGE = 99, 12"),
     ),
     Mistake(
-        "an outage counts towards an adaptive timeout", "returning_node_is_listed_again",
+        "an outage counts towards an adaptive timeout",
+        "returning_node_is_listed_again",
         "n3 was down for ten minutes before. Has that outage lengthened your timeout for it?",
-        source=adaptive("max(self.limit[sender], self.silent[sender] // 50)"),
+        source=adaptive("max(self.limit[target], self.silent[target] // 50)"),
         origin="Hayashibara and others: The Phi Accrual Failure Detector (SRDS 2004), which learns from past intervals",
     ),
     Mistake(
-        "the timeout grows with each restart", "returning_node_is_listed_again",
+        "the timeout grows with each restart",
+        "returning_node_is_listed_again",
         "Does your timeout grow with each outage of a node?",
-        source=adaptive("self.limit[sender] + 2 * (self.silent[sender] >= self.limit[sender])"),
+        source=adaptive("self.limit[target] + 2 * (self.silent[target] >= self.limit[target])"),
         origin="Chandra and Toueg (1996): their timeout grows after each mistake, but their nodes never restart",
     ),
     Mistake(
-        "stops probing a node that is long dead", "returning_node_is_listed_again",
+        "stops probing a node that is long dead",
+        "returning_node_is_listed_again",
         "The outage lasted ten minutes. Do you probe a dead node ever more rarely, or not at all?",
-        source=PROBES.replace("if peer not in doubtful:", "if peer not in doubtful and self.silent[peer] < 200:"),
+        source=PROBES.replace("elif peer in targets:", "elif peer in targets and self.silent[peer] < 200:"),
     ),
     Mistake(
-        "a counter of silence wraps around", "returning_node_is_listed_again",
+        "a counter of silence wraps around",
+        "returning_node_is_listed_again",
         "A node must stay off the list until there is news from it. Do you forget that it is dead?",
-        source=GOSSIP.replace("self.quiet[peer] += 1", "self.quiet[peer] = (self.quiet[peer] + 1) % 256"),
+        source=GOSSIP.replace("self.age[peer] += 1", "self.age[peer] = (self.age[peer] + 1) % 256"),
     ),
     Mistake(
-        "the helper is always the first other node", "cut_link_causes_no_false_alarm",
+        "the helper is always the first other node",
+        "cut_link_causes_no_false_alarm",
         "Any link may be cut, even that of an indirect probe. Do you always probe through the same node?",
         source=PROBES.replace(
-            "self.me.random.sample(self.me.peers, min(3, len(self.me.peers)))",
+            "self.me.random.choices(self.me.peers, k=INDIRECT_PROBES)",
             '["n1" if self.me.name == "n2" else "n2"]',
         ),
     ),
     Mistake(
-        "spreads only bad news", "every_node_detects_a_crash",
+        "spreads only bad news",
+        "every_node_detects_a_crash",
         "With 25 nodes, a node probes each peer rarely. How does the news of a restart reach all in time?",
-        ("            self.hot[name] = TOLD\n",
-         "            if state != ALIVE:\n                self.hot[name] = TOLD\n"),
-        ("for _ in range(2):", "for _ in range(1):"),
+        (
+            "            self.retransmits[name] = RETRANSMITS\n",
+            "            if state != ALIVE:\n                self.retransmits[name] = RETRANSMITS\n",
+        ),
+        ("for _ in range(PROBES):", "for _ in range(1):"),
     ),
-]  # fmt: skip
+]

@@ -26,16 +26,16 @@ RULES = {
     },
     "03": {"keeps one counter per node": "self.vector = [0] * len(names)"},
     "04": {
-        "pushes a new text to a few peers": "for peer in self.me.random.sample(self.me.peers, 2):",
+        "pushes a new text to a few peers": "for peer in self.me.random.sample(self.me.peers, FANOUT):",
         "for a few rounds, and then stops": "for key, left in self.hot.items() if left > 1",
-        "compares its texts with those of one peer": 'self.me.random.choice(self.me.peers), {"type": "have"',
-        "several texts can share one message": "self.news(self.hot)",
+        "compares its texts with those of one peer": "self.me.random.choice(self.me.peers), Digest(",
+        "several texts can share one message": "self.push(peer, self.hot)",
     },
     "05": {
-        "pings one other node at a time": "target = self.turn.pop(0)",
+        "pings one other node at a time": "target = self.probe_order.pop(0)",
         "asks a few other nodes to ping the target": "await self.me.quorum(Ping(target,",
-        "it *suspects* the target": "self.learn({target: (number, SUSPECT)})",
-        "spreads the suspicion by gossip": "(number, state), GOSSIP_ROUNDS",
+        "it *suspects* the target": "self.learn({target: (incarnation, SUSPECT)})",
+        "spreads the suspicion by gossip": "(incarnation, state), GOSSIP_ROUNDS",
         "has time to refute the suspicion": "await self.me.sleep(REFUTE_S)",
     },
     "06": {
