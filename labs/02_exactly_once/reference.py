@@ -28,10 +28,11 @@ class Post:
 
     def on_request(self, request):
         to, text = request.args
+        if not self.unacked[to]:  # the timer belongs to the oldest text, so newer ones must not restart it
+            self.me.timer(to, RETRANSMIT_S)
         self.last_seq[to] += 1
         self.unacked[to][self.last_seq[to]] = text
         self.me.send(to, Data(self.last_seq[to], text))
-        self.me.timer(to, RETRANSMIT_S)
         request.reply()
 
     def on_timer(self, to):
@@ -45,6 +46,8 @@ class Post:
             case Data(seq, text):
                 self.on_data(sender, seq, text)
             case Ack(seq):
+                if seq == min(self.unacked[sender], default=None):  # the next text gets a full timeout
+                    self.me.timer(sender, RETRANSMIT_S)
                 self.unacked[sender].pop(seq, None)
 
     def on_data(self, sender, seq, text):

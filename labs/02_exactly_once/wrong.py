@@ -17,7 +17,7 @@ IF_NEWER = """        if seq >= self.expected[sender]:
             self.expected[sender] = seq + 1
 """
 ANSWER = "        self.me.send(sender, Ack(seq))\n"
-# One text at a time, and a bit that says whether it is a new one.
+# The alternating-bit protocol.
 ALTERNATING = """
 class Post:
     def __init__(self, me):
@@ -54,6 +54,7 @@ class Post:
 START = "        self.me = me\n"
 KEEP = "        self.unacked[to][self.last_seq[to]] = text\n"
 FORGET = "            self.unacked[sender].pop(seq, None)\n"
+RESTART = "        if self.unacked[to]:\n            self.me.timer(to, RETRANSMIT_S)\n"
 BURST = "n1 got 300 texts at the same instant. Does each get its own sequence number, and is there room for all?"
 
 MISTAKES = [
@@ -62,6 +63,7 @@ MISTAKES = [
         "every_text_arrives",
         "The network lost this text. Does the sender retransmit it soon if no acknowledgement arrives?",
         ("self.me.timer(to, RETRANSMIT_S)", "pass"),
+        ("self.me.timer(sender, RETRANSMIT_S)", "pass"),
     ),
     Mistake(
         "a new number for each try",
@@ -158,7 +160,7 @@ MISTAKES = [
         "tries a second time, and never a third",
         "every_text_arrives",
         "Every transmission of this text was lost. Do you retransmit until it is acknowledged?",
-        ("        if self.unacked[to]:\n            self.me.timer(to, RETRANSMIT_S)\n", ""),
+        (RESTART, ""),
     ),
     Mistake(
         "confirms what comes early, and throws it away",
@@ -289,14 +291,8 @@ MISTAKES = [
         "exponential backoff without a limit",
         "every_text_arrives",
         "The link healed 20 s ago, after a long outage. Is there a limit on the time between two retries?",
-        (
-            "        self.me.timer(to, RETRANSMIT_S)\n        request.reply()",
-            "        self.wait[to] = 0.25\n        self.me.timer(to, 0.25)\n        request.reply()",
-        ),
-        (
-            "            self.me.timer(to, RETRANSMIT_S)",
-            "            self.wait[to] *= 2\n            self.me.timer(to, self.wait[to])",
-        ),
+        ("request.reply()", "self.wait[to] = 0.25\n        self.me.timer(to, 0.25)\n        request.reply()"),
+        (RESTART, RESTART.replace("RETRANSMIT_S", "2 * self.wait[to]") + "            self.wait[to] *= 2\n"),
         (FORGET, FORGET + "                self.wait[sender] = 0.125\n                self.me.timer(sender, 0.125)\n"),
         (START, START + "        self.wait = {}\n"),
     ),
@@ -366,11 +362,8 @@ MISTAKES = [
         "nodes_become_quiescent",
         "Nothing was lost. Does an acknowledgement stop the retransmissions?",
         (
-            "            self.me.timer(to, RETRANSMIT_S)\n",
-            "            self.me.timer(to, RETRANSMIT_S)\n"
-            "        else:\n"
-            "            self.me.send(to, Ack(0))\n"
-            "            self.me.timer(to, 45.0)\n",
+            RESTART,
+            RESTART + "        else:\n            self.me.send(to, Ack(0))\n            self.me.timer(to, 45.0)\n",
         ),
     ),
     Mistake(

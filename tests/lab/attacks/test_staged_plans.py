@@ -54,7 +54,7 @@ BUGS = [
     bug(
         "texts behind a gap are not repaired",
         "04",
-        ("if key[1] > theirs", "if self.upto.get(key[0], 0) >= key[1] > theirs"),
+        ("if key[1] > versions", "if self.versions.get(key[0], 0) >= key[1] > versions"),
     ),
     bug(
         "sequence numbers wrap",
@@ -70,13 +70,14 @@ BUGS = [
         "new texts postpone a retransmission",
         "02",
         ("RETRANSMIT_S = 0.2", "RETRANSMIT_S = 0.5"),
+        ("if not self.unacked[to]:", "if True:"),
         hint=search.LOADED,
         is_slow=False,
     ),
     bug(
         "new texts postpone anti-entropy",
         "04",
-        ("number] = ROUNDS\n", "number] = ROUNDS\n                self.me.timer('compare', COMPARE_S)\n"),
+        ("seq] = ROUNDS\n", "seq] = ROUNDS\n                self.me.timer('anti-entropy', ANTI_ENTROPY_S)\n"),
         hint=search.LOADED,
     ),
     bug(
