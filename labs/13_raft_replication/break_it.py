@@ -1,4 +1,4 @@
-"""Break it: nodes of lab 13 with a planted mistake, and for each a schedule that exposes it."""
+"""The game "Break it" of lab 13: planted bugs, and for each a fault schedule that exposes it."""
 
 from pathlib import Path
 from types import SimpleNamespace
@@ -7,7 +7,7 @@ from gostore.check import Outcome
 from gostore.lab.labs import load_module
 
 NODES = 5
-PROMISE = "The same command has the same number everywhere, and is there once; what was answered stays."
+PROMISE = "A command is committed once, at the same index on every node, and no acknowledged command is lost."
 
 ALL = ("n1", "n2", "n3", "n4", "n5")
 PLANTED = {

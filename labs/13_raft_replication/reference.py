@@ -1,8 +1,7 @@
 """The reference solution of lab 13: Raft, on the elections of lab 12.
 
 Ongaro and Ousterhout: "In Search of an Understandable Consensus Algorithm" (USENIX ATC 2014). The names are those of
-its figure 2. Each outcome of a request has a message type of its own, and a refused vote gets no reply. The paper's
-nextIndex is always matchIndex + 1 here, so a new leader first sends its whole log.
+its figure 2. Each outcome of a request has a message type of its own, and a refused vote gets no reply.
 """
 
 from typing import NamedTuple
@@ -48,6 +47,7 @@ class AppendAccepted(NamedTuple):
 
 class AppendRejected(NamedTuple):
     term: int
+    next_index: int  # decremented by one, or to the end of a shorter log
 
 
 class Log:
@@ -63,7 +63,8 @@ class Log:
         self.has_live_leader = False
         self.election, self.votes = None, set()  # ("pre-vote" or "vote", term), and who has granted it
         # Volatile state of a leader
-        self.match_index = {}
+        self.next_index = {}  # follower -> the next entry to send to it
+        self.match_index = {}  # follower -> the last entry that it is known to have
         self.waiting = {}  # command -> the requests that wait for its commit
 
     def save(self):
@@ -108,7 +109,7 @@ class Log:
             case _:
                 if message.term > self.current_term:
                     self.set_term(message.term, None)
-                if message.term < self.current_term:
+                if message.term < self.current_term:  # step 1 of AppendEntries and of RequestVote
                     self.me.send(sender, StaleTerm(self.current_term))
                 else:
                     self.on_current_message(sender, message)
@@ -122,9 +123,10 @@ class Log:
                 self.on_append_entries(sender, message)
             case AppendAccepted(_, match_index) if self.is_leader():
                 self.match_index[sender] = max(self.match_index[sender], match_index)
+                self.next_index[sender] = self.match_index[sender] + 1
                 self.advance_commit_index()
-            case AppendRejected() if self.is_leader():
-                self.match_index[sender] = 0
+            case AppendRejected(_, next_index) if self.is_leader() and next_index < self.next_index[sender]:
+                self.next_index[sender] = next_index
                 self.replicate(sender)
 
     def set_term(self, term, voted_for):
@@ -143,7 +145,7 @@ class Log:
     def last_log(self):
         return self.term_at(len(self.log)), len(self.log)
 
-    # Leader election (section 5.2), with pre-vote
+    # Rules for candidates and voters (section 5.2), with pre-vote
 
     def on_start(self):
         self.reset_election_timer()
@@ -173,7 +175,7 @@ class Log:
             self.me.send(candidate, PreVoteGranted(message.term))
 
     def on_request_vote(self, candidate, message):
-        """Grant one vote per term, and only to a log that is at least as up to date (section 5.4.1)."""
+        """Step 2: grant one vote per term, and only to a log that is at least as up to date (section 5.4.1)."""
         if self.voted_for in (None, candidate) and message.last_log >= self.last_log():
             self.set_term(message.term, candidate)
             self.me.send(candidate, VoteGranted(message.term))
@@ -202,6 +204,7 @@ class Log:
         self.leader, self.has_live_leader = self.me.name, True
         self.me.cancel("election")
         self.me.cancel("leader silent")
+        self.next_index = dict.fromkeys(self.me.peers, len(self.log) + 1)
         self.match_index = dict.fromkeys(self.me.peers, 0)
         self.append(None)  # a no-op entry, whose commit also commits those of earlier terms
         self.send_heartbeats()
@@ -225,7 +228,7 @@ class Log:
             self.replicate(peer)
 
     def replicate(self, peer):
-        index = self.match_index[peer]
+        index = self.next_index[peer] - 1
         entries = self.log[index:]
         self.me.send(peer, AppendEntries(self.current_term, index, self.term_at(index), entries, self.commit_index))
 
@@ -233,14 +236,17 @@ class Log:
 
     def on_append_entries(self, leader, message):
         index, entries = message.prev_log_index, message.entries
+        # Step 2: the consistency check.
         if index > len(self.log) or self.term_at(index) != message.prev_log_term:
-            self.me.send(leader, AppendRejected(self.current_term))
+            self.me.send(leader, AppendRejected(self.current_term, min(index, len(self.log) + 1)))
             return
         last_new_index = index + len(entries)
+        # Steps 3 and 4: replace conflicting entries, and append new ones.
         # Without a conflict, later entries stay, because this message may be an old one.
         if self.log[index:last_new_index] != entries:
             self.log[index:] = entries
             self.save()
         self.me.send(leader, AppendAccepted(self.current_term, last_new_index))
+        # Step 5: entries beyond those of this message may still differ from the leader's.
         self.commit_index = max(self.commit_index, min(message.leader_commit, last_new_index))
         self.apply()
