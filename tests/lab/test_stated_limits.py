@@ -59,8 +59,7 @@ def own_lab(tmp_path):
 def test_a_protocol_lab_states_its_limits_and_has_a_solution_at_them(lab):
     assert all(check.system_model is not None for check in lab.checks)
     assert list(find_unstated_limits(lab)) == []
-    # Labs 07 and 22 have no deadline in seconds. Lab 18's would make its check in real processes take minutes.
-    assert (solution_at_limits(lab) is None) is (lab.number in ("07", "18", "22"))
+    assert solution_at_limits(lab) is not None
 
 
 @pytest.mark.parametrize(
