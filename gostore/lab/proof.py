@@ -10,7 +10,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.verdict import VIOLATED
 from gostore.lab.grading.break_it import find_unexposed_bugs
 from gostore.lab.grading.grader import SETS, grade
-from gostore.lab.known_bugs import AT_LIMITS, Mistake, mistakes_of, solutions_of
+from gostore.lab.known_bugs import AT_LIMITS, Mistake, mistakes_of, reference_for_mistakes, solutions_of
 from gostore.lab.labs import Lab
 from gostore.lab.results import Grade, GradedCheck
 from gostore.lab.search_bounds import describe_sufficient_limits, find_wider_bounds, searches_of
@@ -141,7 +141,7 @@ def _try(
         raise BadRequest(
             f"mistake {mistake.name!r}: the lab has no check {mistake.check!r}; it has {', '.join(checks)}"
         )
-    source = mistake.applied_to(reference[0].text)
+    source = mistake.applied_to(reference_for_mistakes(lab))
     named = grade(lab, source, seed=seed, only=[mistake.check], trusted=True).checks[0]
     suggestion = ""
     if searches_of(named) and named.outcome != VIOLATED and not (named.message and named.hint == mistake.hint):

@@ -37,6 +37,8 @@ class Heartbeat(NamedTuple):
 
 
 class Leader:
+    term = property(lambda self: self.current_term)  # its former name, for scripts that inspect the nodes
+
     def __init__(self, me):
         self.me = me
         self.majority = len(me.nodes()) // 2 + 1

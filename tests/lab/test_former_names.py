@@ -5,11 +5,15 @@ from pathlib import Path
 
 import pytest
 
+import gostore as gs
 from gostore import materials
 from gostore.lab import find_labs, load_lab
+from gostore.lab.grading.break_it import game_of
 from gostore.lab.labs import labs_folder
 from gostore.lab.lms.submission_folders import submissions_in
 from gostore.lab.lms.submitter_identity import seed_of
+from gostore.lab.stated_limits import solution_at_limits
+from gostore.lab.submissions import extract_class_source
 
 LABS = Path(__file__).parents[2] / "labs"
 RELEASED = (
@@ -45,6 +49,28 @@ def test_copying_the_materials_again_adds_no_second_folder(old_copy, tmp_path):
     assert materials.copy(tmp_path).kept == [Path("labs/07_turns/07_turns.ipynb")]
     assert [lab.name for lab in find_labs(old_copy.parent) if lab.number == "07"] == ["07_turns"]
     assert [file.read_text() for file in old_copy.glob("*.ipynb")] == ["my work"]
+
+
+@pytest.mark.parametrize("is_copied_again", [False, True])
+def test_installed_files_are_not_applied_to_another_reference(old_copy, tmp_path, is_copied_again):
+    shutil.copy(LABS / "07_mutual_exclusion" / "second.py", old_copy / "reference.py")
+    if is_copied_again:
+        materials.copy(tmp_path, solutions=True)
+    lab = load_lab(old_copy.parent, "07")
+    assert solution_at_limits(lab) is None
+    assert game_of(lab).excerpt(1) == game_of(load_lab(LABS, "07")).excerpt(1)
+
+
+@pytest.mark.parametrize(("number", "nodes"), [("12", 3), ("13", 3), ("15", 3), ("16", 6)])
+def test_a_reference_has_the_attributes_that_released_scripts_read(number, nodes):
+    lab = load_lab(LABS, number)
+    protocol = extract_class_source(lab.reference.read_text(encoding="utf-8"), lab.class_name)
+    with gs.simulate(nodes, protocol=protocol, seed=1) as cluster:
+        cluster.sleep_sync(2.0)
+        node = cluster.instances()["n1"]
+        assert node.leader in cluster.nodes
+        if number == "12":
+            assert [node.term, node.leader] == cluster.ask_sync("n1", "leader")
 
 
 def test_an_old_copy_goes_before_a_new_one(old_copy):

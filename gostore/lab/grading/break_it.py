@@ -28,7 +28,7 @@ from gostore.faults.nemesis import Step
 from gostore.faults.scripted_scenario import POLL_S, PlannedStep, Schedule, perform, read_schedule
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import ClassSubject, ProtocolSubject, Subject
-from gostore.lab.known_bugs import Mistake, mistakes_of, solutions_of
+from gostore.lab.known_bugs import Mistake, mistakes_of, reference_for_mistakes, solutions_of
 from gostore.lab.labs import NO_SOLUTIONS, SCHEDULES, Lab, load_module
 from gostore.lab.submissions import Submission, extract_class_source
 from gostore.usercode.capture.from_text import Cell, source_in_text
@@ -104,7 +104,7 @@ class Game:
 
         Raises ``NotFound`` if there is no such class.
         """
-        wrong, right = self.source(number), self._text(self.lab.reference.read_text(encoding="utf-8"))
+        wrong, right = self.source(number), self._text(reference_for_mistakes(self.lab))
         others = [self.source(other) for other in range(1, len(self.planted) + 1)]
         shown = {line for other in others for line in _around_changes(right, other)}
         return MultilineText(_abridged(right.splitlines(), wrong.splitlines(), shown))
@@ -114,7 +114,7 @@ class Game:
         if not 1 <= number <= len(self.planted):
             raise NotFound(f"class {number} does not exist; lab {self.lab.name} has classes 1 to {len(self.planted)}")
         mistake, _ = self.planted[number - 1]
-        return self._text(mistake.applied_to(self.lab.reference.read_text(encoding="utf-8")))
+        return self._text(mistake.applied_to(reference_for_mistakes(self.lab)))
 
     @staticmethod
     def _text(text: str) -> MultilineText:
