@@ -1,4 +1,4 @@
-"""Another correct solution of lab 01: rendezvous hashing, which needs no circle.
+"""Another correct solution of lab 01: rendezvous hashing, which needs no ring.
 
 Thaler and Ravishankar: "A Name-Based Mapping Scheme for Rendezvous" (1996). Every node draws a number for the key; the
 highest win. A node of twice the weight wins twice as often when the draw is -weight / log(u).

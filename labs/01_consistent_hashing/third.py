@@ -1,4 +1,4 @@
-"""Another correct solution of lab 01: keys fall into fixed slots, and a table says who keeps each slot.
+"""Another correct solution of lab 01: keys fall into fixed slots, and a table lists the owners of each slot.
 
 Redis Cluster has such slots, and assigns them by hand. Here every node bids for each slot, and the highest bids win, as
 in the "straw" buckets of CRUSH (Weil and others, 2006).

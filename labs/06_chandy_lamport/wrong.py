@@ -16,7 +16,7 @@ COUNT = "        self.count = 0\n"
 MARK = """        for peer in self.me.peers:
             self.me.send(peer, Marker(id))
 """
-# At a time that the auditor names, all write down their balance. A payment says when it left. Right with equal clocks.
+# All nodes record their balance at an agreed time, and payments carry timestamps. This needs synchronized clocks.
 CLOCKS = """
 class Bank:
     def __init__(self, me):

@@ -10,7 +10,7 @@ TOKEN = (Path(__file__).parent / "second.py").read_text(encoding="utf-8")
 ENOUGH = "len(self.granted) == len(self.me.peers)"
 FIRST = "self.stamp is not None and self.stamp < stamp"
 
-# Each node has a quorum of three, which all have a member in common. A member votes for the first who asks.
+# Each node has a quorum of three, and the quorums intersect. A member votes for the first request that it receives.
 QUORUMS = """
 class Turn:
     def __init__(self, me):
@@ -50,7 +50,7 @@ class Turn:
                 self.me.send(self.queue[0][0], {"type": "yes", "visit": self.queue[0][1]})
 """
 
-# Everybody has a list of all who want to enter; the first on it may, when all others have confirmed its request.
+# Lamport's algorithm: every node queues all requests, and the first one enters when all peers have acknowledged it.
 LISTS = """
 class Turn:
     def __init__(self, me):

@@ -47,7 +47,7 @@ class Cart:
             self.latest[item] = max(change, self.latest.get(item, change))
 """
 
-# A count for each thing: odd while it is in the cart. The greater count is the later one, or so it seems.
+# A causal-length set: an item is present while its counter is odd, and the greater counter wins a merge.
 ONE_COUNT = """
 class Cart:
     def __init__(self, name):
@@ -72,7 +72,7 @@ class Cart:
             self.changes[item] = max(changes, self.changes.get(item, 0))
 """
 
-# Each addition has a name of its own, and a remove remembers the names that it saw: right, but they are kept for ever.
+# An observed-remove set with unique tags. It is correct, but keeps its tombstones for ever.
 TOMBSTONES = """
 class Cart:
     def __init__(self, name):
@@ -122,7 +122,7 @@ class Cart:
 """
 
 KNOWN = "self.versions[replica] = max(count, self.versions.get(replica, 0))"
-# A thing is in the cart or not since change number so much; of two changes, the one with the higher number counts.
+# A last-writer-wins set with logical timestamps.
 LAST = """
 class Cart:
     def __init__(self, name):
@@ -150,7 +150,7 @@ class Cart:
             self.count = max(self.count, change[0])
 """
 
-# For each thing and cart, how many were added and how many removed. Both only grow, and the greater one is the later.
+# A PN-counter for each item: grow-only counts of the additions and removals of each replica.
 UP_AND_DOWN = """
 class Cart:
     def __init__(self, name):

@@ -1,10 +1,10 @@
-"""Break it: nodes of lab 09 with a planted mistake, and for each a schedule that exposes it."""
+"""The game "Break it" of lab 09: planted bugs, and for each a fault schedule that exposes it."""
 
 import gostore as gs
 from gostore.lab import Wrong
 
 NODES = 5
-PROMISE = "All results fit one order of the operations, whatever the network does and whoever loses power."
+PROMISE = "Reads and writes are linearizable, whatever the network does and whichever nodes crash."
 
 PLANTED = {
     "one copy is enough": [

@@ -3,7 +3,7 @@
 from gostore.lab.proof import Mistake
 
 MAJORITY = "if len(replies) >= self.majority:"
-# The first idea of many: whoever is written to tells the others, and waits for none of them.
+# Asynchronous replication: a node forwards each write to its peers, and waits for no acknowledgement.
 TELLS = """
 class Register:
     def __init__(self, me):

@@ -1,11 +1,11 @@
-"""Break it: nodes of lab 12 with a planted mistake, and for each a schedule that exposes it."""
+"""The game "Break it" of lab 12: planted bugs, and for each a fault schedule that exposes it."""
 
 from gostore.check import Outcome
 from gostore.lab import Wrong
 
 NODES = 5
 POLL = "leader"
-PROMISE = "There is never more than one name for one term. All nodes are asked five times a second."
+PROMISE = "Each term has at most one leader. All nodes are asked for their leader five times a second."
 
 ALL = ("n1", "n2", "n3", "n4", "n5")
 PLANTED = {

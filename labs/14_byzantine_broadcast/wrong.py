@@ -8,7 +8,7 @@ ECHO = 'self.broadcast_once("echo", Echo(sender, text))\n'
 ONCE = """        if (step, message.speaker) not in self.done:
             self.done.add((step, message.speaker))
 """
-# All repeat what they have heard; after a second, the text that most have heard counts. Right if messages are quick.
+# Every node echoes, and delivers the most frequent text after a second. This assumes a synchronous network.
 ROUNDS = """
 from typing import NamedTuple
 

@@ -1,4 +1,4 @@
-"""Break it: nodes of lab 15 with a planted mistake, and for each a schedule that exposes it."""
+"""The game "Break it" of lab 15: planted bugs, and for each a fault schedule that exposes it."""
 
 from gostore.check import Outcome
 from gostore.lab import Wrong
