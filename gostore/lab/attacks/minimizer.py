@@ -1,7 +1,8 @@
 """Minimizes the schedule of a failed episode by delta debugging, and tests which faults the failure needs.
 
 Every candidate is replayed on the student's class and judged by the lab, so a minimized run is a real failure. It
-counts only if it fails in the same way as the original, at the same place of the checks and with the same hint.
+counts only if it fails in the same way as the original, at the same place of the checks and with the same hint. For the
+student's diagram, another violation of safety from the same function counts too, because it often takes fewer steps.
 """
 
 from __future__ import annotations
@@ -29,6 +30,13 @@ ACTIONS_PER_CALLBACK: Final = 4
 """The number of replayed actions that cost as much CPU time as one callback."""
 
 
+class Symptom(NamedTuple):
+    """The way in which a run has failed: the function that has raised, with the kind of failure, and the line."""
+
+    origin: tuple[object, ...]
+    line: int
+
+
 class JudgedRun(NamedTuple):
     """A run with its schedule, its cost in callbacks, and the violation that the lab has found in it, if any."""
 
@@ -38,14 +46,14 @@ class JudgedRun(NamedTuple):
     wrong: Wrong | None
 
     @property
-    def symptom(self) -> tuple[object, ...] | None:
+    def symptom(self) -> Symptom | None:
         """Identifies the way in which the run has failed. It is None for a run that has passed."""
         if self.cluster.failures:
-            return self.cluster.failures[0].callback, self.cluster.failures[0].line
+            return Symptom((self.cluster.failures[0].callback,), self.cluster.failures[0].line)
         if self.wrong is None:
             return None
         *_, (frame, line) = traceback.walk_tb(self.wrong.__traceback__)
-        return type(self.wrong), frame.f_code, line, self.wrong.hint
+        return Symptom((type(self.wrong), frame.f_code, self.wrong.hint), line)
 
     @property
     def is_violation(self) -> bool:
@@ -78,6 +86,14 @@ def _is_long_wait(action: ScheduledAction) -> TypeGuard[actions.PassTime]:
     return isinstance(action, actions.PassTime) and action.duration_s > SHORT_WAIT_S
 
 
+def _waiting(schedule: ActionSchedule) -> ActionSchedule:
+    """Return a schedule in which each delivery waits for its message."""
+    return actions.merge_waits(
+        replace(one, waits=True) if isinstance(one, actions.DeliverMessage) and not one.waits else one
+        for one in schedule
+    )
+
+
 class ScheduleMinimizer:
     """Holds the smallest run so far that fails like ``failed``. ``replay`` runs and judges a schedule.
 
@@ -88,7 +104,9 @@ class ScheduleMinimizer:
         self.best = failed
         self._symptom, self._replay = failed.symptom, replay
         self._budget = 0.0
+        self._is_for_diagram = False
         self._waits = False
+        """Whether each delivery waits for its message, which lets the time between the actions be cut."""
         self._tried = {failed.schedule}
 
     def remove_faults(self, budget: float) -> None:
@@ -99,17 +117,22 @@ class ScheduleMinimizer:
         self._remove(_is_copy)
 
     def remove_steps(self, budget: float) -> None:
-        """Remove requests, messages, faults and time, until nothing more can go or the budget is spent.
-
-        Actions that usually matter together go first, because each success makes all later trials cheaper.
-        """
-        self._budget, self._waits = budget, True
+        """Remove requests, messages, faults and time, until nothing more can go or the budget is spent."""
+        self._budget, self._is_for_diagram = budget, True
+        if not self._fails_alike(self._replay(_waiting(self.best.schedule))):  # the failure needs its exact times
+            self._run_passes()
+        self._waits = True
         self._try(self.best.schedule)
+        self._run_passes()
+
+    def _run_passes(self) -> None:
+        """Actions that usually matter together go first, because each success makes all later trials cheaper."""
         while self._budget > 0:
             before = self.best.size
             self._remove_groups(lambda action: _is_request(action) and action.was_refused)
             self._remove_repetitions()
-            self._shorten_waits(halvings=0)
+            self._cut_all_waits()
+            self._remove_exchanges()
             self._remove(_is_node_fault)
             self._remove_groups(lambda action: _is_delivery(action) and frozenset((action.sender, action.receiver)))
             self._remove(_is_request)
@@ -117,7 +140,7 @@ class ScheduleMinimizer:
             self._remove(_is_delivery)
             self._remove_pairs()
             self._shorten_ending()
-            self._shorten_waits(HALVINGS)
+            self._shorten_waits()
             if self.best.size == before:
                 return
 
@@ -144,12 +167,27 @@ class ScheduleMinimizer:
                 )
                 self._try(tuple(action for action in schedule if action is not first and action is not reply))
 
-    def _shorten_waits(self, halvings: int) -> None:
-        """Try to cut all long waits, and then each. The delivery of a timer's message still waits for that timer."""
+    def _remove_exchanges(self) -> None:
+        """Try to remove each series of deliveries between two long waits, together with the wait that follows it.
+
+        Heartbeats and the time that they bridge can often go only together.
+        """
+        for end in reversed(range(len(self.best.schedule))):
+            schedule = self.best.schedule
+            if end < len(schedule) and _is_long_wait(schedule[end]):
+                start = max((index + 1 for index in range(end) if _is_long_wait(schedule[index])), default=0)
+                others = (action for action in schedule[start:end] if not _is_delivery(action))
+                self._try((*schedule[:start], *others, *schedule[end + 1 :]))
+
+    def _cut_all_waits(self) -> None:
+        """Try to cut all long waits at once. The delivery of a timer's message still waits for that timer."""
         moment = actions.PassTime(SHORT_WAIT_S)
         self._try(tuple(moment if _is_long_wait(action) else action for action in self.best.schedule))
+
+    def _shorten_waits(self) -> None:
+        """Try to cut each long wait, or else to halve it."""
         for number in reversed(range(sum(map(_is_long_wait, self.best.schedule)))):
-            for factor in (0.0, *[0.5] * halvings):
+            for factor in (0.0, *[0.5] * HALVINGS):
                 schedule = self.best.schedule
                 waits = [(index, action) for index, action in enumerate(schedule) if _is_long_wait(action)]
                 if number >= len(waits):
@@ -196,18 +234,28 @@ class ScheduleMinimizer:
                 self._try(tuple(action for index, action in enumerate(schedule) if index not in removed))
             chunk = min(chunk, count) // 2
 
+    def _fails_alike(self, run: JudgedRun) -> bool:
+        symptom = run.symptom
+        if symptom is None or self._symptom is None:
+            return False
+        judges_only_safety = not (run.cluster.failures or actions.has_action(run.schedule, actions.CheckProgress))
+        if self._is_for_diagram and judges_only_safety:
+            return symptom.origin == self._symptom.origin
+        return symptom == self._symptom
+
     def _try(self, schedule: ActionSchedule) -> bool:
+        if self._budget <= 0:
+            return False
         if self._waits:
-            schedule = actions.merge_waits(
-                replace(one, waits=True) if isinstance(one, actions.DeliverMessage) and not one.waits else one
-                for one in schedule
-            )
-        if self._budget <= 0 or schedule in self._tried:
+            schedule = _waiting(schedule)
+        elif self._is_for_diagram:
+            schedule = actions.merge_waits(schedule)
+        if schedule in self._tried:
             return False
         self._tried.add(schedule)
         run = self._replay(schedule)
         self._budget -= run.cost + len(schedule) / ACTIONS_PER_CALLBACK
-        if run.symptom != self._symptom:
+        if not self._fails_alike(run):
             return False
         if run.size > self.best.size:
             # It may have waited in vain for messages whose deliveries are now gone.

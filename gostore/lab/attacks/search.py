@@ -42,14 +42,17 @@ CRASH_FREE_SHARE: Final = 0.5
 GRADING_BUDGET: Final = 5_000
 """The callbacks that a grade spends on removing needless faults from a failure."""
 
-MINIMIZING_BUDGET: Final = 20_000
-"""The callbacks that are spent on minimizing a failure when the student opens it: a few seconds."""
+MINIMIZING_BUDGET: Final = 30_000
+"""The most callbacks that are spent on minimizing a failure when the student opens it: 10 to 20 seconds."""
 
 READABLE_RUN: Final = 300
 """If a lack of progress takes more callbacks, a violation of safety is sought to be shown instead."""
 
 SEARCH_BUDGET: Final = 9_000
 """The callbacks of that search."""
+
+LIVELOCK_SEARCH_BUDGET: Final = 45_000
+"""Its callbacks if the failure is too long to minimize. Drawing such a run takes about as much time."""
 
 UNSAVED: Final = (
     "A node crashed at the instant at which it sent a message or a reply. Had it saved everything that this depends "
@@ -156,7 +159,8 @@ def _minimize(failed: FailedEpisode, minimizer: ScheduleMinimizer) -> JudgedRun:
     """Return the run that a student sees. If possible, it ends before the check of progress, which cannot be cut."""
     if has_action(minimizer.best.schedule, CheckProgress):
         is_long = minimizer.best.cost > READABLE_RUN and minimizer.best.is_violation
-        if failed.steer_ending() or (is_long and failed.find_unsafe(SEARCH_BUDGET)):
+        budget = LIVELOCK_SEARCH_BUDGET if minimizer.best.cost > LONG_RUN else SEARCH_BUDGET
+        if failed.steer_ending() or (is_long and failed.find_unsafe(budget)):
             failed.shrink()
             minimizer = ScheduleMinimizer(failed.run, failed.replay)
     smallest = failed.runner.nodes[0]

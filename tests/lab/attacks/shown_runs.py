@@ -82,6 +82,8 @@ def measure(number, bug):
 
     with quiet(), patch.multiple(CaseRunner, run=remembering(CaseRunner.run), replay=remembering(CaseRunner.replay)):
         wrong, _ = run_check(Check("attack", 1, "", load_module(lab.folder, "checks").adversary_attacks), faulty, 1)
+        if wrong is None:
+            return None
         correct = judged(repeats[id(faulty.minimized)]())
     wrong.is_minimized = True
     diagram = draw_failure(faulty.minimized, wrong)
