@@ -280,7 +280,9 @@ def _select(
             tracer = ValueTracer(causality)
             run.origins = [origin for fact in node_targets[-TRACED_MAX:] for origin in tracer.origins(fact)]
             supplying = [e for origin in run.origins for e in origin.events]
-            shown = [e for e in select_explanation(causality, node_targets, events_max, supplying) if id(e) in allowed]
+            if allowed != required.keys():  # otherwise there is nothing to choose, and the search may take a minute
+                explanation = select_explanation(causality, node_targets, events_max, supplying)
+                shown = [e for e in explanation if id(e) in allowed]
     is_whole = event is None and len(shown) == len(chosen)
     shown = list(({id(e): e for e in shown} | {key: e for key, e in required.items() if e.kind != "fault"}).values())
     faults = run.faults if "fault" in wanted else []

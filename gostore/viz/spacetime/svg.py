@@ -66,8 +66,7 @@ class Layout:
 
     def __init__(self, diagram: SpaceTime) -> None:
         count = max(len(diagram.nodes), 1)
-        longest = max((len(f"{row.event.node} {row.words}") for row in diagram.rows), default=0)
-        words = min((longest + 2) * CHARACTER_PX / 0.92, LABELS_PX_MIN)
+        words = min(_longest_label_px(diagram), LABELS_PX_MIN)
         self.steps = diagram.steps() if diagram.clock == "seconds" else []
         self.dividers = diagram.dividers()
         self.left = MARGIN_PX + TIME_PX + STEP_PX * any(step is not None for step in self.steps)
@@ -102,6 +101,17 @@ class Layout:
             y += TAIL_PX
         self.bottom = y
         self.height = round(self.bottom + 8 + MARGIN_PX)
+
+
+def width_for_labels(diagram: SpaceTime) -> int:
+    """Return a width in pixels at which no label is cut. It is at least the diagram's own."""
+    columns = MARGIN_PX + TIME_PX + STEP_PX + PITCH_PX[1] * len(diagram.nodes)
+    return max(diagram.width_px, round(columns + _longest_label_px(diagram) + MARGIN_PX))
+
+
+def _longest_label_px(diagram: SpaceTime) -> float:
+    longest = max((len(f"{row.event.node} {row.words}") for row in diagram.rows), default=0)
+    return (longest + 2) * CHARACTER_PX / 0.92
 
 
 def svg_of(diagram: SpaceTime, *, follows_reader: bool = True) -> str:

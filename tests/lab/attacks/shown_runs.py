@@ -1,13 +1,12 @@
 """Measures the diagrams that students get for the bugs of ``rule_bugs.py``.
 
-``python -m tests.lab.attacks.shown_runs [N]`` takes every N-th bug. It replays each minimized schedule on the correct
-original, which must pass, and looks for the first event in which the two runs differ.
+``python -m tests.lab.attacks.shown_runs [LAB ...]`` replays each minimized schedule on the correct original, which must
+pass, and looks for the first step in which a node's actions or state differ. It takes about 25 minutes of CPU time.
 """
 
 import sys
 from dataclasses import replace
 from functools import partial
-from itertools import zip_longest
 from statistics import median
 from typing import NamedTuple
 from unittest.mock import patch
@@ -21,43 +20,35 @@ from gostore.lab.labs import load_module
 from gostore.lab.submissions import extract_class_source
 from gostore.lab.ui.failure_diagram import draw_failure
 from gostore.usercode.runtime.error_reports import quiet
-from tests.lab.attacks.rule_bugs import BUGS, LABS, MISSED, planted
+from tests.lab.attacks.rule_bugs import BUGS, LABS, planted
 
 
 class ShownRun(NamedTuple):
     steps: int
-    rows: int
+    """The length of the run as the debugger numbers it, including starts, finished saves and steps that are not drawn."""
+    choices: int
+    """Its length without the first starts and the finished saves, which are no steps in the model checker."""
+    drawn_steps: int
     shows_difference: bool
     original_passes: bool
 
 
-def behaviour(event):
-    return (
-        event.node,
-        event.kind,
-        round(event.time_s, 4),
-        [event.data.get(key) for key in ("content", "bytes", "value")],
-    )
+def behaviours(run):
+    """Yield each step of a run with everything that its node did in it."""
+    run.history.advance(len(run.history.inputs))
+    splices = {change.input: change.splices for change in run.history.changes}
+    for row in (row for row in run.rows if row.step > 0):
+        events = [event for event in row.events if event.kind != "node_stopped"]
+        actions = [(event.kind, *map(event.data.get, ("to", "content", "value"))) for event in events]
+        yield row, (row.node, row.kind, actions, splices.get(row.input))
 
 
 def first_difference(faulty, correct):
-    """Return the faulty run's first event that the correct one lacks, or that after which a node omits something."""
-    found = []
-    for node in faulty.nodes:
-        runs = (
-            [e for e in run.events if e.node == node and e.kind not in ("drop", "node_stopped")]
-            for run in (faulty, correct)
-        )
-        previous = None
-        for event, other in zip_longest(*runs):
-            if event is None or (other is not None and other.time_s < event.time_s - 1e-4):
-                found.append((other.time_s, previous))
-                break
-            if other is None or behaviour(event) != behaviour(other):
-                found.append((event.time_s, event))
-                break
-            previous = event
-    return min(found, key=lambda pair: pair[0])[1] if found else None
+    """Return the events of the faulty run's first step that differs from the correct run's."""
+    for (row, behaviour), (_, expected) in zip(behaviours(faulty), behaviours(correct), strict=False):
+        if behaviour != expected:
+            return row.events
+    return []
 
 
 def judged(result):
@@ -65,12 +56,14 @@ def judged(result):
 
 
 def measure(number, bug):
+    """Return a bug's figures and its diagram, or None if the adversary does not catch it."""
     lab = load_lab(LABS, number)
     faulty, original = (
         ProtocolSubject(extract_class_source(source, lab.class_name), trusted=True)
         for source in (planted(number, bug), lab.reference)
     )
-    faulty.minimizes, repeats = True, {}
+    faulty.minimizes = faulty.shown = original.shown = True
+    repeats = {}
 
     def remembering(method):
         def run(runner, *arguments):
@@ -87,18 +80,23 @@ def measure(number, bug):
         correct = judged(repeats[id(faulty.minimized)]())
     wrong.is_minimized = True
     diagram = draw_failure(faulty.minimized, wrong)
-    first = first_difference(faulty.minimized, correct.cluster)
-    is_shown = first is not None and (first.node, first.time_s) in {
-        (r.event.node, r.event.time_s) for r in diagram.rows
-    }
-    return ShownRun(max(filter(None, diagram.steps())), len(diagram.rows), is_shown, correct.symptom is None), diagram
+    run = diagram.whole_run()
+    differing = first_difference(run, correct.cluster.space_time().whole_run())
+    drawn = list(filter(None, diagram.steps()))
+    steps = max(drawn)
+    saves = sum(row.kind == "saved" and row.step <= steps for row in run.rows)
+    choices = steps - saves - len(faulty.minimized.nodes)
+    is_shown = any(row.event in differing for row in diagram.rows)
+    return ShownRun(steps, choices, len(drawn), is_shown, correct.symptom is None), diagram
 
 
 if __name__ == "__main__":
-    bugs = [(number, bug) for number in BUGS for bug in BUGS[number] if bug not in MISSED[number]]
+    bugs = [(number, bug) for number in sys.argv[1:] or BUGS for bug in BUGS[number]]
     runs = []
-    for number, bug in bugs[:: int(sys.argv[1]) if sys.argv[1:] else 1]:
-        runs.append(measure(number, bug)[0])
-        print(f"lab {number}, {bug}: {runs[-1]}", flush=True)
-    shown = sum(run.shows_difference for run in runs)
-    print(f"median: {median(run.steps for run in runs)} steps; first difference shown in {shown} of {len(runs)}")
+    for number, bug in bugs:
+        if measured := measure(number, bug):
+            runs.append(measured[0])
+        print(f"lab {number}, {bug}: {runs[-1] if measured else 'missed'}", flush=True)
+    steps, choices, drawn, shown, passed = zip(*runs, strict=True)
+    print(f"{len(runs)} of {len(bugs)} caught; first difference shown in {sum(shown)}; original passes {sum(passed)}")
+    print(f"median: {median(steps)} steps, {median(choices)} without starts and saves, {median(drawn)} drawn")
