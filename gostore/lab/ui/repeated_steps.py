@@ -56,7 +56,7 @@ def _active_nodes(run: Run) -> set[str]:
 
 
 def _new_steps(run: Run, steps: Sequence[Row]) -> set[Row]:
-    """Return the steps with a fact or a lasting effect, and those that a node has not yet taken in its present state."""
+    """Return the steps with a fact or a lasting effect, and those that a node has not taken in its present state."""
     changing = {change.input for change in run.history.changes if any(name != TIMERS for name, *_ in change.splices)}
     taken: dict[str, set[Hashable]] = {step.node: set() for step in steps}
     new = {run.rows[run.row_of(fact)] for fact in run.facts}

@@ -25,7 +25,7 @@ from tests.lab.attacks.rule_bugs import BUGS, LABS, planted
 
 class ShownRun(NamedTuple):
     steps: int
-    """The length of the run as the debugger numbers it, including starts, finished saves and steps that are not drawn."""
+    """The length of the run as the debugger numbers it, with starts, finished saves and steps that are not drawn."""
     choices: int
     """Its length without the first starts and the finished saves, which are no steps in the model checker."""
     drawn_steps: int
