@@ -110,14 +110,14 @@ class StateHistory:
         with ResourceLimits(len(self.programs)).applied():
             for index in range(self.replayed, min(self.replayed + count, len(self.inputs))):
                 if self._characters > CHARACTERS_MAX:
-                    self._end(f"the states of this run exceed {CHARACTERS_MAX:,} characters")
+                    self.end(f"the states of this run exceed {CHARACTERS_MAX:,} characters")
                     return
                 self.replayed = index + 1
                 step = self.inputs[index]
                 if self._is_known(step) and (reason := self._replay(index, step)):
                     self.gaps[step.node] = step.time_s, reason
 
-    def _end(self, reason: str) -> None:
+    def end(self, reason: str) -> None:
         """Give up the inputs that have not been replayed yet. ``reason`` tells the user why."""
         for step in self.inputs[self.replayed :]:
             if self._is_known(step):

@@ -51,11 +51,11 @@ class FailedEpisode:
                 return True
         return False
 
-    def find_unsafe(self, budget: float, repetitions: int) -> bool:
+    def find_unsafe(self, budget: float) -> bool:
         """Search for a violation of safety. Unlike a lack of progress, it does not take until a deadline."""
         runner, rng = replace(self.runner.for_trials(self.run), ending=Ending.NONE), Random(self.case.seed)
         searches = runner.systematic_episodes, runner.staged_episodes, runner.random_episodes
-        for search in searches * repetitions:
+        for search in searches:
             with ignoring_other_failures():
                 for case, run in search(rng, budget / len(searches)):
                     runner.protocol.clusters.pop()

@@ -51,9 +51,6 @@ READABLE_RUN: Final = 300
 SEARCH_BUDGET: Final = 9_000
 """The callbacks of that search."""
 
-LIVELOCK_SEARCHES: Final = 6
-"""The most such searches for a failure that is too long to minimize. Computing its states would take as much time."""
-
 UNSAVED: Final = (
     "A node crashed at the instant at which it sent a message or a reply. Had it saved everything that this depends "
     "on? Call me.save first."
@@ -159,8 +156,7 @@ def _minimize(failed: FailedEpisode, minimizer: ScheduleMinimizer) -> JudgedRun:
     """Return the run that a student sees. If possible, it ends before the check of progress, which cannot be cut."""
     if has_action(minimizer.best.schedule, CheckProgress):
         is_long = minimizer.best.cost > READABLE_RUN and minimizer.best.is_violation
-        searches = LIVELOCK_SEARCHES if minimizer.best.cost > LONG_RUN else 1
-        if failed.steer_ending() or (is_long and failed.find_unsafe(SEARCH_BUDGET, searches)):
+        if failed.steer_ending() or (is_long and failed.find_unsafe(SEARCH_BUDGET)):
             failed.shrink()
             minimizer = ScheduleMinimizer(failed.run, failed.replay)
     smallest = failed.runner.nodes[0]

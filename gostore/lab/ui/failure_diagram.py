@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect
 from dataclasses import replace
 from itertools import pairwise
 from typing import Any, Final
@@ -10,6 +11,7 @@ from gostore.core.plural import plural
 from gostore.lab.checks import Wrong
 from gostore.lab.restart_losses import restart_losses
 from gostore.lab.ui.repeated_steps import select_events, sends_with
+from gostore.protocol.state_observer import TIMERS
 from gostore.viz.spacetime.model import EVENTS_MAX, SpaceTime, space_time
 from gostore.viz.spacetime.svg import width_for_labels
 from gostore.viz.spacetime.violation import events_of
@@ -48,16 +50,49 @@ def _draw_whole(cluster: Any, wrong: Wrong, options: dict[str, Any]) -> SpaceTim
     options = {"title": wrong.text, "violation": facts, "events_max": len(shown), **options}
     # Without categories to choose from, it adds no causes of its own to the selection.
     diagram = space_time(cluster.events, shown, categories=["fault"], **options)
-    steps = sorted((step, index) for index, step in enumerate(diagram.steps()) if step is not None)
-    gaps = [
-        (index - 1, f"{step - previous - 1:,} steps that are idle or like earlier ones")
-        for (previous, _), (step, index) in pairwise(steps)
-        if step - previous > MARKED_GAP
-    ]
+    run = diagram.whole_run()
+    timers = _silent_timers(diagram)
+    run.silent_rows = list(timers)
+    steps = sorted({*filter(None, diagram.steps()), *(run.rows[index].step for index in timers)})
     note = f"the minimized run, 0 to {diagram.rows[-1].event.time_s:.3f} s"
-    if steps and (omitted := steps[-1][0] - len(steps)):
+    if omitted := max(steps, default=0) - len(steps):
         note += f", without {plural(omitted, 'idle or repeated step')}"
-    return replace(_with_fates(diagram), note=note, landmarks=(*diagram.landmarks, *gaps))
+    labels = {run.rows[index].step: label for index, label in timers.items()}
+    for previous, step in pairwise(steps):
+        if step - previous > MARKED_GAP:
+            labels[previous + 1] = f"{step - previous - 1:,} idle or repeated steps"
+    return replace(_with_fates(diagram), note=note, landmarks=_landmarks(diagram, labels))
+
+
+def _silent_timers(diagram: SpaceTime) -> dict[int, str]:
+    """Describe the timers that only change their node's state, and so have no event. Keys index the run's rows.
+
+    Between two drawn steps, a timer that changes the same attributes again is left out.
+    """
+    run = diagram.whole_run()
+    run.history.advance(len(run.history.inputs))
+    changes = {change.input: change for change in run.history.changes if change.input >= 0}
+    drawn = sorted(filter(None, diagram.steps()))
+    first: dict[tuple[int, str], int] = {}
+    for index, row in enumerate(run.rows):
+        if row.kind != "timer" or row.events or row.node not in diagram.nodes or row.input not in changes:
+            continue
+        change, gap = changes[row.input], bisect(drawn, row.step)
+        names = [f"`{name}`" for name, *_ in change.splices if name != TIMERS]
+        if names and gap < len(drawn):
+            first.setdefault((gap, f"{row.node} on timer {change.timer} changes {', '.join(names)}"), index)
+    return {index: f"step {run.rows[index].step}: {text}" for (_, text), index in first.items()}
+
+
+def _landmarks(diagram: SpaceTime, labels: dict[int, str]) -> tuple[tuple[int, str], ...]:
+    """Return a diagram's landmarks, and a line for each of ``labels``, which describe steps that have no row."""
+    run = diagram.whole_run()
+    places = {row.step: index for index, row in enumerate(run.rows)}
+    drawn = sorted(run.row_of(row.event) for row in diagram.rows)
+    lines = {index: [label] for index, label in diagram.landmarks}
+    for step in sorted(labels.keys() & places.keys()):
+        lines.setdefault(max(0, bisect(drawn, places[step]) - 1), []).append(labels[step])
+    return tuple((index, "; ".join(parts)) for index, parts in lines.items())
 
 
 def _with_fates(diagram: SpaceTime) -> SpaceTime:

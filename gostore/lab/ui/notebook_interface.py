@@ -8,7 +8,7 @@ from dataclasses import fields, replace
 from functools import partial
 from html import escape
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import BadRequest, ErrorWithGlossary
 from gostore.core.policy_slots import PolicySource
@@ -34,6 +34,9 @@ if TYPE_CHECKING:
 Solution = type | str | Path
 """A class, its source code, or the name of a notebook or Python file that defines it."""
 
+STATES_MAX: Final = 5_000
+"""The steps of an attack for which states are computed. A longer run is a livelock, whose states take minutes."""
+
 
 def _tell(line: StatusLine, failed: GradedCheck) -> None:
     """Show the first failure in the status line, until the table of results replaces it."""
@@ -41,11 +44,12 @@ def _tell(line: StatusLine, failed: GradedCheck) -> None:
         line.show(f"{escape(failed.title)}: {escape(failed.told[0])}<br>Running the remaining checks.")
 
 
-def _keep_states(journal: Journal) -> None:
+def _keep_states(journal: Journal, *, is_minimized: bool) -> None:
     """Compute the node states of a run for the debugger now, because they need the sandbox, which is about to end."""
     if journal.states is not None:
         history = journal.states()
-        history.advance(len(history.inputs))
+        history.advance(STATES_MAX if is_minimized else len(history.inputs))
+        history.end(f"the states of an attack are computed for its first {STATES_MAX:,} steps")
         journal.states = lambda: history
 
 
@@ -215,7 +219,7 @@ class OpenLab:
             if not subject.clusters:
                 raise BadRequest(f"{check} runs no simulated cluster, so there is no diagram")
             run = next((cluster for cluster in subject.clusters if cluster.failures), subject.clusters[-1])
-            _keep_states(run.events)
+            _keep_states(run.events, is_minimized=run is subject.minimized)
             if wrong is not None:
                 wrong.is_minimized = run is subject.minimized
             return wrong, run, getattr(subject, "searched", None)

@@ -308,7 +308,8 @@ class Document:
             ("origin", max(indexes[run.row_of(event)], 0), f"{short(value, 12)} arrives")
             for value, event in arrivals.items()
         ]
-        self._selection = None if run.selection is None else sorted({indexes[run.row_of(e)] for e in run.selection})
+        selected = (*map(run.row_of, run.selection or ()), *run.silent_rows)
+        self._selection = None if run.selection is None else sorted({indexes[row] for row in selected})
 
     # node states
 

@@ -46,6 +46,8 @@ class Run:
     """Maps the ``id`` of an event to the words that replace its usual description."""
     contents: Mapping[int, bytes] = field(default_factory=dict)
     """Maps the ``id`` of a ``send`` event to its message, if that is too large for the event."""
+    silent_rows: Sequence[int] = ()
+    """The indexes of the rows that belong to the ``selection`` although they have no events."""
 
     def attach(self, journal: Journal) -> None:
         """Take the node states, the origin of time and the debugger's actions from the events' journal."""

@@ -106,7 +106,8 @@ class Layout:
 def width_for_labels(diagram: SpaceTime) -> int:
     """Return a width in pixels at which no label is cut. It is at least the diagram's own."""
     columns = MARGIN_PX + TIME_PX + STEP_PX + PITCH_PX[1] * len(diagram.nodes)
-    return max(diagram.width_px, round(columns + _longest_label_px(diagram) + MARGIN_PX))
+    dividers_px = [(len(label) + 2) * CHARACTER_PX for label in diagram.dividers().values()]
+    return max(diagram.width_px, round(columns + max([_longest_label_px(diagram), *dividers_px]) + MARGIN_PX))
 
 
 def _longest_label_px(diagram: SpaceTime) -> float:

@@ -19,6 +19,7 @@ from gostore.lab.grading.grader import run_check
 from gostore.lab.labs import load_module
 from gostore.lab.submissions import extract_class_source
 from gostore.lab.ui.failure_diagram import draw_failure
+from gostore.lab.ui.notebook_interface import _keep_states
 from gostore.usercode.runtime.error_reports import quiet
 from tests.lab.attacks.rule_bugs import BUGS, LABS, planted
 
@@ -35,7 +36,6 @@ class ShownRun(NamedTuple):
 
 def behaviours(run):
     """Yield each step of a run with everything that its node did in it."""
-    run.history.advance(len(run.history.inputs))
     splices = {change.input: change.splices for change in run.history.changes}
     for row in (row for row in run.rows if row.step > 0):
         events = [event for event in row.events if event.kind != "node_stopped"]
@@ -44,11 +44,11 @@ def behaviours(run):
 
 
 def first_difference(faulty, correct):
-    """Return the events of the faulty run's first step that differs from the correct run's."""
+    """Return the number of the faulty run's first step that differs from the correct run's."""
     for (row, behaviour), (_, expected) in zip(behaviours(faulty), behaviours(correct), strict=False):
         if behaviour != expected:
-            return row.events
-    return []
+            return row.step
+    return None
 
 
 def judged(result):
@@ -78,16 +78,17 @@ def measure(number, bug):
         if wrong is None:
             return None
         correct = judged(repeats[id(faulty.minimized)]())
+    for cluster in (faulty.minimized, correct.cluster):
+        _keep_states(cluster.events, is_minimized=True)
     wrong.is_minimized = True
     diagram = draw_failure(faulty.minimized, wrong)
     run = diagram.whole_run()
     differing = first_difference(run, correct.cluster.space_time().whole_run())
-    drawn = list(filter(None, diagram.steps()))
+    drawn = [*filter(None, diagram.steps()), *(run.rows[index].step for index in run.silent_rows)]
     steps = max(drawn)
     saves = sum(row.kind == "saved" and row.step <= steps for row in run.rows)
     choices = steps - saves - len(faulty.minimized.nodes)
-    is_shown = any(row.event in differing for row in diagram.rows)
-    return ShownRun(steps, choices, len(drawn), is_shown, correct.symptom is None), diagram
+    return ShownRun(steps, choices, len(drawn), differing in drawn, correct.symptom is None), diagram
 
 
 if __name__ == "__main__":

@@ -44,6 +44,12 @@ def test_the_diagram_shows_the_faulty_step_and_the_correct_class_passes_the_same
     assert not any(row.words.endswith(" B") for row in diagram.rows if row.event.kind == "saved")
 
 
+def test_the_diagram_shows_a_faulty_timer_that_sends_nothing():
+    run, diagram = measure("11", "commits after a timeout")
+    assert run.shows_difference
+    assert any("`committed`" in label for _, label in diagram.landmarks)
+
+
 def test_a_scripted_check_says_what_a_restart_lost():
     def restart(cls, rng):
         with cls.simulate(3, rng) as cluster:
