@@ -25,9 +25,10 @@ are the same if they have equal types and content, with the items of dictionarie
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from copy import copy, deepcopy
 from dataclasses import is_dataclass
+from functools import partial
 from types import FunctionType, ModuleType
 from typing import Any, Final, Self
 
@@ -147,6 +148,7 @@ class CustomModel:
         self._reads = frozenset((reads,) if isinstance(reads, str) else reads)
         self._operations: dict[Call, Operation] = {}
         self._steps: dict[tuple[State, Call], State | RefusedType] = {}
+        self._run: Callable[[State, Call], State | RefusedType] = partial(self._step, self._model.step)
 
     @property
     def user_model(self) -> Any:
@@ -157,6 +159,13 @@ class CustomModel:
         """Return a copy of the sequential specification with the initial state ``value``."""
         model = copy(self)
         model.initial = _kept(value)
+        return model
+
+    def wrapped_in(self, decorator: Callable[[Any], Any]) -> Self:
+        """Return a copy without cached results, whose steps run within ``decorator``."""
+        model = copy(self)
+        model._steps = {}
+        model._run = decorator(self._run)
         return model
 
     def call(self, operation: Operation) -> Call:
@@ -175,17 +184,17 @@ class CustomModel:
         """
         after = self._steps.get((state, call))
         if after is None:
-            after = self._step(state, call)
+            after = self._run(state, call)
             if len(self._steps) >= REMEMBERED_MAX:
                 self._steps.clear()
             self._steps[state, call] = after
         return after
 
-    def _step(self, state: State, call: Call) -> State | RefusedType:
+    def _step(self, step: Callable[[Any, Operation], Any], state: State, call: Call) -> State | RefusedType:
         operation = self._operations[call]
         value = deepcopy(state.value) if isinstance(state, _HashableState) and state.mutable else _value_of(state)
         try:
-            after = self._model.step(value, operation)
+            after = step(value, operation)
         except Exception as error:
             raise BadRequest(
                 f"{self.name}.step failed in the state {self.show(state)} for {show_operation(operation)}: "

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from functools import wraps
+from functools import partial, update_wrapper
 from typing import Any
 
 from gostore.check.deliveries import Delivered
 from gostore.check.history import History
-from gostore.check.predicates import invariant_violation
+from gostore.check.predicates import invariant_violation, name_of
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.core.errors import ConfigError
 
@@ -45,11 +45,8 @@ def delivered(function: Callable[[Mapping[str, list[Any]]], object]) -> Delivere
     a safety property. Raises :class:`ConfigError` if ``function`` is not callable.
     """
     _require_function("delivered", function)
-
-    @wraps(function)
-    def violation(values: Mapping[str, list[Any]]) -> str:
-        return invariant_violation(function, values)
-
+    violation = update_wrapper(partial(invariant_violation, function), function, updated=())
+    violation.__name__ = name_of(function)
     return Delivered(violation)
 
 

@@ -112,7 +112,12 @@ class WatchedPredicate:
 
     def __init__(self, argument: str, predicate: Predicate) -> None:
         self.__name__, self.subject = name_of(predicate), subject_of(argument, predicate)
-        self._predicate, self._is_always_none = predicate, True
+        self._given = self._predicate = predicate
+        self._is_always_none = True
+
+    def watch_ids(self, config: Setup) -> None:
+        """Let the search of ``config`` that is about to begin record how the predicate depends on unique IDs."""
+        self._predicate = config.watched(self._given)
 
     def __call__(self, nodes: Mapping[str, Any], messages: Any = None) -> object:
         result = self._predicate(nodes) if messages is None else self._predicate(nodes, messages)
@@ -151,7 +156,12 @@ def _check_reachability(config: Setup, search: SafetySearch, function: Predicate
 
     invariant = is_false_with if reads_messages(function) else is_false
     negation = replace(_without_check(config, always=invariant), seeks_witness=True)
-    searched = negation.settled(lambda: search(negation, limits()))
+
+    def attempt() -> Findings:
+        predicate.watch_ids(negation)
+        return search(negation, limits())
+
+    searched = negation.settled(attempt)
     findings = replace(searched, properties=(predicate.__name__,), approximations=(), unanswered="")
     if findings.counterexample is not None:
         rules, failure = findings.counterexample
@@ -195,6 +205,7 @@ def _check_liveness(config: Setup, function: Predicate, limits: NewLimits) -> Fi
 
 def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchLimits) -> Findings:
     spec = config.spec
+    predicate.watch_ids(config)
     rules = config.rules(Network.of(config.channels), Budget(spec.timer_budget, spec.crashes), all_times=True)
     if spec.is_timed and not isinstance(rules.timing, ContinuousTime):
         return Findings().with_approximation(Cause.CLOCK, describe_undecided(predicate, SANDBOXED_CLOCK))

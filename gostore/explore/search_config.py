@@ -7,7 +7,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from gostore.check.consistency.hierarchy import LINEARIZABLE
-from gostore.check.deliveries import BROADCAST_CHECKS
+from gostore.check.custom_model import CustomModel
+from gostore.check.deliveries import BROADCAST_CHECKS, Delivered
 from gostore.check.predicates import Invariants, SkippedState
 from gostore.check.specification import Specification
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
@@ -21,9 +22,11 @@ from gostore.explore.model.clients import REQUESTS_MAX, Clients, InitialHistory,
 from gostore.explore.model.fixed_random import BRANCHING
 from gostore.explore.model.global_state import PEEK, Budget, Rules
 from gostore.explore.model.history_monitor import HistoryMonitor
+from gostore.explore.model.ids_in_properties import PropertyIdUses
+from gostore.explore.model.known_ids import PossibleIds
 from gostore.explore.model.monitors import Check, PlannedRequest, PropertyMonitor, make_monitor
 from gostore.explore.model.network import Network
-from gostore.explore.model.object_states import NODES_MAX, HiddenStateFound, RemoteProgramHost
+from gostore.explore.model.object_states import NAMES, NODES_MAX, HiddenStateFound, RemoteProgramHost
 from gostore.explore.model.observations import AssumptionRevised, Observations
 from gostore.explore.model.steering import Steering
 from gostore.explore.model.transitions import NodeTransitions, TrackedStateParts
@@ -44,6 +47,7 @@ PARTS_MAX: Final = 100
 """The maximum number of times that a search restarts to track another global variable or class attribute."""
 
 T = TypeVar("T")
+F = TypeVar("F", bound=Callable[..., Any])
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,20 +72,46 @@ class Setup:
     """Whether the invariant is the negation of a predicate of ``sometimes``."""
     classes: ClassTable = field(init=False, compare=False)
     """The user's classes of typed values, in which the properties see requests, replies and deliveries."""
-    invariants: Invariants = field(init=False, compare=False)
-    """The evaluator of the specification's invariants. It records each state that it skips as an approximation."""
+    _id_uses: PropertyIdUses = field(init=False, compare=False)
+    _invariants: dict[bool, Invariants] = field(init=False, compare=False, default_factory=dict)
 
     def __post_init__(self) -> None:
         classes = table_of(self.programs)
         asks = [[ask._replace(args=tuple(copy_value(list(ask.args), classes))) for ask in own] for own in self.asks]
-        approximations = self.observed.approximations
-
-        def record(skipped: SkippedState) -> None:
-            approximations.add(Cause.UNEVALUATED, str(skipped))
-
-        object.__setattr__(self, "invariants", Invariants(self.spec.invariants, self.names, record))
+        ids = self.parts.ids if self.is_local else PossibleIds()
+        object.__setattr__(self, "_id_uses", PropertyIdUses(ids, self.parts.id_orders, self.observed.approximations))
         object.__setattr__(self, "classes", classes)
         object.__setattr__(self, "asks", tuple(map(tuple, asks)))
+
+    def watched(self, function: F) -> F:
+        """Return a function of the user's properties in a form that records how it depends on unique IDs.
+
+        The search restarts when the protocol draws its first ID, so call this within :meth:`settled`.
+        """
+        return self._id_uses.watching(function) if NAMES in self.parts.shared else function
+
+    @property
+    def invariants(self) -> Invariants:
+        """The evaluator of the specification's invariants. It records each state that it skips as an approximation."""
+        has_ids = NAMES in self.parts.shared
+        if has_ids not in self._invariants:
+            approximations = self.observed.approximations
+
+            def record(skipped: SkippedState) -> None:
+                approximations.add(Cause.UNEVALUATED, str(skipped))
+
+            # The negation of `sometimes` is GoStore's own function, around a predicate that is watched already.
+            functions = self.spec.invariants if self.seeks_witness else map(self.watched, self.spec.invariants)
+            self._invariants[has_ids] = Invariants(functions, self.names, record)
+        return self._invariants[has_ids]
+
+    def _watched_check(self) -> Check | None:
+        check = self.check
+        if isinstance(check, CustomModel) and NAMES in self.parts.shared:
+            return check.wrapped_in(self.watched)
+        if isinstance(check, Delivered | Replied):
+            return type(check)(self.watched(check.function))
+        return check
 
     @property
     def channels(self) -> str:
@@ -151,20 +181,20 @@ class Setup:
             budget,
             self.peek,
             self.start,
-            Steering.of(self.spec, reductions=self.reductions),
+            Steering.of(self.spec, self.watched, reductions=self.reductions),
             timing,
         )
 
     def _monitor(self, asks: Mapping[int, PlannedRequest]) -> PropertyMonitor:
         spec, names = self.spec, list(self.names)
-        check, observed = self.check, self.observed
+        check, observed = self._watched_check(), self.observed
         monitor: PropertyMonitor
         if spec.consistency is not None and check is None:
             raise ConfigError(f"consistency = {spec.consistency!r} needs a model of the requests: check='register'")
         if isinstance(check, str) and check in BROADCAST_CHECKS:
             monitor = BroadcastMonitor(check, asks, names, kinds=spec.kinds, observed=observed)
         elif isinstance(check, Replied) or check == TRANSACTIONS or spec.consistency not in (None, LINEARIZABLE):
-            monitor = HistoryMonitor(spec, asks, observed)
+            monitor = HistoryMonitor(spec.replace(check=check), asks, observed)
         else:
             monitor = make_monitor(check, asks, names, initial=spec.initial, kinds=spec.kinds, observed=observed)
         monitor.classes = self.classes

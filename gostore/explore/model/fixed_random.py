@@ -19,7 +19,7 @@ from random import Random
 from typing import Any, Final, Protocol
 
 from gostore.explore.model.id_orders import IdOrders
-from gostore.explore.model.id_uses import ANY_ID, IdUses
+from gostore.explore.model.known_ids import ANY_ID, KnownIds
 from gostore.explore.model.symbolic_draws import NAMES_MIN, Symbol
 from gostore.protocol.value_text import stable_repr
 
@@ -110,7 +110,7 @@ def _shown(method: Callable[..., Any]) -> Any:
             result = method(self, *args, **options)
         finally:
             self.depth -= 1
-        if self.ids is not None and type(result) is int and self.names["next"] != named:
+        if type(result) is int and self.names["next"] != named:
             possible = _range_of(method.__name__, () if options else args)
             self.ids.add(result, possible)
             if possible is not ANY_ID:
@@ -143,11 +143,13 @@ class FixedRandom(Random):
         self.depth = 0
         """The number of running methods of this generator. Only the outermost is shown."""
         self.chooser: DrawChooser | None = None
-        self.ids: IdUses | None = None
+        self.ids = KnownIds()
         """Gets each unique ID that is drawn."""
         self.orders = IdOrders()
+        self.on_stray_draw: Callable[[], None] | None = None
+        """Is told of each draw between two callbacks, which is no branch of the search."""
         self.operand_hooks: dict[str, Any] = {}
-        """The hooks of ``ids``, if the class that is loaded next is to call them."""
+        """The hooks that watch the ``ids``, if the class that is loaded next is to call them."""
         super().__init__(0)
         self.follow(tuple(script))
 
@@ -168,8 +170,10 @@ class FixedRandom(Random):
     def _next(self, size: int, *, can_be_id: bool = False, is_seed: bool = False) -> tuple[int, Symbol | None]:
         """Return the next draw from ``range(size)``, and its symbol if a chooser gives one."""
         symbol = None
+        if self.on_stray_draw is not None:
+            self.on_stray_draw()
         if self.chooser is not None:
-            draw, symbol = self.chooser.choose(size, self.ids or (), can_be_id=can_be_id, is_seed=is_seed)
+            draw, symbol = self.chooser.choose(size, self.ids, can_be_id=can_be_id, is_seed=is_seed)
         elif self._position < len(self._script):
             draw = self._script[self._position]
             draw, self._position = draw % size if draw >= 0 else draw, self._position + 1

@@ -3,63 +3,15 @@
 from __future__ import annotations
 
 import functools
+import operator
+import sys
 import types
-from collections import deque
+from collections.abc import Collection
 from enum import Enum, auto
 from typing import Any, Final
 
 from gostore.protocol.class_loading import is_node_module
 from gostore.usercode.module_origin import home_of, is_library
-
-_COPYING: Final = frozenset(
-    {
-        "str",
-        "repr",
-        "format",
-        "hex",
-        "print",
-        "type",
-        "getattr",
-        "setattr",
-        "hasattr",
-        "dict",
-        "next",
-        "bool",
-        "any",
-        "all",
-        "id",
-        "callable",
-        "locals",
-        "vars",
-        "globals",
-        "dir",
-    }
-)
-_COPYING_MODULES: Final = frozenset({"copy", "dataclasses", "json", "typing", "types", "uuid", "logging", "gostore"})
-_ITERATING: Final = frozenset(
-    {
-        "len",
-        "list",
-        "tuple",
-        "iter",
-        "enumerate",
-        "zip",
-        "reversed",
-        "chain",
-        "islice",
-        "deque",
-        "defaultdict",
-        "OrderedDict",
-        "Counter",
-        "choice",
-        "sample",
-        "shuffle",
-    }
-)
-_CONVERTING_METHODS: Final = frozenset({"format", "join", "encode", "decode", "hex", "to_bytes", "lower"})
-_SPLITTING_METHODS: Final = frozenset(
-    {"split", "rsplit", "partition", "rpartition", "removeprefix", "strip", "replace"}
-)
 
 
 class CallKind(Enum):
@@ -69,29 +21,81 @@ class CallKind(Enum):
     """It stores, copies or prints it, or it is the user's code, whose own operations are watched."""
     ITERATING = auto()
     """The same for the IDs in a container, but it would take the text of an ID apart."""
+    ORDERING = auto()
+    INSERTING = auto()
+    """It compares its second argument with the items of its first."""
+    SEARCHING = auto()
+    """A method that looks for its first argument."""
+    FORMATTING = auto()
+    """It returns text, which must still have the whole ID."""
+    CONVERTING = auto()
+    """It returns a digest or another encoding, which is an ID too."""
     SPLITTING = auto()
     """A method of text that is harmless unless it looks for digits."""
     UNKNOWN = auto()
+    """It may do anything with its arguments and the items in them."""
+    INSPECTING = auto()
+    """The same, and with the attributes of objects."""
+
+
+def _table(**names: str) -> dict[str, CallKind]:
+    return {name: CallKind[kind] for kind, listed in names.items() for name in listed.split()}
+
+
+_FUNCTIONS: Final = {
+    "builtins": _table(
+        HARMLESS="print type setattr hasattr dict next bool id callable locals vars globals dir",
+        ITERATING="len list tuple set frozenset iter enumerate zip reversed any all fromkeys",
+        ORDERING="sorted min max",
+        FORMATTING="str repr format hex",
+        CONVERTING="int from_bytes",
+        INSPECTING="hash",
+    ),
+    "collections": _table(ITERATING="deque defaultdict OrderedDict Counter"),
+    "itertools": _table(ITERATING="chain islice combinations permutations product pairwise zip_longest"),
+    "heapq": _table(INSERTING="heappush", HARMLESS="heappop"),  # The insertions have compared the items.
+    "bisect": _table(INSERTING="insort_right"),
+    "uuid": _table(CONVERTING="UUID uuid3 uuid5"),
+    "json": _table(HARMLESS="loads", FORMATTING="dumps"),
+}
+_MODULES: Final = _table(
+    HARMLESS="copy dataclasses typing types logging gostore",
+    CONVERTING="hashlib blake2 md5 sha1 sha2 sha256 sha3 sha512 hmac zlib base64 binascii",
+    INSPECTING="pickle",
+)
+_RANDOM_METHODS: Final = _table(ITERATING="choice sample shuffle", UNKNOWN="Random seed default_rng")
+_TEXT_METHODS: Final = _table(
+    FORMATTING="format join encode decode hex to_bytes lower",
+    SPLITTING="split rsplit partition rpartition removeprefix strip replace",
+    SEARCHING="startswith endswith",
+)
+_CONTAINER_METHODS: Final = _table(
+    HARMLESS="append appendleft add insert setdefault pop discard remove move_to_end __getitem__ __setitem__",
+    SEARCHING="get index count __contains__",
+    ORDERING="sort",
+    UNKNOWN="__lt__ __le__ __gt__ __ge__",
+)
 
 
 def kind_of_call(function: Any) -> CallKind:
-    owner, name = getattr(function, "__self__", None), getattr(function, "__name__", "")
-    if name in _ITERATING and not _is_own(home_of(function)):
-        return CallKind.ITERATING
-    if isinstance(owner, str | bytes | int):
-        if name in _SPLITTING_METHODS:
-            return CallKind.SPLITTING
-        return CallKind.HARMLESS if name in _CONVERTING_METHODS else CallKind.UNKNOWN
-    is_exception = isinstance(function, type) and issubclass(function, BaseException)
-    if is_exception or isinstance(owner, list | tuple | dict | set | frozenset | deque | types.GeneratorType):
-        return CallKind.HARMLESS
-    if isinstance(function, functools.partial):
-        return kind_of_call(function.func)
     home = home_of(function)
-    is_copying = name in _COPYING if home == "builtins" else home.partition(".")[0] in _COPYING_MODULES
-    return CallKind.HARMLESS if is_copying or _is_own(home) else CallKind.UNKNOWN
+    if is_user_module(home):
+        return CallKind.HARMLESS
+    owner, name = getattr(function, "__self__", None), getattr(function, "__name__", "")
+    if isinstance(owner, str | bytes | int):
+        return _TEXT_METHODS.get(name, CallKind.UNKNOWN)
+    if isinstance(owner, Collection) and home in ("builtins", "collections"):
+        return _CONTAINER_METHODS.get(name, CallKind.ITERATING)
+    if isinstance(owner, types.GeneratorType) or (isinstance(function, type) and issubclass(function, BaseException)):
+        return CallKind.HARMLESS
+    if isinstance(function, operator.itemgetter | operator.attrgetter):
+        return CallKind.ITERATING
+    package = home.partition(".")[0]
+    module = package.lstrip("_")
+    listed = _RANDOM_METHODS.get(name) or _FUNCTIONS.get(module, {}).get(name) or _MODULES.get(module)
+    return listed or (CallKind.UNKNOWN if package in sys.stdlib_module_names else CallKind.INSPECTING)
 
 
 @functools.lru_cache(maxsize=1_000)
-def _is_own(module: str) -> bool:
+def is_user_module(module: str) -> bool:
     return is_node_module(module) or not is_library(module)

@@ -1,29 +1,31 @@
-"""Verifies that a protocol uses its large random numbers only as unique IDs.
+"""Verifies that the user's code uses its large random numbers only as unique IDs.
 
-The search gives each such draw one value, which stands for all as long as the protocol only tests whether two IDs are
-equal. An ID may be stored or sent long before it is ordered, computed with or compared with a constant, so it is
-recognized by its value: as the number that was drawn or one close to it, as a ``UUID``, or as text that contains its
-first digits. A value that is derived from an ID, such as a digest, a long slice or a sum, becomes an ID too.
-Passing an ID to a library function is a misuse, unless :mod:`gostore.explore.model.id_calls` lists it as harmless.
-So is ordering two IDs, unless :mod:`gostore.explore.model.id_orders` covers that.
+The search gives each such draw one value, which stands for all as long as the code only tests whether two IDs are
+equal. Hooks see each operand, and :mod:`gostore.explore.model.known_ids` recognizes the IDs among them. An operation is
+harmless only if its result is independent of the ID's value, or is recognized as an ID again. Passing an ID to a
+library function is a misuse, unless :mod:`gostore.explore.model.id_calls` lists that function. So is ordering two IDs,
+unless :mod:`gostore.explore.model.id_orders` covers that.
 """
 
 from __future__ import annotations
 
-import bisect
 import dataclasses
-import heapq
+import gc
 import operator
 import re
+import string
 import sys
 import uuid
 from collections import deque
-from collections.abc import Callable, ItemsView, Iterable, Iterator, KeysView, ValuesView
+from collections.abc import Callable, Iterable, Iterator, MappingView
 from functools import partial
+from types import FunctionType, MethodDescriptorType, ModuleType
 from typing import Any, Final
 
 from gostore.explore.model.id_calls import CallKind, kind_of_call
 from gostore.explore.model.id_orders import IdOrders
+from gostore.explore.model.known_ids import ANY_ID, DIGITS, DIGITS_MIN, NEAR_BITS, SMALL_MAX, KnownIds
+from gostore.protocol.node import Me
 from gostore.usercode.runtime.operand_hooks import (
     APPLIED,
     AUGMENTED,
@@ -31,21 +33,13 @@ from gostore.usercode.runtime.operand_hooks import (
     COMPARED,
     COMPUTED,
     DERIVED,
+    ITERATED,
     LITERAL,
     SEARCHED,
+    TEMPLATE,
+    UNPACKED,
+    UUID_FIELDS,
 )
-
-DIGITS: Final = 5
-"""The number of first digits by which an ID is recognized in text."""
-
-NEAR_BITS: Final = 6
-"""A number that differs from an ID by less than 2 to this power counts as that ID plus a counter."""
-
-SMALL_MAX: Final = 1 << 12
-"""A number below this is likely to be a counter or a constant, so it is never taken for a value derived from an ID."""
-
-ANY_ID: Final = range(1, 1 << 1024)
-"""The possible values of an ID whose range is not known."""
 
 ZERO_SIZE_MAX: Final = 1 << 32
 """An ID from a range of at least this many values is assumed to differ from 0, as it does from other IDs."""
@@ -57,104 +51,118 @@ NOT_AN_ID: Final = (
 )
 
 _DIGITS: Final = re.compile(r"[0-9a-fA-F-]+")
-_CONVERTING_MODULES: Final = frozenset(
-    {"_hashlib", "hashlib", "_blake2", "_md5", "_sha1", "_sha2", "_sha256", "_sha3", "_sha512", "hmac", "zlib",
-     "base64", "binascii"}
-)  # fmt: skip
+_TRUNCATING_FIELD: Final = re.compile(r"%[^a-z%]*\.\d+[sra]|\{[^{}]*(\[|\.\d+s?\})")
+"""Matches a field of a template that takes only a part of a text, such as ``%.1s`` or ``{0[1]}``."""
 
 
 class IdUses:
-    """The IDs that a search has drawn, and the ``hooks`` that call ``on_misuse`` if the value of one matters."""
+    """The ``hooks`` that call ``on_misuse`` if the value of one of the ``known`` IDs matters."""
 
-    def __init__(self, on_misuse: Callable[[], None], orders: IdOrders) -> None:
+    def __init__(self, on_misuse: Callable[[], None], known: KnownIds, orders: IdOrders) -> None:
         self._orders = orders
         self.on_misuse = on_misuse
-        self._ranges: dict[int, range] = {}
-        """The values that each ID stands for."""
-        self._near: set[int] = set()
-        self._prefixes: set[str] = set()
+        self.known = known
         self.hooks: dict[str, Any] = {
             COMPARED: self._compared,
             COMPUTED: self._computed,
+            ITERATED: self._iterated,
+            UNPACKED: self._unpacked,
             CALLED: self._called,
             APPLIED: self._applied,
             AUGMENTED: self._augmented,
             DERIVED: self._derived,
             LITERAL: self._literal,
+            TEMPLATE: self._template,
             SEARCHED: lambda container: _Searched(container, self),
         }
-
-    def add(self, number: int, possible: range = ANY_ID) -> None:
-        """Note that ``number`` was drawn as an ID from the values ``possible``."""
-        if number >= 0 and number not in self._ranges:
-            data = number.to_bytes((number.bit_length() + 7) // 8, "big")
-            texts = str(number % 10**1000), f"{number:x}", f"{number:032x}", data.hex(), data[::-1].hex()
-            self._prefixes |= {text[:DIGITS] for text in texts if text[:DIGITS].strip("0")}
-            self._near |= {(number >> NEAR_BITS) + offset for offset in (-1, 0, 1) if number >= SMALL_MAX}
-        self._ranges[number] = possible
 
     def add_derived(self, value: Any) -> None:
         """Note a ``value`` that is derived from an ID. Report a misuse if it is too short to be an ID itself."""
         if _is_hash(value):
             value = value.digest() if value.digest_size else value.digest(DIGITS)
-        if value is None or value in self:
+        if value is None or value in self.known:
             return
-        if type(value) is int and value >= SMALL_MAX:
-            self.add(value)
+        if type(value) is uuid.UUID or (type(value) is int and value >= SMALL_MAX):
+            self.known.add(int(value))
         elif type(value) is str and len(value) >= DIGITS:
-            self._prefixes.add(value[:DIGITS])
+            self.known.add_text(value)
         elif type(value) is bytes and 2 * len(value) >= DIGITS:
-            self._prefixes |= {value.hex()[:DIGITS], value.decode("latin-1")[:DIGITS]}
+            self.known.add_text(value.hex())
+            self.known.add_text(value.decode("latin-1"))
         else:
             self.on_misuse()
 
-    def __contains__(self, value: object) -> bool:
-        """Return whether ``value`` is an ID, or text that contains one."""
-        if type(value) is int:  # a UUID replaces some bits in the middle of its draw
-            is_uuid = value >> 64 > 0 and f"{value:032x}"[:DIGITS] in self._prefixes
-            return is_uuid or value in self._ranges or value >> NEAR_BITS in self._near
-        if isinstance(value, str):
-            return self.position_in(value) is not None
-        if type(value) is bytes:
-            return value.hex() in self or value.decode("latin-1") in self
-        return type(value) is uuid.UUID and value.int in self
+    def derive(self, operation: Callable[[Any, Any], Any], left: Any, right: Any) -> Any:
+        """Return the result of ``+``, ``*``, ``<<`` or ``|`` with an ID, which must keep different IDs apart."""
+        result = operation(left, right)
+        drawn, other = (left, right) if left in self.known else (right, left)
+        if type(drawn) is not int and operation is operator.add:
+            self.add_derived(result)
+        elif type(drawn) is type(other) is int and other >= 0 and result >= SMALL_MAX:
+            possible = self.known.range_of(drawn)
+            if possible.start < 0 or (operation is operator.or_ and not _has_room(possible, other)):
+                self.on_misuse()
+            elif operation is operator.lshift and drawn is left:
+                self.known.add(result, range(possible.start << other, possible.stop << other, 1 << other))
+            self.add_derived(result)
+        else:
+            self.on_misuse()
+        return result
 
-    def range_of(self, number: int) -> range:
-        """Return the values for which the ID ``number`` stands."""
-        return self._ranges.get(number, ANY_ID)
+    def note_text(self, template: Any, operands: Any, text: Any) -> Any:
+        """Return ``text``, which shows the ``operands``. Report a misuse if it has only a part of one of their IDs."""
+        if ids := [part for part in _contents(operands) if part in self.known]:
+            is_truncated = type(template) is str and _TRUNCATING_FIELD.search(template)
+            has_sign = any(type(one) is int and self.known.range_of(one).start < 0 for one in ids)
+            if is_truncated or has_sign or text not in self.known or not all(_is_shown(one, text) for one in ids):
+                self.on_misuse()
+        return text
 
-    def position_in(self, text: str) -> int | None:
-        """Return the index at which the first ID in ``text`` begins, or None."""
-        starts = range(len(text) - DIGITS + 1)
-        return next((start for start in starts if text[start : start + DIGITS] in self._prefixes), None)
+    def is_within_reach(self, value: Any) -> bool:
+        """Return whether the items or attributes of ``value`` lead to an ID. A node may have one on its disk."""
+        parts = _contents(value, with_attributes=True) if self.known else ()
+        return any(part in self.known or isinstance(part, Me) for part in parts)
 
     def is_in(self, value: Any) -> bool:
         """Return whether ``value`` is an ID, or has one among the parts by which it is compared."""
-        return value in self or any(map(self.is_in, _parts_of(value)))
+        return value in self.known or any(map(self.is_in, _parts_of(value)))
 
     def note_order(self, one: Any, other: Any) -> None:
         """Report a misuse if an ID decides the order of two values."""
         pairs = zip(_parts_of(one), _parts_of(other), strict=False)
         if (differing := next((pair for pair in pairs if pair[0] != pair[1]), None)) is not None:
             self.note_order(*differing)
-        elif (one in self or other in self) and one != other and not _is_floor(one, other):
-            is_same_id = type(one) is type(other) is int and abs(one - other) >> NEAR_BITS == 0 and one >= SMALL_MAX
-            if not is_same_id and not self._orders.covers(one, other):
-                self.on_misuse()
+        elif (one in self.known or other in self.known) and one != other and not self._is_order_covered(one, other):
+            self.on_misuse()
+
+    def _is_order_covered(self, one: Any, other: Any) -> bool:
+        """Return whether two values have the same order for all IDs, or other branches have the opposite one."""
+        drawn, constant = (one, other) if one in self.known else (other, one)
+        if type(drawn) is int and type(constant) in (int, float) and constant not in self.known:
+            possible = self.known.range_of(drawn)
+            return bool(constant <= possible.start or constant >= possible.stop)
+        if type(one) is type(other) is int and abs(one - other) >> NEAR_BITS == 0 and one >= SMALL_MAX:
+            return True  # one ID with two counters
+        if type(one) is type(other) is str:
+            start = min(found for found in map(self.known.position_in, (one, other)) if found is not None)
+            one, other, is_decided = one[start:], other[start:], one[:start] != other[:start]
+            if is_decided or not one or not other:
+                return True
+        return self._orders.covers(one, other)
 
     def note_equality(self, one: Any, other: Any) -> None:
         """Report a misuse if one value is an ID, and the other is no ID, but a value that it might have had."""
         if _parts_of(one):
             for pair in zip(_parts_of(one), _parts_of(other), strict=False):
                 self.note_equality(*pair)
-        elif type(one) is type(other) and (is_id := one in self) != (other in self):
+        elif type(one) is type(other) and (is_id := one in self.known) != (other in self.known):
             drawn, constant = (one, other) if is_id else (other, one)
-            if not _is_floor(constant) and self._may_equal(drawn, constant):
+            if constant != 0 and self._may_equal(drawn, constant):
                 self.on_misuse()
 
     def _may_equal(self, drawn: Any, constant: Any) -> bool:
         if type(drawn) is int:
-            possible = self.range_of(drawn)
+            possible = self.known.range_of(drawn)
             return constant in possible and (constant != 0 or possible.stop - possible.start < ZERO_SIZE_MAX)
         if type(drawn) is not str or not (_DIGITS.fullmatch(drawn) and _DIGITS.fullmatch(constant)):
             return False
@@ -164,70 +172,108 @@ class IdUses:
         return _Compared(value, self) if self.is_in(value) else value
 
     def _literal(self, value: Any) -> Any:
-        if type(value) is int and value in self and self._may_equal(value, 0):
+        if type(value) is int and value in self.known and self._may_equal(value, 0):
             self.on_misuse()
         return value
 
     def _computed(self, value: Any) -> Any:
-        if value in self:
+        if value in self.known:
             self.on_misuse()
         return value
 
+    def _iterated(self, items: Any) -> Any:
+        return self._computed(items)
+
+    def _unpacked(self, items: Any) -> Any:
+        self._note_operands(*_members_of(items))
+        return self._iterated(items)
+
     def _derived(self, value: Any) -> Any:
-        return _Source(value, self) if type(value) in (int, str, bytes) and value in self else value
+        return _Source(value, self) if type(value) in (int, str, bytes) and value in self.known else value
+
+    def _template(self, value: Any) -> Any:
+        return _Source(value, self) if type(value) in (int, float, str, bytes) else value
 
     def _augmented(self, operands: tuple[Any, Any, str]) -> Any:
         value, target, sign = operands
-        if sign in ("Add", "BitOr") and type(value) is type(target) and (value in self or target in self):
-            self.add_derived(target + value if sign == "Add" else target | value)
+        if sign in ("Add", "BitOr") and type(value) is type(target) and (value in self.known or target in self.known):
+            self.derive(operator.add if sign == "Add" else operator.or_, target, value)
         else:
             self._note_operands(value, target)
         return value
 
     def _called(self, function: Any) -> Any:
-        owner, name = getattr(function, "__self__", None), getattr(function, "__name__", None)
-        if function in (sorted, min, max) or (type(owner) is list and name == "sort"):
-            return lambda *args, **options: self._ordering(function, *args, **options)
-        if function is int or owner is int or _is_hash(owner) or _module_of(function) in _CONVERTING_MODULES:
-            return lambda *args, **options: self._converting(function, *args, **options)
-        note: Callable[..., object]
-        if function in (heapq.heappush, bisect.insort):
-            note = self._note_insertion
-        elif isinstance(owner, dict) and name == "get":
-            note = lambda key, *_: _Searched(owner, self).note(key)  # noqa: E731 (one branch of several)
-        elif type(owner) is str and name in ("startswith", "endswith"):
-            note = lambda part, *_: _Searched(owner, self).note(part)  # noqa: E731 (one branch of several)
-        elif function is hash and sys._getframe(1).f_code.co_name == "__hash__":
+        if type(function) is partial:
+            return partial(self._called(function.func), *function.args, **function.keywords)
+        if type(function) is MethodDescriptorType:  # as in set.union(*sets)
+            return lambda owner, *args, **options: self._called(function.__get__(owner))(*args, **options)
+        if function is hash and sys._getframe(1).f_code.co_name == "__hash__":
             return function  # it only places the ID in a set or a dictionary
-        elif function is heapq.heappop:
-            return function  # the insertions have compared the items
-        elif name in ("Random", "seed", "default_rng") or (kind := kind_of_call(function)) is CallKind.UNKNOWN:
-            return partial(self._unknown, function)
-        elif kind is CallKind.ITERATING:
-            note = self._note_operands
-        elif kind is CallKind.SPLITTING:
-            note = partial(self._note_separator, owner)
-        else:
+        if function is getattr:
+            return self._attribute
+        if function is eval or function is exec:  # A wrapper would hide the caller's variables from them.
+            if self.known:
+                self.on_misuse()
             return function
+        kind = kind_of_call(function)
+        return function if kind is CallKind.HARMLESS else partial(_CALLERS[kind], self, function)
 
-        def noting(*args: Any, **options: Any) -> Any:
-            result = function(*args, **options)
-            note(*args)
-            return result
-
-        return noting
+    def _attribute(self, owner: Any, name: str, *default: Any) -> Any:
+        return getattr(self._computed(owner) if name in UUID_FIELDS else owner, name, *default)
 
     def _applied(self, call: tuple[Any, tuple[Any, ...], dict[str, Any]]) -> Any:
         function, args, options = call
         return partial(self._called(function), *args, **options)
 
+    def _iterating(self, function: Any, /, *args: Any, **options: Any) -> Any:
+        self._note_operands(*args)
+        return function(*args, **options)
+
     def _ordering(self, function: Any, /, *args: Any, key: Any = None, **options: Any) -> Any:
+        if len(args) == 1:
+            self._computed(args[0])
+        key = None if key is None else self._called(key)
         return function(*args, key=lambda item: self._compared(item if key is None else key(item)), **options)
+
+    def _inserting(self, function: Any, items: Any, item: Any, /, *args: Any, **options: Any) -> Any:
+        if options:
+            return self._unknown(function, items, item, *args, **options)
+        for other in items:
+            self.note_order(item, other)
+        return function(items, item, *args)
+
+    def _searching(self, method: Any, /, *args: Any, **options: Any) -> Any:
+        for item in args[:1]:
+            _Searched(method.__self__, self).note(item)
+        return method(*args, **options)
+
+    def _splitting(self, method: Any, /, *args: Any, **options: Any) -> Any:
+        text, result = method.__self__, method(*args, **options)
+        separator = (args[0] if args else options.get("sep")) or " "
+        _Searched(text, self).note(tuple(separator) if method.__name__ == "strip" else separator)
+        if separator == "-" and text in self.known and not isinstance(result, str):
+            for group in filter(_DIGITS.fullmatch, result):  # of a UUID
+                self.known.add_text(group)
+        return result
+
+    def _formatting(self, function: Any, /, *args: Any, **options: Any) -> Any:
+        owner = getattr(function, "__self__", None)
+        if function.__name__ == "join":
+            args = tuple([*self._iterated(arg)] for arg in args)
+        return self.note_text(owner, (owner, args, options), function(*args, **options))
+
+    def _inspecting(self, function: Any, /, *args: Any, **options: Any) -> Any:
+        if self.is_within_reach((args, options)):
+            self.on_misuse()
+        return self._unknown(function, *args, **options)
 
     def _unknown(self, function: Any, /, *args: Any, **options: Any) -> Any:
         """Call a library function that may do anything with its arguments."""
         self._note_contents((getattr(function, "__self__", None), *args, *options.values()))
-        if not isinstance(function, type):  # An instance might keep the wrappers in the node's state.
+        if isinstance(function, type):  # An instance might keep wrappers in the node's state.
+            if self.is_within_reach([*filter(_is_plain_iterator, args)]):
+                self.on_misuse()
+        else:
             args = tuple(map(self._note_contents, arg) if _is_plain_iterator(arg) else arg for arg in args)
             if callable(key := options.get("key")):
                 options["key"] = lambda item: self._note_contents(key(item))
@@ -235,32 +281,18 @@ class IdUses:
 
     def _note_contents(self, value: Any) -> Any:
         """Report a misuse if ``value`` is an ID or a container with one, and return it."""
-        waiting, seen = [value], set()
-        for part in waiting:
-            if id(part) not in seen:
-                seen.add(id(part))
-                self._computed(part)
-                is_view = isinstance(part, deque | KeysView | ValuesView | ItemsView)
-                waiting += part if is_view else _parts_of(part) or _members_of(part)
-                waiting += part.values() if isinstance(part, dict) else ()
+        self._note_operands(*_contents(value))
         return value
 
     def _note_operands(self, *args: Any) -> None:
         for arg in args:
             self._computed(arg)
 
-    def _note_separator(self, text: Any, separator: Any = "", *_: Any) -> None:
-        _Searched(text, self).note(separator)
-
-    def _note_insertion(self, items: Any, item: Any, *_: Any) -> None:
-        for other in items:
-            self.note_order(item, other)
-
     def _converting(self, function: Any, /, *args: Any, **options: Any) -> Any:
         """Call a function that hashes or encodes its arguments, or a method of a hash object."""
         owner: Any = getattr(function, "__self__", None)
         has_id = self.is_in((*args, *options.values())) or (
-            _is_hash(owner) and owner.digest_size and owner.digest() in self
+            _is_hash(owner) and owner.digest_size and owner.digest() in self.known
         )
         result = function(*args, **options)
         if has_id and type(result) is not bool:
@@ -268,31 +300,78 @@ class IdUses:
         return result
 
 
+_CALLERS: Final[dict[CallKind, Callable[..., Any]]] = {
+    CallKind.ITERATING: IdUses._iterating,
+    CallKind.ORDERING: IdUses._ordering,
+    CallKind.INSERTING: IdUses._inserting,
+    CallKind.SEARCHING: IdUses._searching,
+    CallKind.FORMATTING: IdUses._formatting,
+    CallKind.CONVERTING: IdUses._converting,
+    CallKind.SPLITTING: IdUses._splitting,
+    CallKind.UNKNOWN: IdUses._unknown,
+    CallKind.INSPECTING: IdUses._inspecting,
+}
+
+
+def _contents(value: Any, *, with_attributes: bool = False) -> Iterator[Any]:
+    """Yield ``value`` and everything in the containers among its parts, once each."""
+    waiting, seen = [value], set()
+    for part in waiting:
+        if id(part) in seen:
+            continue
+        seen.add(id(part))
+        yield part
+        waiting += _parts_of(part) or _members_of(part)
+        if isinstance(part, dict):
+            waiting += dict.values(part)
+        elif with_attributes and not isinstance(part, type | ModuleType | FunctionType):
+            waiting += gc.get_referents(part)
+
+
+def _is_shown(drawn: Any, text: str | bytes) -> bool:
+    """Return whether ``text`` has the whole of the ID ``drawn``, in one of the notations that are recognized."""
+    if isinstance(text, bytes) or type(drawn) is bytes:
+        return True  # An encoding has no fields, so the caller's test of the whole text is enough.
+    if type(drawn) is int:
+        return str(drawn) in text or f"{drawn:x}" in text
+    return all(digits in text for digits in _DIGITS.findall(str(drawn)) if len(digits) >= DIGITS_MIN)
+
+
+def _has_room(possible: range, bits: int) -> bool:
+    """Return whether none of the ``possible`` numbers has one of the ``bits``."""
+    is_shifted = possible.step.bit_count() == 1 and possible.start % possible.step == 0
+    return (is_shifted and bits < possible.step) or (possible is not ANY_ID and bits & -bits >= possible.stop)
+
+
+def _may_match_digits(text: str, start: int, part: str) -> bool:
+    """Return whether ``part`` may be found in ``text`` for some digits of the IDs, which begin at ``start``."""
+    runs = [run.span() for run in _DIGITS.finditer(text, start) if len(run.group()) >= DIGITS_MIN]
+    if not runs or runs[0][0] != start:
+        return any(map(str.isalnum, part))  # The ID has another alphabet.
+    digits = {index for run in runs for index in range(*run) if text[index] != "-"}
+    for first in range(len(text) - len(part) + 1):
+        fits = (one in (string.hexdigits if at in digits else text[at]) for at, one in enumerate(part, first))
+        if all(fits) and not digits.isdisjoint(range(first, first + len(part))):
+            return True
+    return False
+
+
 def _is_plain_iterator(value: Any) -> bool:
     """Return whether ``value`` is an iterator that another can replace, unlike a file."""
     return isinstance(value, Iterator) and type(value).__module__ in ("builtins", "itertools")
 
 
-def _module_of(function: Any) -> object:
-    return getattr(function, "__module__", None)
-
-
 def _is_hash(value: Any) -> bool:
-    return type(value).__module__ in _CONVERTING_MODULES and hasattr(value, "digest_size")
+    return hasattr(type(value), "hexdigest")
 
 
 def _parts_of(value: Any) -> Any:
     """Return the items or fields by which a value is compared."""
-    if isinstance(value, tuple | list):
+    if isinstance(value, tuple | list | deque):
         return value
     if getattr(getattr(type(value), "__dataclass_params__", None), "order", False):
         return [getattr(value, field.name) for field in dataclasses.fields(value) if field.compare]
     return ()
-
-
-def _is_floor(*values: Any) -> bool:
-    """Return whether one of ``values`` is an initial value that is less than every ID, such as -1 or ""."""
-    return any(value == "" or (type(value) is int and value <= 0) for value in values)
 
 
 def _comparison(operation: Callable[[Any, Any], Any], note: Callable[[IdUses, Any, Any], None]) -> Any:
@@ -331,44 +410,60 @@ class _Searched:
         """Report a misuse if the value of an ID decides whether ``item`` is found."""
         container, uses = self.container, self.uses
         if type(container) is str:
-            if type(item) is str and len(item) < DIGITS and item.strip("-") and _DIGITS.fullmatch(item):
-                uses.hooks[COMPUTED](container)
+            start = uses.known.position_in(container)
+            parts = [one for one in _parts_of(item) or [item] if type(one) is str and one not in uses.known]
+            if start is not None and any(_may_match_digits(container, start, part) for part in parts):
+                uses.on_misuse()
+        elif type(container) is bytes:
+            uses.hooks[COMPUTED](container)
         elif type(container) is range:
             uses.hooks[COMPUTED](item)
-        elif uses.is_in(item):
+        elif type(item) is int or uses.is_in(item):
             for member in _members_of(container):
                 uses.note_equality(item, member)
 
 
 def _members_of(container: Any) -> Iterable[Any]:
     """Return the members of a built-in container, without using the order of a set that the search watches."""
-    bases: tuple[Any, ...] = (tuple, list, set, frozenset, dict)
-    return next((base.__iter__(container) for base in bases if isinstance(container, base)), ())
+    bases: tuple[Any, ...] = (tuple, list, set, frozenset, dict, deque)
+    if isinstance(container, bases):
+        return next(base.__iter__(container) for base in bases if isinstance(container, base))
+    return container if isinstance(container, MappingView) and isinstance(container, Iterable) else ()
 
 
 def _deriving(operation: Callable[[Any, Any], Any], *, is_reflected: bool = False) -> Any:
     def method(self: _Source, other: Any) -> Any:
         other = other.value if type(other) is _Source else other
-        result = operation(other, self.value) if is_reflected else operation(self.value, other)
-        self.uses.add_derived(result)
-        return result
+        operands = (other, self.value) if is_reflected else (self.value, other)
+        return self.uses.derive(operation, *operands)
 
     return method
 
 
 @dataclasses.dataclass(slots=True, eq=False)
 class _Source:
-    """Stands for an ID in one operation whose result may serve as an ID too."""
+    """Stands for an ID, or for the left operand of ``%``, in one operation whose result may serve as an ID too."""
 
     value: Any
     uses: IdUses
 
     def __getitem__(self, part: slice) -> Any:
-        result = self.value[part]
-        start = self.uses.position_in(self.value) if type(self.value) is str else 0
-        if max(range(len(self.value))[part], default=-1) >= (start or 0):  # the text before the ID is not part of it
+        result, indexes = self.value[part], range(len(self.value))[part]
+        if type(result) is bytes:
             self.uses.add_derived(result)
+            return result
+        start = self.uses.known.position_in(self.value) or 0  # the text before the ID is not part of it
+        if digits := "".join(self.value[index] for index in indexes if index >= start):
+            self.uses.add_derived(digits)
         return result
+
+    def __mod__(self, other: Any) -> Any:
+        if isinstance(self.value, str | bytes):
+            return self.uses.note_text(self.value, other, self.value % other)
+        return self.uses.hooks[COMPUTED](self.value) % self.uses.hooks[COMPUTED](other)
+
+    def __format__(self, specification: str) -> str:
+        return str(self.uses.note_text(None, self.value, format(self.value, specification)))
 
     __add__, __radd__ = _deriving(operator.add), _deriving(operator.add, is_reflected=True)
     __mul__, __rmul__ = _deriving(operator.mul), _deriving(operator.mul, is_reflected=True)

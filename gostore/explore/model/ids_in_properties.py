@@ -1,94 +1,150 @@
-"""Notices when a user's invariant or predicate depends on the value of a number that was explored as a unique ID.
+"""Notices when a user's property depends on the value of a number that was explored as a unique ID.
 
-A property's code is not rewritten as a protocol's is, so it gets stand-ins for the IDs.
+A property runs as a copy that is compiled with the same hooks as the protocol, so it does not matter on which path an
+ID reaches it. Each function that it calls is replaced in the same way. A tracer verifies this: user code that runs
+without hooks, because it has no source or Python calls it implicitly, must have no ID within reach.
+
+The order of a set depends on the values of its IDs, so a property that iterates over one runs with other orders too.
 """
 
 from __future__ import annotations
 
+import functools
+import sys
 from collections.abc import Callable
-from typing import Any, Final
+from types import CodeType, FrameType, FunctionType, MethodType
+from typing import Any, Final, TypeVar, cast
 
-from gostore.explore.model.copying.substitution import Substitution
-from gostore.explore.model.id_uses import IdUses
+from gostore.explore.model.approximations import Approximations, Cause
+from gostore.explore.model.id_calls import CallKind, is_user_module, kind_of_call
+from gostore.explore.model.id_orders import IdOrders
+from gostore.explore.model.id_uses import NOT_AN_ID, IdUses
+from gostore.explore.model.known_ids import KnownIds
+from gostore.explore.model.running_line import LineFinder
+from gostore.usercode.capture.hooked_functions import HookedFunctions
 
-_ORDERINGS: Final = ("__lt__", "__le__", "__gt__", "__ge__")
+NOT_WATCHED: Final = (
+    "a unique ID reaches code{line} whose use of it cannot be followed; "
+    "move that code into a function in a file or cell, and let the property call it by name"
+)
 
+SET_OF_IDS: Final = "a property depends on the order of a set of unique IDs{line}; keep them in a list instead"
 
-class _WatchedId(int):
-    """An ID in the copy of a node's object that a property reads."""
+F = TypeVar("F", bound=Callable[..., Any])
 
-    ids: IdUses
+_CACHED_FUNCTION: Final = type(functools.cache(len))
 
-    __hash__ = int.__hash__
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return int, (int(self),)
-
-
-def _watching(name: str, is_misuse: Callable[[_WatchedId, Any], bool]) -> Callable[[_WatchedId, Any], Any]:
-    def method(self: _WatchedId, other: Any) -> Any:
-        if type(other) in (int, float) and other not in self.ids and is_misuse(self, other):
-            self.ids.on_misuse()
-        elif type(other) is _WatchedId and name in _ORDERINGS:
-            self.ids.note_order(int(self), int(other))
-        return getattr(int, name)(self, other)
-
-    return method
+_UNORDERED_CALLS: Final = (len, set, frozenset, any, all)
 
 
-def _may_equal(own: _WatchedId, constant: Any) -> bool:
-    return type(constant) is int and constant > 0 and constant in own.ids.range_of(int(own))
+class PropertyIdUses(IdUses):
+    """Evaluates the user's properties, and adds their misuses of the ``known`` IDs to ``record``."""
 
+    def __init__(self, known: KnownIds, orders: IdOrders, record: Approximations) -> None:
+        super().__init__(lambda: self._report(NOT_AN_ID), known, orders)
+        self._record = record
+        self._find_line = LineFinder(())
+        self._functions = HookedFunctions(self.hooks)
+        self._reported: set[CodeType] = set()
+        self._order = 0
+        """Selects the order of sets: an odd number reverses them, and each further pair rotates them by one."""
+        self._largest_set = 0, ""
+        """The size of the largest set of IDs over which the running property has iterated, and the place."""
 
-def _splits_range(own: _WatchedId, constant: Any) -> bool:
-    possible = own.ids.range_of(int(own))
-    return bool(max(possible.start, 0) < constant < possible.stop - 1)
+    def watching(self, function: F) -> F:
+        """Return a function with the name, the signature and the results of the property ``function``."""
 
+        @functools.wraps(function, updated=())
+        def watched(*args: Any) -> Any:
+            self._largest_set = 0, ""
+            try:
+                result = self._evaluate(function, args, 0)
+            except AssertionError:
+                function(*args)  # pytest gives the original a better message
+                raise
+            size, place = self._largest_set
+            if not all(self._has_result(function, args, order, result) for order in range(1, 2 * size)):
+                self._record.add(Cause.SET_ORDER, SET_OF_IDS.format(line=place))
+            return result
 
-for _names, _is_misuse in (
-    (("eq", "ne"), _may_equal),
-    (("lt", "le", "gt", "ge"), _splits_range),
-    (("mod", "floordiv", "truediv", "and", "rshift", "divmod"), lambda own, constant: True),
-):
-    for _name in _names:
-        setattr(_WatchedId, f"__{_name}__", _watching(f"__{_name}__", _is_misuse))
+        watched.__name__ = getattr(function, "__name__", type(function).__name__)
+        return cast(F, watched)
 
+    def _evaluate(self, function: Callable[..., Any], args: tuple[Any, ...], order: int) -> Any:
+        self._order = order
+        hooked, previous_tracer = self._called(function), sys.gettrace()
+        sys.settrace(self._verify_hooks)
+        try:
+            return hooked(*args)
+        finally:
+            sys.settrace(previous_tracer)
 
-class _WatchedText(str):
-    """The same for text that contains an ID, such as that of a UUID."""
+    def _has_result(self, function: Callable[..., Any], args: tuple[Any, ...], order: int, result: Any) -> bool:
+        try:
+            return bool(self._evaluate(function, args, order) == result)
+        except (ArithmeticError, AssertionError, AttributeError, LookupError, TypeError, ValueError):
+            return False
 
-    ids: IdUses
+    def _report(self, text: str) -> None:
+        self._record.add(Cause.RANDOMNESS, text.format(line=self._find_line()))
 
-    def __getitem__(self, part: Any) -> str:
-        if not isinstance(part, slice):
-            self.ids.on_misuse()
-        return str(self)[part]
+    def _verify_hooks(self, frame: FrameType, event: str, _: object) -> None:
+        if not is_user_module(frame.f_globals.get("__name__", "")) or _is_generated(frame):
+            return
+        is_settled = self._functions.has_hooks(frame.f_code, frame.f_builtins) or frame.f_code in self._reported
+        if not is_settled and self.is_within_reach([*frame.f_locals.values()]):
+            self._reported.add(frame.f_code)
+            self._report(NOT_WATCHED)
 
-    def __reduce__(self) -> tuple[Any, ...]:
-        return str, (str(self),)
-
-
-def _ordering_text(name: str) -> Callable[[_WatchedText, Any], Any]:
-    def method(self: _WatchedText, other: Any) -> Any:
-        if isinstance(other, str):
-            self.ids.note_order(str(self), str(other))
-        return getattr(str, name)(self, other)
-
-    return method
-
-
-for _name in _ORDERINGS:
-    setattr(_WatchedText, _name, _ordering_text(_name))
-
-
-def watch_ids(node_object: Any, ids: IdUses) -> Any:
-    """Return a read-only copy of a node's object, changed so that ``ids`` learns how its IDs are used."""
-
-    def stand_in(value: Any, where: str) -> Any:
-        if type(value) not in (int, str) or value not in ids:
-            return value
-        watched: _WatchedId | _WatchedText = _WatchedId(value) if type(value) is int else _WatchedText(value)
-        watched.ids = ids
+    def _called(self, function: Any) -> Any:
+        if type(function) is functools.partial:  # GoStore's own adapters bind the user's function in this way.
+            args = [self._with_hooks(arg) for arg in function.args]
+            return functools.partial(self._called(function.func), *args, **function.keywords)
+        if function is max or function is min:
+            ordering = super()._called(function)
+            return lambda first, *others, **options: ordering(
+                first if others else self._reordered(first), *others, **options
+            )
+        if function is map or function is filter:
+            return lambda first, *others: function(first and self._called(first), *map(self._iterated, others))
+        watched, owner = super()._called(self._with_hooks(function)), getattr(function, "__self__", None)
+        if isinstance(owner, set | frozenset):
+            if function.__name__ == "pop" and self._iterated(owner) is not owner:
+                self._report(SET_OF_IDS)
+        elif kind_of_call(function) in (CallKind.ITERATING, CallKind.ORDERING) and function not in _UNORDERED_CALLS:
+            return lambda *args, **options: watched(*map(self._reordered, args), **options)
         return watched
 
-    return Substitution(stand_in).apply(node_object)
+    def _with_hooks(self, function: Any) -> Any:
+        """Return the copy of a user's function, method or callable object; or else ``function`` itself."""
+        if type(function) is _CACHED_FUNCTION:  # A cached result would hide the use.
+            return self._with_hooks(function.__wrapped__)
+        if type(function) is MethodType:
+            return MethodType(self._with_hooks(function.__func__), function.__self__)
+        if type(function) is FunctionType:
+            is_users = is_user_module(function.__globals__.get("__name__", ""))
+            return self._functions.copy_of(function) if is_users else function
+        if callable(function) and not isinstance(function, type) and is_user_module(type(function).__module__):
+            return self._with_hooks(function.__call__)
+        return function
+
+    def _iterated(self, items: Any) -> Any:
+        return self._reordered(super()._iterated(items))
+
+    def _reordered(self, items: Any) -> Any:
+        """Return the members of a set with IDs in the present order, and any other value as it is."""
+        if type(items) not in (set, frozenset) or len(items) < 2 or not self.is_within_reach(items):
+            return items
+        if len(items) > self._largest_set[0]:
+            self._largest_set = len(items), str(self._find_line())
+        members = [*items]
+        if self._order % 2:
+            members.reverse()
+        first = self._order // 2 % len(members)
+        return members[first:] + members[:first]
+
+
+def _is_generated(frame: FrameType) -> bool:
+    """Return whether ``frame`` runs a method that a dataclass or a named tuple has generated."""
+    code = frame.f_code
+    return code.co_filename == "<string>" and (code.co_name.startswith("__") or "_tuple_new" in frame.f_globals)

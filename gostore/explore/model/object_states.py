@@ -27,7 +27,6 @@ from gostore.explore.model.copying.state_recipes import (
 from gostore.explore.model.durations import draws_only_durations
 from gostore.explore.model.fixed_random import KINDS, SAMPLING, Draws, FixedRandom, first_unique_id
 from gostore.explore.model.id_uses import NOT_AN_ID, IdUses
-from gostore.explore.model.ids_in_properties import watch_ids
 from gostore.explore.model.node_instance import CALLS, CLOCK, LIFE, NAMES, HiddenStateFound, NodeInstance
 from gostore.explore.model.random_branches import RUNS_MAX, SAMPLING_RUNS_MAX, Batches, Probe, TimerRange, branches_of
 from gostore.explore.model.running_line import LineFinder
@@ -51,6 +50,8 @@ SHOWN_DRAWS_MAX: Final = 8
 
 _LOCAL_ACTIONS: Final = frozenset({SetTimer, CancelTimer, Write})
 """The actions whose effect depends on the node's timers or disk."""
+
+DRAWN_IN_PROPERTY: Final = "a property draws a random number{line}, of which only one value was tried"
 
 NOT_DETERMINISTIC: Final = (
     "{} acted differently when it got the same inputs again, so the search cannot rebuild its suspended coroutines and "
@@ -146,8 +147,8 @@ class LocalCallbacks:
         self._shared = shared
         self.find_line = LineFinder(program.source for program in programs)
         self._new_probe = functools.partial(Probe, self.find_line, answers.next_id_ranks)
-        self._ids = IdUses(self._note_misused_id, answers.orders)
-        self._record_in_property: Callable[[Cause, str], None] | None = None
+        self._ids = IdUses(self._note_misused_id, answers.ids, answers.orders)
+        self.record_in_property: Callable[[Cause, str], None] | None = None
         """The search's own record, once a property has a view. It may call the view's methods outside any callback."""
         self._uses_clock = clock
         self.clocks_s: dict[int, float] = {}
@@ -260,7 +261,6 @@ class LocalCallbacks:
         """Load a fresh copy of a node's class, and return its core, which has not started."""
         self._answers.names = {"next": first_unique_id(node, life)}
         self._begin(node, clock_s, draws)
-        self._answers.ids = self._ids
         self._answers.operand_hooks = self._operand_hooks(node) if watches_ids else {}
         clock = functools.partial(self._now, node)
         core = self._programs[node].core(name, peers, life=life, rng=self._answers, clock=clock, saved=saved, note=note)
@@ -393,6 +393,7 @@ class LocalCallbacks:
         while any(isinstance(action, Write) for action in batches[-1]):
             batches.append(core.written())
         self._answers.chooser = None  # an invariant or a finalizer may draw too
+        self._answers.on_stray_draw = self._note_stray_draw
         if not _LOCAL_ACTIONS.isdisjoint(map(type, batches[0])):
             self._note_surroundings()
         if self._untracked is not None:
@@ -456,6 +457,7 @@ class LocalCallbacks:
         self.clocks_s[node] = clock_s
         self._approximations.clear()
         self._answers.place = node
+        self._answers.on_stray_draw = None
         self._named = self._answers.names["next"]
         self._answers.chooser = draws if isinstance(draws, Probe) else None
         self._answers.follow(() if isinstance(draws, Probe) else draws)
@@ -562,17 +564,14 @@ class LocalCallbacks:
         core.app = instance.copy(stored, core)
         return core.app
 
-    def with_watched_ids(self, view: Any, record: Callable[[Cause, str], None]) -> Any:
-        """Return a result of :meth:`view` whose unique IDs call ``record`` if a property depends on their values."""
-        if NAMES not in self._shared:
-            return view
-        self._record_in_property = record
-        return watch_ids(view, self._ids)
+    def _note_stray_draw(self) -> None:
+        if self.record_in_property is not None:
+            self.record_in_property(Cause.RANDOMNESS, DRAWN_IN_PROPERTY.format(line=self.find_line()))
 
     def _note_misused_id(self) -> None:
         record: Callable[[Cause, str], None] = self.record  # A probe's run may be discarded with its approximations.
-        if self._answers.chooser is None and self._record_in_property is not None:
-            record = self._record_in_property
+        if self._answers.chooser is None and self.record_in_property is not None:
+            record = self.record_in_property
         record(Cause.RANDOMNESS, NOT_AN_ID.format(line=self.find_line()))
 
     def _readable(self, instance: NodeInstance, recipe: Recipe) -> FrozenState:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Self
 
-from gostore.check.predicates import reads_messages, satisfies
+from gostore.check.predicates import Predicate, reads_messages, satisfies
 from gostore.check.specification import Specification
 from gostore.protocol.topology import topology_in
 
@@ -32,12 +32,15 @@ class Steering:
     """Whether a search may skip the states and steps that others cover."""
 
     @classmethod
-    def of(cls, spec: Specification, *, reductions: bool = True) -> Self:
-        """Return the restrictions of a specification. Raises :class:`ConfigError` if they name an unknown node."""
+    def of(cls, spec: Specification, watched: Callable[[Predicate], Predicate], *, reductions: bool = True) -> Self:
+        """Return the restrictions of a specification, whose ``prune`` passes through ``watched``.
+
+        Raises :class:`ConfigError` if they name an unknown node.
+        """
         budgets, sides = spec.timers_by_node, spec.sides
         side_of = {name: number for number, side in enumerate(sides) for name in side}
         failed = topology.failed if (topology := topology_in(spec.names)) else {}
-        prune = None if spec.prune is None else partial(satisfies, "prune", spec.prune, names=spec.names)
+        prune = None if spec.prune is None else partial(satisfies, "prune", watched(spec.prune), names=spec.names)
         with_messages = spec.prune is not None and reads_messages(spec.prune)
         return cls(
             None if budgets is None else tuple(budgets.values()),

@@ -29,6 +29,7 @@ from gostore.explore.model.copying.set_order import SEND_ORDER
 from gostore.explore.model.durations import Duration
 from gostore.explore.model.fixed_random import BRANCHING, TICKS, UNIQUE, Draws, FixedRandom
 from gostore.explore.model.id_orders import IdOrders
+from gostore.explore.model.known_ids import KnownIds
 from gostore.explore.model.lock_step import LockStep, Turn
 from gostore.explore.model.object_states import (
     CALLS,
@@ -199,6 +200,7 @@ class TrackedStateParts:
     def __init__(self) -> None:
         self.clock = False
         self.life = False
+        self.ids = KnownIds()
         self.id_orders = IdOrders()
         self.shared: set[tuple[str, str]] = set()
 
@@ -239,6 +241,7 @@ class NodeTransitions:
         self.callbacks = 0
         self.callbacks_max = float("inf")
         self.answers = FixedRandom(answers)
+        self.answers.ids = parts.ids
         self.answers.orders = parts.id_orders
         self.source: random.Random | None = None
         """The generator of all draws within :meth:`drawing_from`."""
@@ -643,7 +646,7 @@ class NodeTransitions:
         runner, key = self._runners[state.node], (state.node, state.object_id, state.disk, state.life)
         view = self._views[key] if key in self._views else runner.view(*key[1:])
         if isinstance(runner, LocalCallbacks):
-            view = view if key in self._views else runner.with_watched_ids(view, self.approximations.add)
+            runner.record_in_property = self.approximations.add
             runner.clocks_s[state.node] = state.clock_s
             if runner.has_variables(state.object_id):  # each view assigns the node's globals and class attributes anew
                 return view

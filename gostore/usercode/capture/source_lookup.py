@@ -136,7 +136,10 @@ class _Text:
         waiting: list[tuple[ast.AST, str, frozenset[str]]] = [(self.tree, "", frozenset())]
         while waiting:
             node, path, variables = waiting.pop()
+            enclosing = path, variables
+            outside: list[ast.AST | None] = []
             if isinstance(node, Defining):
+                outside = [getattr(node, "args", None), *getattr(node, "decorator_list", ())]
                 path += getattr(node, "name", "<lambda>")
                 self.nodes.setdefault(path, []).append(node)
                 self._variables[node] = variables
@@ -145,7 +148,8 @@ class _Text:
                 else:
                     path, variables = f"{path}.<locals>.", variables | variables_of(node)
             inside = [inner for inner in ast.iter_child_nodes(node) if self._lambdas or not isinstance(inner, ast.expr)]
-            waiting += ((inner, path, variables) for inner in reversed(inside))
+            for inner in reversed(inside):  # A lambda in a decorator or a default belongs to the enclosing scope.
+                waiting.append((inner, *enclosing) if inner in outside else (inner, path, variables))
 
 
 @functools.lru_cache(maxsize=_TEXTS_MAX)

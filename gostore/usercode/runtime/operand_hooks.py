@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 import copy
+import uuid
 from typing import Final
 
 from gostore.usercode.syntax_trees import THEN, fill_locations, has_suspension, wrap_in_calls
@@ -20,8 +21,14 @@ SEARCHED: Final = "__searched__"
 """The hook for the right operand of ``in``."""
 COMPUTED: Final = "__computed__"
 """The hook for each operand of an operation that depends on the digits of a value."""
+ITERATED: Final = "__iterated__"
+"""The hook for a value over which a loop or an unpacking iterates."""
+UNPACKED: Final = "__unpacked__"
+"""The same if its items are unpacked too, as in ``for first, *rest in value``."""
+TEMPLATE: Final = "__template__"
+"""The hook for the left operand of ``%``, which may format the right one."""
 DERIVED: Final = "__derived__"
-"""The hook for each operand of an operation that can keep different values apart, such as a sum or a slice."""
+"""The hook for each operand of what can keep different values apart, such as a sum, a slice or a format."""
 AUGMENTED: Final = "__augmented__"
 """The hook for ``target += value`` and the like. It gets (value, target, operator's name), and returns the value."""
 CALLED: Final = "__called__"
@@ -32,16 +39,11 @@ APPLIED: Final = "__applied__"
 _COMPARISONS: Final = (ast.Eq, ast.NotEq, ast.Lt, ast.LtE, ast.Gt, ast.GtE)
 _ARITHMETIC: Final = (ast.Mod, ast.FloorDiv, ast.Div, ast.BitAnd, ast.BitXor, ast.RShift, ast.Sub, ast.Pow)
 _DERIVING: Final = (ast.Add, ast.Mult, ast.BitOr, ast.LShift)
-_UUID_FIELDS: Final = (
-    "fields",
-    "node",
-    "time",
-    "time_low",
-    "time_mid",
-    "time_hi_version",
-    "clock_seq",
-    "clock_seq_low",
+UUID_FIELDS: Final = frozenset(
+    {name for name, value in vars(uuid.UUID).items() if isinstance(value, property)}
+    - {"hex", "bytes", "urn", "version", "variant"}
 )
+"""The attributes of a UUID that show a part of its value."""
 _REWRITTEN: Final = ("range", "set", "frozenset", "isinstance", "super")
 """The functions that other rewrites or the compiler recognize by name."""
 
@@ -109,7 +111,7 @@ def _augmented_operands(statement: ast.AugAssign) -> dict[ast.AST, str]:
 
 
 def _is_plain_lookup(target: ast.expr) -> bool:
-    parts = (ast.Name, ast.Attribute, ast.Subscript, ast.Constant, ast.expr_context)
+    parts = (ast.Name, ast.Attribute, ast.Subscript, ast.Constant, ast.Tuple, ast.UnaryOp, ast.USub, ast.expr_context)
     return all(isinstance(part, parts) for part in ast.walk(target))
 
 
@@ -119,26 +121,36 @@ def _operands_of(node: ast.AST) -> dict[ast.AST, str]:
             return _compared_operands(node)
         case ast.Match(subject, cases) if any(_is_number(case.pattern) for case in cases):
             return {subject: COMPUTED}
-        case ast.For(iter=items) | ast.comprehension(iter=items) if _may_be_text(items):
-            return {items: COMPUTED}  # the characters of an ID
-        case ast.BinOp(ast.Constant(str())):  # formatting
-            return {}
+        case ast.FormattedValue(value, conversion, specification):
+            if conversion < 0:
+                return {value: DERIVED}
+            return {value: COMPUTED} if specification else {}
+        case ast.Slice(lower, upper, step):
+            return {bound: COMPUTED for bound in (lower, upper, step) if bound and not isinstance(bound, ast.Constant)}
+        case ast.BinOp(left, ast.Mod(), right) if not has_suspension(right):
+            return {left: TEMPLATE}
         case ast.BinOp(left, sign, right) if isinstance(sign, (*_ARITHMETIC, *_DERIVING)):
             return dict.fromkeys((left, right), COMPUTED if isinstance(sign, _ARITHMETIC) else DERIVED)
         case ast.Subscript(value, ast.Slice(), ast.Load()):
             return {value: DERIVED}
-        case (
-            ast.Subscript(value, _, ast.Load())
-            | ast.Starred(value, ast.Load())
-            | ast.UnaryOp(ast.USub() | ast.Invert(), value)
-        ):
+        case ast.Subscript(value, _, ast.Load()) | ast.UnaryOp(ast.USub() | ast.Invert(), value):
             return {} if isinstance(value, ast.Constant) else {value: COMPUTED}
-        case ast.Attribute(value, name, ast.Load()) if name in _UUID_FIELDS:
+        case ast.Attribute(value, name, ast.Load()) if name in UUID_FIELDS:
             return {value: COMPUTED}
         case ast.Call(ast.Name("range" | "set" | "frozenset"), args):
             return {arg: COMPUTED for arg in args if not isinstance(arg, ast.Starred | ast.Constant)}
         case ast.Call(function) if getattr(function, "id", "") not in _REWRITTEN:
             return {function: CALLED}
+    return _iterated_operands(node)
+
+
+def _iterated_operands(node: ast.AST) -> dict[ast.AST, str]:
+    match node:
+        case ast.For(target, items) | ast.comprehension(target, items):
+            is_unpacked = any(isinstance(part, ast.Starred) for part in ast.walk(target))
+            return {} if _is_range(items) else {items: UNPACKED if is_unpacked else ITERATED}
+        case ast.Assign([ast.Tuple() | ast.List()], items) | ast.YieldFrom(items) | ast.Starred(items, ast.Load()):
+            return {items: ITERATED}
     return {}
 
 
@@ -155,9 +167,9 @@ def _compared_operands(node: ast.Compare) -> dict[ast.AST, str]:
     return {}
 
 
-def _may_be_text(node: ast.expr) -> bool:
-    """Return false for the calls that other rewrites recognize, which return no text."""
-    return not (isinstance(node, ast.Call) and getattr(node.func, "id", "") in _REWRITTEN)
+def _is_range(node: ast.expr) -> bool:
+    """Return whether ``node`` is a call of ``range``, which the step limit must recognize as the source of a loop."""
+    return isinstance(node, ast.Call) and getattr(node.func, "id", "") == "range"
 
 
 def _has_lambda(node: ast.AST) -> bool:
