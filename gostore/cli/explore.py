@@ -116,10 +116,10 @@ from gostore.system.extras import how_to_install
     "--prune", metavar="FUNCTION", help="A predicate in the file. The search stops at states where it is True."
 )
 @click.option(
-    "--mode", default="exhaustive", show_default=True, type=click.Choice(["exhaustive", "random"]),
+    "--mode", default="exhaustive", show_default=True, type=click.Choice(["exhaustive", "random", "simulation"]),
     help="The search mode. Random search finds deep bugs in large systems, but cannot prove a property.",
 )  # fmt: skip
-@click.option("--seed", type=int, help="The seed of the random mode. The default is 0.")
+@click.option("--seed", type=int, help="The seed of the random mode (default 0) or simulation.")
 @click.option(
     "--limit", "limit_s", default=45.0, show_default=True, type=float, metavar="SECONDS",
     help="The time limit. A search that reaches it is inconclusive.",

@@ -111,6 +111,7 @@ def explore(
     Before it reports that a property holds, the search runs ``simulations`` seeded simulations in which any number of
     timers may expire. A failure within the bounds is a violation. One beyond them makes the result inconclusive, or is
     only noted if ``timers`` was given. ``reductions=False`` selects the plain reference search, without symmetry.
+    ``mode="simulation"`` repeats the simulation whose ``seed`` a verdict names, without a search or a bound on timers.
 
     ``symmetric`` names interchangeable nodes: a role, a list of nodes, or a list of several such groups. The search
     then visits one of the states that differ only in these names. It verifies that the classes and the properties

@@ -24,6 +24,7 @@ from gostore.explore.model.fixed_random import BRANCHING, SAMPLING
 from gostore.explore.model.global_state import Budget, Rules, Step
 from gostore.explore.model.monitors import PlannedRequest
 from gostore.explore.model.network import Network
+from gostore.explore.model.step import StepKind
 from gostore.explore.token_properties import TokenProperties, describe_missing
 from gostore.explore.walk import TokenStep, encode_steps
 from gostore.protocol.class_loading import Runnable
@@ -164,5 +165,5 @@ def budget_of(steps: Iterable[TokenStep | Step]) -> Budget:
     """Return the budget of timers, crashes and duplicates that is sufficient for these steps."""
     steps = list(steps)
     kinds = [step[0] for step in steps]
-    crashes = sum(kind in ("crash", "restart") for kind in kinds) + sum(bool(step[3]) for step in steps)
+    crashes = sum(kind in (StepKind.CRASH, StepKind.RESTART) for kind in kinds) + sum(bool(step[3]) for step in steps)
     return Budget(kinds.count("timer"), crashes, kinds.count("double"))

@@ -14,6 +14,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
+from gostore.check.deliveries import is_delivery_check
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.predicates import Predicate, functions_in, name_of, reads_messages, satisfies, subject_of
 from gostore.explore.confirmation import confirm, confirm_witness
@@ -30,7 +31,7 @@ from gostore.explore.model.observations import Observations
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search.timed_search import TimedSearch
 from gostore.explore.search_config import Setup
-from gostore.explore.second_opinion import with_second_opinion
+from gostore.explore.second_opinion import repeat_simulation, with_second_opinion
 from gostore.explore.timing.choice import NO_PAUSES
 from gostore.explore.timing.concrete_trace import exact_counterexamples
 from gostore.explore.timing.continuous_time import ContinuousTime
@@ -57,13 +58,7 @@ def check_properties(
 ) -> Iterator[Findings]:
     """Check the properties of ``config`` exhaustively, up to the first violation. They share the time to ``end_s``."""
     spec = config.spec
-    parts: list[Callable[[NewLimits], Findings]] = []
-    of_nodes = [function for function in spec.invariants if function not in spec.message_invariants]
-    if spec.check is not None or of_nodes or not spec.has_property:
-        safety = replace(config, spec=spec.replace(always=of_nodes)) if spec.message_invariants else config
-        parts.append(partial(_check_safety, config, safety, search))
-    if spec.message_invariants:  # their search has steps that lose messages, after which a request may wait for ever
-        parts.append(partial(_check_safety, config, _without_check(config, always=spec.message_invariants), search))
+    parts = [partial(_check_safety, config, searched, search) for searched in _safety_configs(config)]
     parts += [partial(_check_reachability, config, search, predicate) for predicate in functions_in(spec.sometimes)]
     parts += [partial(_check_liveness, config, predicate) for predicate in functions_in(spec.eventually)]
     for part in parts:
@@ -71,6 +66,44 @@ def check_properties(
         findings = part(partial(limits_until, end_s if part is parts[-1] else now_s + (end_s - now_s) * TIME_SHARE))
         yield findings
         if findings.violation is not None or findings.stopped == INTERRUPTED:
+            return
+        if part is parts[0] and not findings.approximations and _check_hides_ties(config):
+            alone = next(_safety_configs(_without_check(config)))
+            parts.insert(1, partial(_check_safety, config, alone, search))
+
+
+def _check_hides_ties(config: Setup) -> bool:
+    """Return whether the invariants need a search of their own, in which more clock readings can be equal.
+
+    The check of a history lets each request be strictly later than all earlier replies, even those to other clients.
+    """
+    spec = config.spec
+    has_both = spec.check is not None and len(spec.invariants) > len(spec.message_invariants)
+    is_symbolic = config.parts.clock and not spec.has_ticks
+    return has_both and is_symbolic and not is_delivery_check(spec.check) and len(config.asks) > 1
+
+
+def _safety_configs(config: Setup) -> Iterator[Setup]:
+    """Yield the configuration of each search for a violation of safety."""
+    spec = config.spec
+    of_nodes = [function for function in spec.invariants if function not in spec.message_invariants]
+    if spec.check is not None or of_nodes or not spec.has_property:
+        yield replace(config, spec=spec.replace(always=of_nodes)) if spec.message_invariants else config
+    if spec.message_invariants:  # their search has steps that lose messages, after which a request may wait for ever
+        yield _without_check(config, always=spec.message_invariants)
+
+
+def simulate_properties(config: Setup, seed: int, limits: NewLimits) -> Iterator[Findings]:
+    """Repeat the simulation ``seed`` that follows each search of ``config``, up to the first violation."""
+    runs: list[tuple[Setup, Setup, Predicate | None]] = [(config, one, None) for one in _safety_configs(config)]
+    for goal in functions_in(config.spec.eventually):
+        whole = with_predicate(config, "eventually", goal)
+        runs.append((whole, _without_check(whole, always=None), goal))
+    for whole, searched, predicate in runs or [(config, config, None)]:
+        findings = repeat_simulation(searched, predicate, seed, limits())
+        findings = whole.settled(partial(confirm, whole, findings))
+        yield findings
+        if findings.violation is not None or findings.stopped:
             return
 
 

@@ -12,7 +12,7 @@ from gostore.core.errors import ConfigError
 from gostore.explore.model.approximations import Remedy
 from gostore.explore.search_config import validate_combination
 
-MODES: Final = ("exhaustive", "random")
+MODES: Final = ("exhaustive", "random", "simulation")
 
 SIMULATIONS_MAX: Final = 10_000
 
@@ -40,15 +40,19 @@ class SearchOptions:
             raise ConfigError(f"mode = {mode!r}: expected {' or '.join(map(repr, MODES))}")
         if seed is not None and type(seed) not in (int, str):
             raise ConfigError(f"seed = {seed!r}: expected an integer or a string")
-        if seed is not None and mode != "random":
+        if seed is not None and mode == "exhaustive":
             raise ConfigError(f"seed = {seed!r}: an exhaustive search has no seed; add mode='random', or leave it out")
+        if mode == "simulation" and (type(seed) is not int or not 0 <= seed < SIMULATIONS_MAX):
+            raise ConfigError(
+                f"seed = {seed!r}: mode='simulation' needs a verdict's seed, from 0 to {SIMULATIONS_MAX - 1:,}"
+            )
         if type(self.reductions) is not bool:
             raise ConfigError(f"reductions must be True or False, got {self.reductions!r:.100}")
         if type(self.simulations) is not int or not 0 <= self.simulations <= SIMULATIONS_MAX:
             raise ConfigError(f"simulations must be between 0 and {SIMULATIONS_MAX:,}, got {self.simulations!r:.100}")
         if spec.has_ticks and mode == "random":
             raise ConfigError("mode='random' draws exact times; leave out clock_resolution_s= and clock_ticks=")
-        if not self.restarts and (spec.check != RELIABLE_BROADCAST or mode == "random" or spec.predicates):
+        if not self.restarts and (spec.check != RELIABLE_BROADCAST or mode != "exhaustive" or spec.predicates):
             raise ConfigError(
                 f"restarts = False: only an exhaustive search with check={RELIABLE_BROADCAST!r} and without sometimes= "
                 "or eventually= can model nodes that stay down; otherwise use crashes=0 for safety, or partition= for "

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from gostore.check.specification import Specification
 from gostore.compat.renames import renamed_keywords
@@ -29,7 +29,7 @@ from gostore.explore.model.approximations import Cause, Remedy
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.model.object_states import NAMES
-from gostore.explore.properties import check_properties, with_all_id_orders, with_covered_time
+from gostore.explore.properties import check_properties, simulate_properties, with_all_id_orders, with_covered_time
 from gostore.explore.remedies import SearchOptions
 from gostore.explore.report import build_result
 from gostore.explore.result import Exploration
@@ -117,6 +117,8 @@ def search(
                 config = replace(setup_for(spec, start), reductions=reductions, simulations=options.simulations)
                 if is_random:
                     parts = sample(config, budget, 0 if seed is None else seed, partial(limits_until, end_s))
+                elif mode == "simulation":
+                    parts = list(simulate_properties(config, cast(int, seed), partial(limits_until, end_s)))
                 else:
                     for part in check(config):
                         parts.append(part)

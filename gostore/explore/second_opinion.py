@@ -85,9 +85,7 @@ def with_second_opinion(
     if findings.approximations and not (further_runs or is_large):
         return findings
     limits.end_s = max(limits.end_s, time.monotonic() + GRACE_S)
-    observed = Observations(learners=set(config.observed.learners), conflicts_last=config.observed.conflicts_last)
-    own = replace(config, spec=spec.replace(timers=TIMERS_MAX), parts=copy.deepcopy(config.parts), observed=observed)
-    simulations = _Simulations(own, config, goal, limits)
+    simulations = _Simulations(config, goal, limits)
     with limits.applied():
         # A witness needs steps, and a search that is inconclusive anyway gains only from a counterexample.
         uses_simulator = can_simulate(config) and not config.seeks_witness and not findings.approximations
@@ -96,11 +94,38 @@ def with_second_opinion(
         if (run := simulations.failed_cluster) is not None and simulations.is_within_bounds(run.timeouts):
             further_runs = FALLBACK_RUNS
         if run is not None or not uses_simulator:
-            own.settled(lambda: simulations.run(runs, further_runs))
+            simulations.run_model(runs, further_runs)
     findings = replace(findings, seen={**findings.seen, "simulations": simulations.count})
     if simulations.unevaluated:
         findings = findings.with_remark(f"Note: a simulation ended beyond the bounds with {simulations.unevaluated}.")
     return _with_failure(findings, simulations, has_default_timers=spec.has_default_timers)
+
+
+def repeat_simulation(config: Setup, goal: Predicate | None, seed: int, limits: SearchLimits) -> Findings:
+    """Return the findings of the simulation ``seed`` alone. Any failure is a violation, whatever its timeouts.
+
+    The earlier seeds run too, because each adapts its delays to the timers that those before it have shown.
+    """
+    config = replace(config, spec=config.spec.replace(timers=TIMERS_MAX))
+    simulations = _Simulations(config, goal, limits, first_seed=seed)
+    with limits.applied():
+        if can_simulate(config):
+            simulations.run_clusters(seed + 1)
+        if simulations.failed_cluster is None:
+            simulations.run_model(seed + 1, 0)
+    findings = Findings(bounds={"mode": "simulation", "seed": seed})
+    if (run := simulations.failed_cluster) is not None and run.violation is not None:
+        violation = run.violation._replace(hint="result.simulation is the cluster of this run.")
+        return replace(findings, violation=violation, simulation=run.cluster)
+    if (failed := simulations.failed) is not None:
+        return replace(findings, counterexample=(failed.rules, failed.failure))
+    if limits.stopped:
+        return findings.cut_off(limits.stopped)
+    return findings.with_approximation(Cause.SAMPLING, f"no violation in the simulation with seed {seed}")
+
+
+def _describe_seed(seed: object) -> str:
+    return f'(seed {seed}; mode="simulation", seed={seed} repeats it)'
 
 
 def _with_failure(findings: Findings, simulations: _Simulations, *, has_default_timers: bool) -> Findings:
@@ -110,12 +135,12 @@ def _with_failure(findings: Findings, simulations: _Simulations, *, has_default_
     if failed is not None and simulations.is_within_bounds(failed.timeouts):
         return replace(findings, counterexample=(failed.rules, failed.failure))
     if run is not None and run.violation is not None:
-        subject, claim = f"a simulation (seed {run.cluster.seed})", run.violation.text
+        subject, claim = f"a simulation {_describe_seed(run.cluster.seed)}", run.violation.text
         if simulations.is_within_bounds(run.timeouts):
             hint = f"Only {subject} shows this, so there are no steps; see result.simulation."
             return replace(findings, violation=run.violation._replace(hint=hint), covered=None)
     elif failed is not None:
-        subject, claim = f"a random execution (seed {failed.seed})", failed.failure.what
+        subject, claim = f"a random execution {_describe_seed(failed.seed)}", failed.failure.what
     else:
         return findings
     needed = min(one.timeouts.total() for one in (failed, run) if one is not None)
@@ -128,13 +153,22 @@ def _with_failure(findings: Findings, simulations: _Simulations, *, has_default_
 
 
 class _Simulations:
-    """Runs the configuration ``own``, which is ``searched`` without a bound on timers.
+    """Runs the configuration ``searched`` without a bound on timers, and ignores failures before ``first_seed``.
 
     ``failed`` is a run of the model that fails within the bounds, or else the first that fails beyond them.
     ``failed_cluster`` is the same for the simulator.
     """
 
-    def __init__(self, own: Setup, searched: Setup, goal: Predicate | None, limits: SearchLimits) -> None:
+    def __init__(self, searched: Setup, goal: Predicate | None, limits: SearchLimits, first_seed: int = 0) -> None:
+        own = replace(
+            searched,
+            spec=searched.spec.replace(timers=TIMERS_MAX),
+            parts=copy.deepcopy(searched.parts),
+            observed=Observations(
+                learners=set(searched.observed.learners), conflicts_last=searched.observed.conflicts_last
+            ),
+        )
+        self._first_seed = first_seed
         self.count = 0
         self.unevaluated = ""
         """An error that has ended a simulation beyond the bounds, or ""."""
@@ -153,6 +187,8 @@ class _Simulations:
             run = ClusterRun(self._own, self._goal, seed, durations_s)
             run.perform(self._limits.check_time)
             self.count = seed + 1
+            if seed < self._first_seed:
+                continue
             if run.error is not None:
                 self._excuse(run.error, run.timeouts)
             elif run.violation is not None and self.is_within_bounds(run.timeouts):
@@ -167,7 +203,10 @@ class _Simulations:
             raise error
         self.unevaluated = f"{type(error).__name__}: {error}"
 
-    def run(self, runs: int, further_runs: int) -> None:
+    def run_model(self, runs: int, further_runs: int) -> None:
+        self._own.settled(lambda: self._run_model(runs, further_runs))
+
+    def _run_model(self, runs: int, further_runs: int) -> None:
         network = Network.of(self._own.channels)
         bounded = self._budget._replace(doubles=DOUBLES * network.is_lossy)
         rules = self._own.rules(network, bounded, EXACT)
@@ -180,7 +219,7 @@ class _Simulations:
             run = (first if seed < runs else further).next_run(Random(seed))
             failure = self._failure_of(longer, run)
             self.count, steps = seed + 1, steps + len(run.steps)
-            if failure is not None and self._keep(seed, longer, failure):
+            if failure is not None and seed >= self._first_seed and self._keep(seed, longer, failure):
                 return
 
     def _failure_of(self, rules: Rules, run: SimulatedRun) -> Failure | None:

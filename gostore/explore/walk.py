@@ -68,18 +68,18 @@ class Walk:
         """
         kind, node, what, cut, *draws = encoded
         try:
-            if kind in ("message", "double", "lose"):
+            if kind in (StepKind.MESSAGE, StepKind.DOUBLE, StepKind.LOSE):
                 sender, index = what
-                if kind != "double":  # its copy stays in flight
+                if kind != StepKind.DOUBLE:  # its copy stays in flight
                     self._arrived.add((sender, index))
                 what = self.sent[sender][index]
-            elif kind == "timer":
+            elif kind == StepKind.TIMER:
                 what = self.rules.nodes.states[self.state.nodes[node]].timers[what][0]
-            elif kind == "start":
+            elif kind == StepKind.START:
                 what = tuple(map(tuple, what))
-            elif kind == "wait" and all(type(number) is float for number in what):  # exact times
+            elif kind == StepKind.WAIT and all(type(number) is float for number in what):  # exact times
                 what = tuple(what)
-            elif kind == "wait":
+            elif kind == StepKind.WAIT:
                 resolution_s, seconds, slow = what
                 what = float(resolution_s), float(seconds), int(slow)
             return Step(StepKind(kind), node, what, cut, tuple(draws))

@@ -1,8 +1,11 @@
 """Simulations and the reference search cross-check a search that holds."""
 
+import re
+
 import pytest
 
 import gostore as gs
+from gostore.core.errors import ConfigError
 from gostore.explore.model.object_states import LocalCallbacks
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.sampling.cluster_run import ClusterRun
@@ -41,6 +44,48 @@ def test_a_failure_beyond_a_chosen_bound_is_noted(timers):
     result = gs.explore(SPEC, timers=timers)
     assert (result.outcome, result.checked.seen["timeouts_of_failed_simulation"]) == ("holds", 5)
     assert "timers=5" in result.summary
+
+
+class Gambler(Counter):
+    def on_timer(self, name):
+        self.count += 1
+        self.has_lost = self.count == 4 and self.me.random.random() < 0.2
+        if self.count < 4:
+            self.on_start()
+
+    def on_request(self, request):
+        return getattr(self, "has_lost", False)
+
+
+@pytest.mark.parametrize(
+    "properties",
+    [
+        {"always": lambda nodes: not nodes["n1"].on_request(None)},
+        {"always": lambda nodes, messages: not nodes["n1"].on_request(None), "clock_drift": 0.1, "crashes": 1},
+        {"always": lambda nodes: not nodes["n1"], "peek": "lost?", "clock_drift": 0},
+    ],
+)
+def test_the_seed_of_a_verdict_repeats_its_failure(properties):
+    first = gs.explore(Gambler, 1, simulations=20, **properties)
+    seed = int(re.search(r'mode="simulation", seed=(\d+)', first.reason)[1])
+    *earlier, again = (gs.explore(first.spec, mode="simulation", seed=one) for one in range(seed + 1))
+    assert (again.outcome, again.states) == ("violated", 0)
+    assert all(one.simulation is None for one in earlier)
+    if first.simulation is None:
+        assert again.replay().reproduced
+    else:
+        assert again.space_time().text() == first.simulation.space_time().text()
+
+
+@pytest.mark.parametrize("argument", ["always", "sometimes", "eventually"])
+def test_a_simulation_without_a_failure_proves_nothing(argument):
+    assert gs.explore(Gambler, 1, mode="simulation", seed=0, **{argument: lambda nodes: True}).outcome == "inconclusive"
+
+
+@pytest.mark.parametrize("seed", [None, -1, "a", 10**6])
+def test_a_simulation_needs_a_valid_seed(seed):
+    with pytest.raises(ConfigError, match="seed"):
+        gs.explore(SPEC, mode="simulation", seed=seed)
 
 
 def test_simulations_stop_at_a_pruned_state():

@@ -60,7 +60,7 @@ def shrink_counterexample(
 def is_enabled(rules: Rules, state: GlobalState, step: Step, taken: Sequence[Step]) -> bool:
     """Return whether ``step`` can follow the steps ``taken``, which have led to the global ``state``."""
     if step.kind == StepKind.START:
-        return all(one.kind == "start" for one in taken) and opening_of([*taken, step])[-1] == step
+        return all(one.kind == StepKind.START for one in taken) and opening_of([*taken, step])[-1] == step
     if rules.network.is_lossy and step.kind == StepKind.LOSE:  # only a game and an invariant of messages have this step
         return bool(state.messages >> step.what & 1)
     if rules.timing is not None:

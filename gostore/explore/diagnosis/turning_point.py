@@ -172,13 +172,13 @@ class _TurningPointSearch:
         while self.lost_after > 0 and self._is_lost(self._course.states[self.lost_after - 1]):
             self.lost_after -= 1
         first = max(self.lost_after - 1, 0)
-        if last < 0 or is_power_cut(steps[first]) or steps[first].kind == "lose":
+        if last < 0 or is_power_cut(steps[first]) or steps[first].kind == StepKind.LOSE:
             return min(first, last)
         if self._course.rules.rounds is not None:  # no step of a round can be delayed
             return first if self.lost_after else last
-        begins = first == 0 and steps[0].kind == "timer"
+        begins = first == 0 and steps[0].kind == StepKind.TIMER
         blamed = [index for index in range(first + begins, last) if not _only_repeats(self._course, index)]
-        fallback = first if self.lost_after and first in blamed and steps[first].kind != "request" else last
+        fallback = first if self.lost_after and first in blamed and steps[first].kind != StepKind.REQUEST else last
         return next((index for index in blamed if self._is_fatal(index)), fallback)
 
     def _is_lost(self, state: GlobalState) -> bool:

@@ -71,10 +71,14 @@ def _with_duplicates(rules: Rules, stem: Sequence[Step], root: FairState) -> lis
     steps, states = list(stem), [rules.first()]
     while True:  # each round takes a step or marks one
         index = len(states) - 1
-        needed = root.in_flight if index == len(steps) else (steps[index].what,) * (steps[index].kind == "message")
+        needed = (
+            root.in_flight if index == len(steps) else (steps[index].what,) * (steps[index].kind == StepKind.MESSAGE)
+        )
         if missing := Counter(needed) - Counter(rules.in_flight(states[-1])):
             index = max(
-                place for place in range(index) if steps[place].kind == "message" and steps[place].what in missing
+                place
+                for place in range(index)
+                if steps[place].kind == StepKind.MESSAGE and steps[place].what in missing
             )
             steps[index] = steps[index]._replace(kind=StepKind.DOUBLE)
             del states[index + 1 :]

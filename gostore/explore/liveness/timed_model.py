@@ -72,7 +72,7 @@ class TimedFairModel(FairModel):
             at_most(present_of(node), variable, zones.memory_s(variable)).negated()
             for variable in state.time.variables
             for node in range(self.rules.count)
-            if variable.kind is not VariableKind.PRESENT and self.timing.is_symbolic
+            if variable.kind not in (VariableKind.PRESENT, VariableKind.REPLIED) and self.timing.is_symbolic
         )
         false = [guards for guards, is_true in self._cases(state.nodes, state.time) if not is_true]
         return [guards and (*guards, *late) for guards in false if zones.allows(state.time, (*guards, *late))]

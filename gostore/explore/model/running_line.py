@@ -6,6 +6,7 @@ import sys
 import traceback
 from collections.abc import Iterable
 from pathlib import Path
+from types import FrameType
 from typing import NamedTuple
 
 from gostore.core.policy_slots import PolicySource
@@ -37,9 +38,10 @@ class LineFinder:
     def __init__(self, sources: Iterable[PolicySource]) -> None:
         self._sources = {source.filename: source for source in sources}
 
-    def __call__(self) -> RunningLine:
+    def __call__(self, frames: Iterable[tuple[FrameType, int]] = ()) -> RunningLine:
+        """Look at ``frames`` and their lines, innermost first; by default, at those of the caller."""
         is_logging = False
-        for frame, line in traceback.walk_stack(sys._getframe(1)):
+        for frame, line in frames or traceback.walk_stack(sys._getframe(1)):
             code, module = frame.f_code, str(frame.f_globals.get("__name__"))
             is_logging |= module == "logging"
             source = self._sources.get(code.co_filename)

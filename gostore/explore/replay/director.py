@@ -204,7 +204,7 @@ class Director:
         self.halts: dict[str, Outcome] = {
             self.names[node]: self._walk.rules.nodes.start(node, tuple(draws)).cuts[abs(cut) - 1]
             for kind, node, _, cut, *draws in self._steps
-            if kind == "start" and cut
+            if kind == StepKind.START and cut
         }
         """Maps a node to the crash point at which it halts, for crashes that a timed power cut cannot hit."""
         self._carrier = ManualNetwork()

@@ -15,6 +15,7 @@ from gostore.check.specification import Specification
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.model.global_state import Step
+from gostore.explore.model.step import StepKind
 from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search_config import Setup
 from gostore.explore.walk import Walk
@@ -41,7 +42,7 @@ def schedule_of(token: Token, found: Setup) -> Steps | None:
     if (
         found.peek is not None
         or token.kind == "eventually"
-        or any(kind in ("timer", "wait") or cut for kind, _, _, cut, *_ in token.steps)
+        or any(kind in (StepKind.TIMER, StepKind.WAIT) or cut for kind, _, _, cut, *_ in token.steps)
     ):
         return None
     steps = _build_schedule(token, found)
@@ -55,7 +56,7 @@ def _build_schedule(token: Token, config: Setup) -> Steps:
     arrives: dict[tuple[int, int], list[int]] = {}
     """Maps a message, as (sender, index among its messages), to the numbers of the steps in which it arrives."""
     for number, (kind, _, what, *_) in enumerate(token.steps, 1):
-        if kind in ("message", "double"):
+        if kind in (StepKind.MESSAGE, StepKind.DOUBLE):
             arrives.setdefault((what[0], what[1]), []).append(number)
     schedule: Steps = []
     active: dict[tuple[int, str], tuple[int, bool]] = {}
@@ -89,11 +90,11 @@ def _entries_for(walk: Walk, step: Step) -> Steps:
     """Return the schedule entries, without times, for a step's client request, crash or restart."""
     kind, node, what = step[:3]
     rules, state, name = walk.rules, walk.state, walk.rules.nodes.names[node]
-    if kind == "request":
+    if kind == StepKind.REQUEST:
         ask = rules.clients.next_request(state.clients, what)
         return [request_step(name, ask.kind, ask.args)]
     cut: Steps = [("power_cut", name)] if rules.nodes.states[state.nodes[node]].is_up else []
-    return cut if kind == "crash" else [*cut, ("restart", name)] if kind == "restart" else []
+    return cut if kind == StepKind.CRASH else [*cut, ("restart", name)] if kind == StepKind.RESTART else []
 
 
 def _reproduces(schedule: Steps, config: Setup) -> bool:

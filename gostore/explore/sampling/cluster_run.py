@@ -190,7 +190,7 @@ class ClusterRun:
         else:
             self.clocks.advance_to_deadline(node, deadline_s)
         # A message that is about to be handled is neither in flight nor at its node.
-        if self.config.parts.clock and not self._reads_messages:
+        if self.config.spec.is_timed and not self._reads_messages:
             self._check_state()
         return not self._is_over
 
@@ -268,7 +268,7 @@ class ClusterRun:
     def _reaches_goal(self) -> bool:
         """Let time pass without events, and return whether the goal is true meanwhile. Invariants apply too."""
         idle_since_s, nodes = self.clocks.now_s, self.cluster.running_instances()
-        for seconds in WAITS_S if self.config.parts.clock else (0.0,):
+        for seconds in WAITS_S if self.config.spec.is_timed else (0.0,):
             self.clocks.advance(idle_since_s + quantized(seconds))
             self._check_state()
             if self._goal is not None and satisfies("eventually", self._goal, nodes, self.config.names):

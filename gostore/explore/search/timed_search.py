@@ -17,6 +17,7 @@ from gostore.core.plural import plural
 from gostore.explore.model.approximations import Cause, Remedy
 from gostore.explore.model.durations import longest
 from gostore.explore.model.global_state import GlobalState, Step
+from gostore.explore.model.step import StepKind
 from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.timing.continuous_time import ContinuousTime, deadline_of
 from gostore.explore.timing.ticks import describe_seconds
@@ -43,7 +44,7 @@ class TimedSearch(ReferenceSearch):
         return len(self._distinct)
 
     def _enqueue(self, state: GlobalState, came_from: tuple[GlobalState, Step] | None) -> None:
-        if came_from is not None and came_from[1].kind == "timer":
+        if came_from is not None and came_from[1].kind == StepKind.TIMER:
             self._expired.add((came_from[1].node, came_from[1].what))
         rivals = self._rivals(state)
         if not any(self._subsumes(rival, state) for rival in rivals):

@@ -99,7 +99,7 @@ def exact_counterexamples(
 ) -> Iterator[Counterexample]:
     """Yield executions with exact times that take the steps of ``failure``, and end under one of the ``endings``."""
     exact_rules = config.rules(rules.network, rules.budget, EXACT)
-    if not failure.steps or failure.steps[-1].kind == "start":
+    if not failure.steps or failure.steps[-1].kind == StepKind.START:
         try:
             exact_rules.started(failure.steps)
         except ViolationFound as error:

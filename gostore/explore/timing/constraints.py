@@ -31,6 +31,8 @@ class VariableKind(IntEnum):
     NEW_JITTERED = 6
     NEW_DEADLINE = 7
     """The last two kinds exist only within the step that creates them."""
+    REPLIED = 8
+    """The latest reply of which a client knows. A zone keeps only which readings precede it."""
 
 
 class TimeVariable(NamedTuple):

@@ -58,6 +58,24 @@ def deadline_of(node: int, index: int) -> TimeVariable:
     return TimeVariable(VariableKind.DEADLINE, node, index)
 
 
+def _reply_to(client: int) -> TimeVariable:
+    return TimeVariable(VariableKind.REPLIED, -1, client)
+
+
+def _known_replies(rules: Rules, before: GlobalState, after: GlobalState) -> dict[TimeVariable, TimeVariable]:
+    """Return the source of the latest reply of which each client knows, if that client can send a request."""
+    clients = rules.clients
+    progress = zip(clients.states[before.clients].at, clients.states[after.clients].at, strict=True)
+    answered = {client for client, (old, new) in enumerate(progress) if old // 2 != new // 2}
+    is_known_to_all = answered and clients.monitor.checks_requests  # A history orders the requests of all clients.
+    sources = {}
+    for client in clients.can_ask(after.clients):
+        is_new = not isinstance(before.time, Zone) or is_known_to_all or client in answered
+        variable = _reply_to(client)
+        sources[variable] = present_of(0) if is_new or variable not in before.time.variables else variable
+    return sources
+
+
 class ContinuousTime(Timing):
     """The model of time in which one state stands for a zone. ``scales`` outlives a restart of the search.
 
@@ -142,16 +160,12 @@ class ContinuousTime(Timing):
             return (at_most(deadline_of(step.node, names.index(step.what)), present, 0),)
         if not self.is_symbolic or not (use.has_read or step.kind == StepKind.REQUEST):
             return ()
-        earlier = [variable for variable in state.time.variables if variable.kind is VariableKind.READING]
-        # A client may have learned of any earlier step, and a check orders the requests of all clients.
-        is_ordered = step.kind == StepKind.REQUEST and (
-            self._has_check or rules.clients.states[state.clients].at[step.what]
-        )
-        if not is_ordered:
-            known = self._held_by(
-                [state.nodes[step.node]], [step.what] if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE) else []
-            )
-            earlier = [variable for variable in earlier if variable.node == step.node or variable in known]
+        arriving = [step.what] if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE) else []
+        known = self._held_by([state.nodes[step.node]], arriving)
+        readings = [variable for variable in state.time.variables if variable.kind is VariableKind.READING]
+        if step.kind == StepKind.REQUEST:  # Concurrent requests may get equal readings.
+            known.update(one for one in readings if state.time.precedes(one, _reply_to(step.what)))
+        earlier = [variable for variable in readings if variable.node == step.node or variable in known]
         return tuple(at_most(present, variable, 0, is_real=True).negated() for variable in (ORIGIN, *earlier))
 
     def _held_by(self, states: Iterable[int], messages: Iterable[int]) -> set[TimeVariable]:
@@ -261,6 +275,8 @@ class ContinuousTime(Timing):
             earlier = iter([variable for variable in sent if variable.number == message])
             for copy in range(copies):
                 sources[TimeVariable(VariableKind.SENT, -1, message, copy)] = next(earlier, present_of(0))
+        if self.is_symbolic:
+            sources |= _known_replies(rules, before, after)
         return ZoneUpdate(tuple(constraints), tuple(sources.items()))
 
     def _deadline_constraints(self, deadline: TimeVariable, seconds: float, outcome: Outcome) -> list[Constraint]:
@@ -306,6 +322,7 @@ class ContinuousTime(Timing):
                 result = function()
         except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError, StopIteration) as raised:
             error = raised  # It counts only if some time gives these results of the comparisons.
+            run.note_refusal(raised)
         return Evaluation(result, error, ClockUse.of(run))
 
     def peek(self, rules: Rules, state: int, event: Event) -> Outcome:

@@ -25,9 +25,11 @@ import operator
 import re
 import struct
 import sys
+import traceback
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from fractions import Fraction
+from types import FrameType
 from typing import Any, ClassVar, Final, NamedTuple
 
 from gostore.core.user_arguments import from_numpy_scalar
@@ -45,6 +47,7 @@ from gostore.explore.timing.constraints import (
     between,
 )
 from gostore.explore.timing.print_statements import printing_lines
+from gostore.usercode.module_origin import is_library
 from gostore.usercode.runtime.virtual_time import EPOCH_S, SymbolicTime
 
 COMPARISONS_MAX: Final = 64
@@ -218,9 +221,24 @@ class ClockRun:
         line = self._find_line()
         return line.is_logging or (line.source is not None and line.number in printing_lines(line.source.source))
 
+    def note_refusal(self, error: Exception) -> None:
+        """Note a use that is not modelled if a library has raised ``error`` because a reading is no plain number."""
+        if frames := _refusing_frames(error):
+            self.unmodelled = self.unmodelled or f"a clock reading is passed to a library{self._find_line(frames)}"
+
     def note_unmodelled(self, use: str) -> None:
         if not self.unmodelled and not self.only_prints():
             self.unmodelled = f"a clock reading {use}{self._find_line()}"
+
+
+def _refusing_frames(error: Exception) -> list[tuple[FrameType, int]]:
+    """Return the frames of a ``TypeError`` that a library has raised for a reading, innermost first; otherwise none."""
+    if not isinstance(error, TypeError):
+        return []
+    frames = [*traceback.walk_tb(error.__traceback__)][::-1]
+    innermost = frames[0][0]
+    is_in_library = is_library(innermost.f_globals.get("__name__")) and innermost.f_globals is not globals()
+    return frames if is_in_library and Reading in map(type, innermost.f_locals.values()) else []
 
 
 def _comparison(operation: Callable[[Any, Any], bool]) -> Any:

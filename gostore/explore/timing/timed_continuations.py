@@ -37,9 +37,9 @@ class TimedContinuations:
 
     def steps(self, state: GlobalState, *, timers_overtake: bool = False) -> list[Step]:
         steps = [step for step in self.rules.steps(state) if step.kind != StepKind.LOSE]
-        urgent = ["request", "restart"]
+        urgent = [StepKind.REQUEST, StepKind.RESTART]
         if self._timing.max_delay_s is None and not timers_overtake:
-            urgent.append("message")
+            urgent.append(StepKind.MESSAGE)
         if any(step.kind in urgent for step in steps):
             return [step for step in steps if step.kind != StepKind.TIMER]
         return steps

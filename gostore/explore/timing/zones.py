@@ -9,8 +9,8 @@ most by which ``i`` may be later than ``j``. The bounds are tight, so zones are 
 Drifting clocks need two matrices: one in real time, and one in the values that the clocks show. A bound between two
 variables of the same clock carries over from either to the other, widened by the drift.
 
-Every operation returns at least the times that are possible. It may return more: it keeps only constraints that are
-differences, and it forgets bounds that are longer than any duration of the protocol. A proof over zones is therefore
+Every operation returns at least the times that are possible. It may return more: it keeps only the differences that
+constraints imply, and it forgets bounds that are longer than any duration of the protocol. A proof over zones is thus
 sound, and :mod:`~gostore.explore.timing.concrete_trace` solves the exact constraints of a counterexample.
 """
 
@@ -20,7 +20,8 @@ import functools
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import chain, permutations
+from fractions import Fraction
+from itertools import chain, permutations, product
 from operator import le
 from typing import Final, NamedTuple
 
@@ -60,6 +61,10 @@ class Zone:
     def includes(self, other: Zone) -> bool:
         return self is other or (self.variables == other.variables and all(map(le, other.bounds, self.bounds)))
 
+    def precedes(self, one: TimeVariable, other: TimeVariable) -> bool:
+        """Return whether ``one`` is never later than ``other`` in real time."""
+        return self.bounds[self.variables.index(one) * len(self.variables) + self.variables.index(other)] <= 0
+
     def earliest_s(self, variable: TimeVariable) -> float:
         """Return the least real time of ``variable`` since the origin."""
         return round(-self.bounds[self.variables.index(variable)] / UNIT / NANOSECONDS, 9)
@@ -98,6 +103,9 @@ class Zones:
         """Return the zone at the instant after a step. A constraint that cannot hold is skipped, for a replay."""
         matrices = _Matrices(self, zone)
         matrices.constrain(update.constraints)
+        for constraint in update.constraints:
+            if constraint.difference() is None:
+                matrices.constrain(matrices.implied_differences(constraint))
         matrices.assign(update.sources)
         return matrices.frozen()
 
@@ -107,6 +115,7 @@ class Zones:
         matrices.release_present()
         matrices.constrain(self.time_limits(zone.variables))
         matrices.widen(forgets_past)
+        matrices.forget_times_of_replies()
         return matrices.frozen()
 
     def time_limits(self, variables: Iterable[TimeVariable]) -> Iterator[Constraint]:
@@ -181,18 +190,46 @@ class _Matrices:
     def excludes(self, constraints: Sequence[Constraint]) -> bool:
         """Return whether linear programming shows that ``constraints`` that are no differences cannot hold together."""
         sums = [
-            ([(self._index(variable), factor) for variable, factor in one.terms], one.bound_ns) for one in constraints
+            ([(self._index(variable), factor) for variable, factor in one.terms], one.bound_ns * UNIT - one.is_strict)
+            for one in constraints
         ]
         used, clocks = sorted({0, *(index for terms, _ in sums for index, _ in terms)}), self._matrices[-1]
         for later, earlier in permutations(used, 2):
             if (bound := clocks[later][earlier]) != math.inf:
-                sums.append(([(later, 1), (earlier, -1)], -(-int(bound) // UNIT)))
+                sums.append(([(later, 1), (earlier, -1)], -(-int(bound) // UNIT) * UNIT))
         rows = []
-        for terms, bound_ns in sums:  # Each value is an unknown less that of the origin, so it may be negative.
-            row: dict[int, Rational] = {CONSTANT: bound_ns}
+        for terms, most in sums:  # Each value is an unknown less that of the origin, so it may be negative.
+            row: dict[int, Rational] = {CONSTANT: most}
             add_scaled(row, [*terms, (0, -sum(factor for _, factor in terms))], -1)
             rows.append(row)
         return solve(rows, len(clocks)) is None
+
+    def implied_differences(self, constraint: Constraint) -> list[Constraint]:
+        """Return bounds on the differences within a longer sum, which follow from the least value of its rest."""
+        terms: dict[TimeVariable, Rational] = dict(constraint.terms)
+        add_scaled(terms, [(ORIGIN, 1)], -sum(terms.values()))  # The origin is 0, and makes it a sum of differences.
+        implied = []
+        for later, earlier in _opposite_pairs(terms):
+            rest = dict(terms)
+            factor = _take_difference(rest, later, earlier)
+            if (least_ns := self._least_ns(rest)) is not None:
+                bound_ns = math.ceil(Fraction(constraint.bound_ns - least_ns) / factor)
+                implied.append(Constraint(((later, 1), (earlier, -1)), bound_ns, constraint.is_strict))
+        return implied
+
+    def _least_ns(self, terms: dict[TimeVariable, Rational]) -> Rational | None:
+        """Use up a sum of differences, and return a lower bound on it, or None. Any pairing of its terms gives one."""
+        least_ns: Rational = 0
+        while terms:  # Each turn removes a term.
+            bound, later, earlier = min((self._bound(*pair[::-1]), *pair) for pair in _opposite_pairs(terms))
+            if bound == math.inf:
+                return None
+            least_ns += _take_difference(terms, later, earlier) * (-int(bound) // UNIT)
+        return least_ns
+
+    def _bound(self, later: TimeVariable, earlier: TimeVariable) -> float:
+        row, column = self._index(later), self._index(earlier)
+        return self._matrices[-1][row][column]
 
     def _carry(self, source: Matrix, target: Matrix, least: float, most: float) -> bool:
         """Apply the bounds of ``source`` to ``target``, where a duration is ``least`` to ``most`` times as long."""
@@ -241,6 +278,17 @@ class _Matrices:
             if has_changed:
                 _close(matrix)
 
+    def forget_times_of_replies(self) -> None:
+        """Keep only which readings precede each reply, so that its time distinguishes no further zones."""
+        kinds, real = [variable.kind for variable in self._variables], self._matrices[0]
+        for reply in (index for index, kind in enumerate(kinds) if kind is VariableKind.REPLIED):
+            earlier = [one for one, kind in enumerate(kinds) if kind is VariableKind.READING and real[one][reply] <= 0]
+            for matrix in self._matrices:
+                for row in matrix:
+                    row[reply] = min((row[one] for one in earlier if matrix is real), default=math.inf)
+                matrix[reply] = [math.inf] * len(matrix)
+                matrix[reply][reply] = 0
+
     def _separate_clocks(self) -> None:
         """Forget how the values of different clocks relate, unless the protocol compares them."""
         scales, clocks = self._zones.scales, self._matrices[-1]
@@ -249,6 +297,17 @@ class _Matrices:
             for later, earlier in permutations(range(len(clocks)), 2):
                 if (later, earlier) not in related:
                     clocks[later][earlier] = math.inf
+
+
+def _opposite_pairs(terms: dict[TimeVariable, Rational]) -> Iterator[tuple[TimeVariable, TimeVariable]]:
+    return product([one for one in terms if terms[one] > 0], [one for one in terms if terms[one] < 0])
+
+
+def _take_difference(terms: dict[TimeVariable, Rational], later: TimeVariable, earlier: TimeVariable) -> Rational:
+    """Remove the greatest multiple of ``later - earlier`` from a sum, and return its factor."""
+    factor = min(terms[later], -terms[earlier])
+    add_scaled(terms, [(later, 1), (earlier, -1)], -factor)
+    return factor
 
 
 def _tighten(matrix: Matrix, later: int, earlier: int, bound: float) -> bool:

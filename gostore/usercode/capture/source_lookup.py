@@ -149,7 +149,8 @@ class _Text:
                     path, variables = f"{path}.<locals>.", variables | variables_of(node)
             inside = [inner for inner in ast.iter_child_nodes(node) if self._lambdas or not isinstance(inner, ast.expr)]
             for inner in reversed(inside):  # A lambda in a decorator or a default belongs to the enclosing scope.
-                waiting.append((inner, *enclosing) if inner in outside else (inner, path, variables))
+                scope = enclosing if inner in outside else (path, variables)
+                waiting.append((inner, *scope))
 
 
 @functools.lru_cache(maxsize=_TEXTS_MAX)

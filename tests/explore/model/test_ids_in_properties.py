@@ -146,10 +146,15 @@ def test_an_id_is_watched_on_each_path_to_a_property(define, path):
     assert gs.explore(result.spec, simulations=0).outcome == "inconclusive", "no cache hides the use"
 
 
+def test_a_reading_that_a_library_refuses_is_inconclusive(define):
+    assert "(use)" in search(define("self.me.now()", "json.dumps(own)"), clock_drift=0).reason
+
+
+# A state is expanded as soon as `prune` is false at one of its times, so the other times are not tried.
 @pytest.mark.slow
-@pytest.mark.parametrize("path", PATHS)
+@pytest.mark.parametrize("path", [path for path in PATHS if not path.startswith("prune")])
 @pytest.mark.parametrize("draw", ["self.me.now()", "random.random()", "random.randrange(3)"])
-@pytest.mark.parametrize("use", ["bool(own > 0.9)", "int(own * 7) % 2 == 1", "json.dumps(own) > '0.9'"])
+@pytest.mark.parametrize("use", ["bool(own > 0.9)", "int(own * 7) % 2 == 1", "str(own) > '0.9'"])
 def test_a_proof_has_seen_both_results_of_a_test_on_a_reading_or_draw(define, path, draw, use):
     module = define(draw, use, *PATHS[path])
     result = search(module, clock_drift=0)
