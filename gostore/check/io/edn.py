@@ -161,7 +161,10 @@ class Reader:
         if len(items) % 2:
             raise EdnSyntaxError("the last key of a map has no value", at)
         try:
-            return dict(zip(items[::2], items[1::2], strict=True))
+            entries = dict(zip(items[::2], items[1::2], strict=True))
+            if 2 * len(entries) < len(items):
+                raise EdnSyntaxError("a map has the same key twice", at)
+            return entries
         except TypeError:  # a key is a collection, which never happens in the map of an operation
             return {repr(key): value for key, value in zip(items[::2], items[1::2], strict=True)}
 

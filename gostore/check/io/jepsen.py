@@ -21,6 +21,7 @@ import json
 import re
 from bisect import bisect_right
 from collections.abc import Iterable
+from contextlib import suppress
 from datetime import UTC, datetime
 from itertools import islice
 from typing import Any, Final, cast
@@ -49,6 +50,8 @@ _FIELDS: Final = ("process", "type", "f", "key", "value")
 _TIME_FIELDS: Final = ("time", "timestamp", "ts", "wall-time", "wall_time", "datetime", "index")
 """The fields with which the order of the lines is compared, in the order of preference."""
 _USED_FIELDS: Final = frozenset({*_FIELDS, *_TIME_FIELDS, "final?", "final"})
+_NUMBER: Final = re.compile(r"-?\d{1,30}(?:\.\d+)?")
+_TIME_OF_DAY: Final = re.compile(r"(\d\d?):(\d\d):(\d\d(?:[.,]\d+)?)")
 _NEMESIS: Final = "operations of the nemesis"
 _FAMILIES: Final[dict[str, tuple[str, ...]]] = {
     "key_value": ("get", "put", "append"),
@@ -122,7 +125,7 @@ def _entry(form: Any, line: int, name: str, text: str, report: ReadingReport) ->
         raise line_error(name, line, "the field f, the operation's name", text)
     time = fields.get("time")
     time_s = time / 1e9 if isinstance(time, int | float) and not isinstance(time, bool) else None
-    stamps = (_stamp(fields.get(field)) for field in _TIME_FIELDS)
+    stamps = (_stamp(fields.get(field), line, report) for field in _TIME_FIELDS)
     stamp = next((one for one in stamps if one is not None), None)
     is_final = bool(fields.get("final?") or fields.get("final"))
     return [HistoryLine(line, process, type_, f, fields.get("value"), fields.get("key"), time_s, text, stamp, is_final)]
@@ -133,17 +136,23 @@ def _is_nemesis(process: Any) -> bool:
     return isinstance(process, str) and process.removeprefix(":").startswith("nemesis")
 
 
-def _stamp(value: Any) -> float | None:
-    """Return a number or a date in ISO format as a number, and None for any other value."""
-    if type(value) in (int, float):
-        return cast("float", value)
-    if not isinstance(value, str):
+def _stamp(value: Any, line: int, report: ReadingReport) -> float | None:
+    """Return a number, a date in ISO format or a time of day as a number. Report any other value, and return None."""
+    if value is None or type(value) in (int, float):
+        return cast("float | None", value)
+    text = str(value).strip()
+    if _NUMBER.fullmatch(text):
+        return float(text) if "." in text else int(text)
+    with suppress(ValueError):
+        moment = datetime.fromisoformat(text)
+        return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
+    clock = _TIME_OF_DAY.search(text)
+    if clock is None or clock.end() < len(text):
+        report.skip("times that are neither numbers nor in ISO format, so the order of lines is not verified", line)
         return None
-    try:
-        moment = datetime.fromisoformat(value)
-    except ValueError:
-        return None
-    return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
+    if clock.start():  # The order of day and month is ambiguous.
+        report.skip("dates that are not in ISO format; only their times of day are compared", line)
+    return 3600 * int(clock[1]) + 60 * int(clock[2]) + float(clock[3].replace(",", "."))
 
 
 # text logs
@@ -157,6 +166,7 @@ _LIKE_OPERATION: Final = re.compile(
 )
 """Matches an operation that is damaged or comes from an unknown logger. Skipping it could change the verdict."""
 _DATE: Final = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d(?:[.,]\d+)?")
+_COLOUR: Final = re.compile(r"\x1b\[[\d;]*m")
 _LEVEL: Final = r"(?:TRACE|DEBUG|INFO|WARN|ERROR|FATAL)"
 _OTHER: Final = re.compile(
     rf"(?:\d{{4}}-\d\d-\d\d\s.*\b{_LEVEL}\b|{_LEVEL}\s+\[|{_LEVEL}\s+(?!jepsen\.(?:util|print))[\w.$-]+\s+-\s)"
@@ -166,7 +176,8 @@ _OTHER: Final = re.compile(
 
 def is_log_line(line: str) -> bool:
     """Return whether a line looks like part of a Jepsen log: an operation, or a message of another logger."""
-    return _OPERATION.fullmatch(line.strip()) is not None or _OTHER.match(line.strip()) is not None
+    stripped = _COLOUR.sub("", line).strip()
+    return _OPERATION.fullmatch(stripped) is not None or _OTHER.match(stripped) is not None
 
 
 @deep_values
@@ -175,7 +186,7 @@ def read_log(text: str | Iterable[str], name: str, report: ReadingReport) -> lis
     entries: list[HistoryLine] = []
     foreign = False
     for number, line in enumerate(text.split("\n") if isinstance(text, str) else text, 1):
-        stripped = line.strip()
+        stripped = _COLOUR.sub("", line).strip()
         parsed = _OPERATION.fullmatch(stripped)
         if parsed is None:
             other = _OTHER.match(stripped) is not None
@@ -205,8 +216,9 @@ def _log_entry(parsed: re.Match[str], number: int, name: str, report: ReadingRep
         report.skip("the text after an operation's value", number)
     process = int(parsed["process"]) if parsed["process"].isdecimal() else parsed["process"][1:]
     value = forms[1] if len(forms) > 1 else None
-    date = _DATE.search(parsed["head"] or "")
-    stamp = _stamp(date[0]) if date else None
+    head = parsed["head"] or ""
+    date = _DATE.search(head) or _TIME_OF_DAY.search(head)
+    stamp = _stamp(date[0], number, report) if date else None
     return HistoryLine(number, process, parsed["type"], str(forms[0]), value, text=parsed.string, stamp=stamp)
 
 
@@ -269,8 +281,14 @@ def _own_history(entries: list[HistoryLine], name: str, model: CustomModel) -> H
 
     for operation, entry in pair_completions(entries, name, begin):
         if entry is not None:
+            if entry.f != operation.kind or entry.key not in (None, operation.key):
+                raise line_error(name, entry.line, _expected_return(operation), entry.text)
             finish(history, operation, entry, entry.value)
     return history
+
+
+def _expected_return(operation: Operation) -> str:
+    return f"the return of the operation that process {operation.process} invoked ({operation.kind})"
 
 
 def _model(entries: list[HistoryLine], name: str, expected: str, models: tuple[str, ...]) -> str:
@@ -366,7 +384,7 @@ def _misfit(entry: HistoryLine, model: str) -> str:
 def _finish(history: History, operation: Operation, entry: HistoryLine, model: str, reading: HistoryReadOptions) -> str:
     kind, value, reads = entry.f, entry.value, entry.f in _READS
     if (operation.kind, operation.key) != (kind, entry.key):
-        return f"the return of the operation that process {entry.process} invoked ({operation.kind})"
+        return _expected_return(operation)
     if not reads and model != "lock" and value is not None and value != operation.argument:
         return f"the value of the invocation, {operation.argument!r}"
     if entry.type == "ok" and kind in ("read", "get") and value is None and reading.nil_unknown:
