@@ -109,8 +109,10 @@ class Setup:
         check = self.check
         if isinstance(check, CustomModel) and NAMES in self.parts.shared:
             return check.wrapped_in(self.watched)
-        if isinstance(check, Delivered | Replied):
-            return type(check)(self.watched(check.function))
+        if isinstance(check, Delivered):
+            return Delivered(self.watched(check.function))
+        if isinstance(check, Replied):
+            return Replied(self.watched(check.function))
         return check
 
     @property

@@ -403,8 +403,11 @@ class _Searched:
     uses: IdUses
 
     def __contains__(self, item: Any) -> bool:
-        self.note(item)
-        return item in self.container
+        is_found = item in self.container
+        # The text of an ID equals itself, whatever its value. A number might have hit a table of constants.
+        if not is_found or type(self.container) not in (list, set, dict) or type(item) is not str:
+            self.note(item)
+        return is_found
 
     def note(self, item: Any) -> None:
         """Report a misuse if the value of an ID decides whether ``item`` is found."""
@@ -427,7 +430,8 @@ def _members_of(container: Any) -> Iterable[Any]:
     """Return the members of a built-in container, without using the order of a set that the search watches."""
     bases: tuple[Any, ...] = (tuple, list, set, frozenset, dict, deque)
     if isinstance(container, bases):
-        return next(base.__iter__(container) for base in bases if isinstance(container, base))
+        members: Iterable[Any] = next(base for base in bases if isinstance(container, base)).__iter__(container)
+        return members
     return container if isinstance(container, MappingView) and isinstance(container, Iterable) else ()
 
 

@@ -10,7 +10,7 @@ import ast
 from collections.abc import Iterable, Mapping
 from itertools import pairwise
 from types import CellType, CodeType, FunctionType
-from typing import Any
+from typing import Any, cast
 
 from gostore.usercode.capture.source_lookup import definition_of
 from gostore.usercode.free_names import codes_in
@@ -33,7 +33,7 @@ class HookedFunctions:
     def copy_of(self, function: FunctionType) -> FunctionType:
         """Return ``function`` with hooks, or unchanged if it has them already or its source is not available."""
         original = function.__code__
-        if self.has_hooks(original, function.__builtins__):
+        if self.has_hooks(original, cast(Any, function).__builtins__):
             return function
         if original not in self._copies:
             # The lookup would follow `__wrapped__` to another function, so it gets one without attributes.

@@ -9,6 +9,7 @@ from __future__ import annotations
 import ast
 import copy
 import uuid
+from collections.abc import Iterator
 from typing import Final
 
 from gostore.usercode.syntax_trees import THEN, fill_locations, has_suspension, wrap_in_calls
@@ -69,10 +70,19 @@ def insert_operand_hooks(tree: ast.Module) -> ast.Module:
             hooks |= found
         elif found := _operands_of(node):
             hooks |= _around_suspensions(node, found) if has_suspension(node) else found
+    hooks |= {items: COMPUTED for items in _unordered_sources(tree) if hooks.get(items) == ITERATED}
     wrap_in_calls(tree, hooks)
     for call in deferred:
         _defer_hook(call)
     return tree
+
+
+def _unordered_sources(tree: ast.Module) -> Iterator[ast.expr]:
+    """Yield the sources of the comprehensions whose results do not depend on the order of their items."""
+    for node in ast.walk(tree):
+        match node:
+            case ast.SetComp(_, loops) | ast.Call(ast.Name("all" | "any"), [ast.GeneratorExp(_, loops)]):
+                yield from (loop.iter for loop in loops)
 
 
 def _defer_hook(call: ast.Call) -> None:
