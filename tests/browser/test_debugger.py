@@ -292,7 +292,8 @@ def _play_by_keyboard(page: DebuggerPage) -> None:
         page.reach(step)
 
     choose("request: enter", 1)
-    assert page.driver.switch_to.active_element.get_attribute("data-option"), "the focus stays at a choice"
+    is_at_a_choice = "return document.activeElement.matches('[data-option]')"
+    page.wait("the focus at a choice", lambda: page.driver.execute_script(is_at_a_choice))
     choose("from n1: enter", 2)
     assert page.texts(".gd-change") == ["heard added enter"]
     page.press("u")

@@ -391,7 +391,9 @@ function show(model, element) {
   }
   element.replaceChildren(app.root);
   app.refresh();
-  if (app.focused) (app.focused.isConnected ? app.focused : app.root).focus({ preventScroll: true });
+  // The choices of a game may have been redrawn while the notebook had removed the output.
+  const successor = app.focused?.matches("[data-option]") ? app.root.querySelector("[data-option]:enabled") : null;
+  if (app.focused) (app.focused.isConnected ? app.focused : successor ?? app.root).focus({ preventScroll: true });
 }
 
 function showPage(data, element) {
