@@ -125,7 +125,7 @@ def _in_order(history: History, numbers: array[int], name: str, reading: History
 def _read_gostore(lines: Iterable[str], name: str, reading: HistoryReadOptions) -> History:
     """Read a history in GoStore's format and validate it against its model, or read other tools' JSON operations."""
     start, first, lines = _peek(lines)
-    source = LimitedInput(name, PLACE)
+    source = LimitedInput(name, PLACE, unique_keys=True)
     if first.lstrip().startswith("["):
         entries = read_objects(source.array_items("\n".join(lines), 1), name, reading.report)
         return _foreign_history(entries, name, reading, _MAP_MODELS, MAP_LINE)

@@ -17,6 +17,7 @@ import io
 import json
 import re
 import traceback
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from itertools import chain
@@ -50,7 +51,6 @@ SHALLOWER: Final = f"a value that is nested at most {DEPTH_MAX} levels deep; fla
 _CHUNK: Final = 1 << 20
 _ARRAY_START: Final = re.compile(r"\s*[\[(]")
 _SPACE: Final = re.compile(r"[ \t\r\n]*")
-_raw_decode: Final = json.JSONDecoder().raw_decode
 
 
 class LimitExceeded(BadRequest):
@@ -61,13 +61,15 @@ class LimitedInput:
     """Reads the file ``name`` within the limits. Beyond one, its methods raise :class:`LimitExceeded`.
 
     ``place`` formats the file and line in errors. As a context manager, it provides :data:`deep_values`, and turns a
-    ``MemoryError`` into a refusal too.
+    ``MemoryError`` into a refusal too. With ``unique_keys``, a JSON object that repeats a key raises
+    :class:`BadRequest`, because only one of its values would be read.
     """
 
-    def __init__(self, name: str | Path, place: str = "{name}, line {line}") -> None:
+    def __init__(self, name: str | Path, place: str = "{name}, line {line}", *, unique_keys: bool = False) -> None:
         self._name = str(name)
         self._place = place
         self._line = 1
+        self._decoder = json.JSONDecoder(object_pairs_hook=self._object_with_unique_keys if unique_keys else None)
 
     def __enter__(self) -> Self:
         deep_values.__enter__()
@@ -140,7 +142,7 @@ class LimitedInput:
         if len(line) > LINE_CHARACTERS_MAX + 1:  # the line ending does not count
             raise self._refusal(number, _shorter(LINE_CHARACTERS_MAX))
         try:
-            record = json.loads(line)
+            record = json.loads(line, object_pairs_hook=self._decoder.object_pairs_hook)
         except RecursionError:
             raise self._refusal(number, SHALLOWER) from None
         if len(line) > 2 * DEPTH_MAX and _is_too_deep(record, enclosing):
@@ -158,7 +160,7 @@ class LimitedInput:
             while text[at : at + 1] != "]" or counted:
                 self._line = number = number + text.count("\n", counted, at)
                 counted = at
-                record, end = _raw_decode(text, at)
+                record, end = self._decoder.raw_decode(text, at)
                 if end - at > 2 * DEPTH_MAX and _is_too_deep(record, 1):
                     raise self._refusal(number, SHALLOWER)
                 yield number, record
@@ -175,6 +177,13 @@ class LimitedInput:
             raise self._error(BadRequest, first + error.lineno - 1, expected) from None
         except ValueError as error:  # an integer with more digits than Python converts
             raise self._error(BadRequest, number, f"a JSON array; {error}") from None
+
+    def _object_with_unique_keys(self, pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+        record = dict(pairs)
+        if len(record) < len(pairs):
+            [(key, _)] = Counter(key for key, _ in pairs).most_common(1)
+            raise self._error(BadRequest, self._line, f"each key once in an object; remove the repeated {key!r:.60}")
+        return record
 
     def _refusal(self, line: int, expected: str) -> BadRequest:
         return self._error(LimitExceeded, line, expected)

@@ -40,6 +40,13 @@ def test_a_repeated_key_is_refused():
         gs.check.read_history(["{:process 0 :type :invoke :f :write :value 1 :value 2}"])
 
 
+@pytest.mark.parametrize("form", ["{}", "[{}]"])
+def test_a_repeated_key_is_refused_in_json(form):
+    line = '{"process": 0, "type": "invoke", "f": "write", "value": 1, "value": 2}'
+    with pytest.raises(BadRequest, match="remove the repeated 'value'"):
+        gs.check.read_history([form.format(line)])
+
+
 def test_the_return_of_another_operation_is_refused_for_a_custom_model():
     class Anything:
         def step(self, state, operation):
