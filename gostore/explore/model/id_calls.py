@@ -11,6 +11,7 @@ from enum import Enum, auto
 from typing import Any, Final
 
 from gostore.protocol.class_loading import is_node_module
+from gostore.protocol.node import Me
 from gostore.usercode.module_origin import home_of, is_library
 
 
@@ -32,6 +33,8 @@ class CallKind(Enum):
     """It returns a digest or another encoding, which is an ID too."""
     SPLITTING = auto()
     """A method of text that is harmless unless it looks for digits."""
+    WAITING = auto()
+    """A method of the node that is harmless unless the ID is its duration."""
     UNKNOWN = auto()
     """It may do anything with its arguments and the items in them."""
     INSPECTING = auto()
@@ -82,6 +85,8 @@ def kind_of_call(function: Any) -> CallKind:
     if is_user_module(home):
         return CallKind.HARMLESS
     owner, name = getattr(function, "__self__", None), getattr(function, "__name__", "")
+    if isinstance(owner, Me) and name in ("timer", "sleep", "call", "quorum"):
+        return CallKind.WAITING
     if isinstance(owner, str | bytes | int):
         return _TEXT_METHODS.get(name, CallKind.UNKNOWN)
     if isinstance(owner, Collection) and home in ("builtins", "collections"):

@@ -33,8 +33,10 @@ from gostore.usercode.runtime.operand_hooks import (
     COMPARED,
     COMPUTED,
     DERIVED,
+    INDEXED,
     ITERATED,
     LITERAL,
+    NESTED,
     SEARCHED,
     TEMPLATE,
     UNPACKED,
@@ -65,8 +67,10 @@ class IdUses:
         self.hooks: dict[str, Any] = {
             COMPARED: self._compared,
             COMPUTED: self._computed,
+            INDEXED: self._indexed,
             ITERATED: self._iterated,
             UNPACKED: self._unpacked,
+            NESTED: lambda items: self._iterated(self._note_contents(items)),
             CALLED: self._called,
             APPLIED: self._applied,
             AUGMENTED: self._augmented,
@@ -181,6 +185,12 @@ class IdUses:
             self.on_misuse()
         return value
 
+    def _indexed(self, value: Any) -> Any:
+        """Report a sequence that is long enough for an ID to be its index. A shorter one raises ``IndexError``."""
+        if isinstance(value, list | tuple | deque | str | bytes | bytearray) and len(value) > self.known.smallest:
+            self.on_misuse()
+        return self._computed(value)
+
     def _iterated(self, items: Any) -> Any:
         return self._computed(items)
 
@@ -262,6 +272,12 @@ class IdUses:
             args = tuple([*self._iterated(arg)] for arg in args)
         return self.note_text(owner, (owner, args, options), function(*args, **options))
 
+    def _waiting(self, method: Any, /, *args: Any, **options: Any) -> Any:
+        # Only a timer's name and a message are harmless, and the method reports a wrong call itself.
+        given = dict(zip(method.__code__.co_varnames[1:], args, strict=False)) | options
+        self._note_operands(*(value for name, value in given.items() if name not in ("name", "message")))
+        return method(*args, **options)
+
     def _inspecting(self, function: Any, /, *args: Any, **options: Any) -> Any:
         if self.is_within_reach((args, options)):
             self.on_misuse()
@@ -308,6 +324,7 @@ _CALLERS: Final[dict[CallKind, Callable[..., Any]]] = {
     CallKind.FORMATTING: IdUses._formatting,
     CallKind.CONVERTING: IdUses._converting,
     CallKind.SPLITTING: IdUses._splitting,
+    CallKind.WAITING: IdUses._waiting,
     CallKind.UNKNOWN: IdUses._unknown,
     CallKind.INSPECTING: IdUses._inspecting,
 }

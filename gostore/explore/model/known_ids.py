@@ -6,6 +6,7 @@ is derived from an ID, such as a digest, a long slice or a sum, becomes an ID to
 
 from __future__ import annotations
 
+import math
 import re
 import uuid
 from typing import Final
@@ -37,6 +38,8 @@ class KnownIds:
     def __init__(self) -> None:
         self._ranges: dict[int, range] = {}
         """The values that each ID stands for."""
+        self.smallest = math.inf
+        """The smallest magnitude of an ID."""
         self._near: set[int] = set()
         self._prefixes: set[str] = set()
         self._positions: dict[str, int | None] = {}
@@ -53,6 +56,7 @@ class KnownIds:
                     self.add_text(text)
             self._near |= {(number >> NEAR_BITS) + offset for offset in (-1, 0, 1) if number >= SMALL_MAX}
         self._ranges[number] = possible
+        self.smallest = min(self.smallest, abs(number))
 
     def add_text(self, text: str) -> None:
         """Note an ID that begins with ``text``."""

@@ -22,6 +22,10 @@ SEARCHED: Final = "__searched__"
 """The hook for the right operand of ``in``."""
 COMPUTED: Final = "__computed__"
 """The hook for each operand of an operation that depends on the digits of a value."""
+INDEXED: Final = "__indexed__"
+"""The hook for a value of which one item is read."""
+NESTED: Final = "__nested__"
+"""The hook for a value whose inner parts are unpacked with a star, as in ``key, (first, *rest) = value``."""
 ITERATED: Final = "__iterated__"
 """The hook for a value over which a loop or an unpacking iterates."""
 UNPACKED: Final = "__unpacked__"
@@ -143,7 +147,7 @@ def _operands_of(node: ast.AST) -> dict[ast.AST, str]:
             return dict.fromkeys((left, right), COMPUTED if isinstance(sign, _ARITHMETIC) else DERIVED)
         case ast.Subscript(value, ast.Slice(), ast.Load()):
             return {value: DERIVED}
-        case ast.Subscript(value, _, ast.Load()) | ast.UnaryOp(ast.USub() | ast.Invert(), value):
+        case ast.UnaryOp(ast.USub() | ast.Invert(), value):
             return {} if isinstance(value, ast.Constant) else {value: COMPUTED}
         case ast.Attribute(value, name, ast.Load()) if name in UUID_FIELDS:
             return {value: COMPUTED}
@@ -151,11 +155,17 @@ def _operands_of(node: ast.AST) -> dict[ast.AST, str]:
             return {arg: COMPUTED for arg in args if not isinstance(arg, ast.Starred | ast.Constant)}
         case ast.Call(function) if getattr(function, "id", "") not in _REWRITTEN:
             return {function: CALLED}
-    return _iterated_operands(node)
+    return _container_operands(node)
 
 
-def _iterated_operands(node: ast.AST) -> dict[ast.AST, str]:
+def _container_operands(node: ast.AST) -> dict[ast.AST, str]:
     match node:
+        case ast.For(target, items) | ast.comprehension(target, items) | ast.Assign([*_, target], items) if (
+            _has_nested_star(target)
+        ):
+            return {items: NESTED}
+        case ast.Subscript(value, _, ast.Load()) if not isinstance(value, ast.Constant):
+            return {value: INDEXED}
         case ast.For(target, items) | ast.comprehension(target, items):
             is_unpacked = any(isinstance(part, ast.Starred) for part in ast.walk(target))
             return {} if _is_range(items) else {items: UNPACKED if is_unpacked else ITERATED}
@@ -175,6 +185,11 @@ def _compared_operands(node: ast.Compare) -> dict[ast.AST, str]:
         case ast.Compare(left, signs, others) if not all(isinstance(sign, ast.Is | ast.IsNot) for sign in signs):
             return dict.fromkeys((left, *others), COMPUTED)
     return {}
+
+
+def _has_nested_star(target: ast.expr) -> bool:
+    inner = [part for part in getattr(target, "elts", ()) if isinstance(part, ast.Tuple | ast.List)]
+    return any(isinstance(node, ast.Starred) for part in inner for node in ast.walk(part))
 
 
 def _is_range(node: ast.expr) -> bool:

@@ -112,6 +112,11 @@ def search(protocol, **options):
         (UUID, "other[len(request.args)]"),
         (UUID, "[character for character in other.lower()]"),
         (UUID, "uuid.UUID(other).time_low"),
+        (TICKET, "self.me.timer('retry', other)"),
+        (TICKET, "await self.me.sleep(seconds=other)"),
+        (TICKET, "('ab' * 50_000)[other]"),
+        (UUID, "own; _, (first, *rest) = 1, other"),
+        (UUID, "[first for _, (first, *rest) in [(1, other)]]"),
     ],
 )
 def test_an_id_whose_value_matters_later_is_inconclusive(candidate, draw, use):
