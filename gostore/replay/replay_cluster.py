@@ -284,6 +284,7 @@ class RecordedCluster(SimProtocolCluster):
     # starting the cluster replays the steps
 
     async def _boot(self) -> None:
+        self._initial_nodes = frozenset(self.played.nodes) - self.membership.joiners  # the replay adds the others
         scheduler = self.sim.scheduler
         self._record_faults(self.sim.client().env, lambda: scheduler.now)
         try:

@@ -475,8 +475,13 @@ class ProtocolCluster(GraphCluster):
         """Call ``observer`` with the nodes' objects every ``stride`` callbacks in this block, in a simulation."""
         return nullcontext()
 
+    def _joins_late(self, node: str) -> bool:
+        # The initial nodes start one after another, so one of them may deliver before the others have started.
+        is_added = bool(self._initial_nodes) and node not in self._initial_nodes
+        return is_added and bool(self.history or self._delivered)
+
     def _on_event(self, event: Event) -> None:
-        if event.kind == "node_started" and (event.data["incarnation"] > 1 or self.history or self._delivered):
+        if event.kind == "node_started" and (event.data["incarnation"] > 1 or self._joins_late(event.node)):
             self.late_nodes.add(event.node)
         if event.kind == "node_started" and event.data["incarnation"] > 1:
             self._restarts.append(Restart(event.node, self._delivered_total))

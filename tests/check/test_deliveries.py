@@ -157,3 +157,20 @@ def test_a_function_of_the_deliveries() -> None:
             for what in (cluster, cluster.deliveries):
                 answer = gs.check(what, Delivered(polite))
                 assert (answer.outcome, answer.checked.properties) == (outcome, ("polite",))
+
+
+class DeliversAtStart:
+    def on_start(self):
+        if self.me.name in ("n1", "n2"):
+            self.me.deliver("hello")
+
+
+@pytest.mark.parametrize("start", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
+def test_only_an_added_node_may_miss_a_value_that_was_delivered_at_the_start(start):
+    with start(DeliversAtStart, 3) as cluster:
+        cluster.eventually_sync(lambda _: len(cluster.deliveries) == 2)
+        cluster.add_node_sync()
+        cluster.flush_events_sync()
+        assert cluster.late_nodes == {"n4"}
+        assert gs.check(cluster, "agreement").outcome != "holds"
+        assert gs.replay(cluster.recording_sync(), DeliversAtStart).cluster.late_nodes == {"n4"}

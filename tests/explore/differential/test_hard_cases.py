@@ -27,8 +27,18 @@ SECOND_READ_WAITS = Table(
     {("n1", "read", 0): (("reply", 0), ("goto", 1))}, nodes=1, ask={"n1": (("read",), ("read",))}, check="register"
 )
 TWO_DECISIONS = {("n1", "read", None): (("decide", 1), ("reply", 0)), ("n2", "start", None): (("decide", 2),)}
+DECISION_AT_START = {
+    ("n1", "start", None): (("decide", 2),),
+    ("n1", "read", None): (("reply", 0),),
+    ("n2", "start", 0): (("goto", 1), ("save",)),
+    ("n2", "start", 1): (("decide", 2),),
+}
 
 CASES = {
+    "a node lacks a value that was delivered before it started": (
+        Table(DECISION_AT_START, ask=READ, check="agreement", crashes=1),
+        "violated",
+    ),
     "an ignored message causes a deadlock": (Table(OPEN_FIRST, ask=READ, check="register"), "violated"),
     "FIFO channels prevent that deadlock": (Table(OPEN_FIRST, ask=READ, check="register", channels="fifo"), "holds"),
     "a deadlock needs none of the allowed crashes": (
