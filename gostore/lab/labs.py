@@ -21,6 +21,7 @@ from __future__ import annotations
 
 import contextlib
 import difflib
+import functools
 import os
 import re
 import sys
@@ -29,7 +30,7 @@ import unicodedata
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from types import ModuleType
+from types import CodeType, ModuleType
 from typing import Any, Final
 
 from gostore.check.specification import Specification
@@ -308,6 +309,11 @@ def _importing_from(lab: Path) -> Iterator[None]:
                 del sys.modules[name]
 
 
+@functools.lru_cache(maxsize=200)
+def _compiled(source: bytes, file: str) -> CodeType:
+    return compile(source, file, "exec", dont_inherit=True, optimize=0)
+
+
 def load_module(lab: Path, name: str) -> ModuleType:
     """Execute one of a lab's Python files and return it as a module. Its top level can import the others.
 
@@ -321,7 +327,7 @@ def load_module(lab: Path, name: str) -> ModuleType:
     module.__file__ = str(file)
     try:
         with _importing_from(lab):
-            exec(compile(file.read_bytes(), str(file), "exec", dont_inherit=True, optimize=0), vars(module))
+            exec(_compiled(file.read_bytes(), str(file)), vars(module))
     except Exception as error:
         text = error.msg if isinstance(error, SyntaxError) else str(error)
         raise BadRequest(f"{lab.name}/{place_in(str(file), error)}: {type(error).__name__}: {text}") from error

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import gc
+import sys
 from collections.abc import Iterator
 from typing import Final
 
@@ -12,12 +13,6 @@ COLLECTED_AFTER: Final = 50_000
 
 SURVIVORS_AFTER: Final = 100
 """The number of these collections after which the objects that have survived them are scanned again."""
-
-FROZEN_BY_PYTHON_MAX: Final = 2_000
-"""The number of frozen objects above which the program must have called ``gc.freeze`` itself.
-
-Python 3.12 freezes a few hundred objects on its own. A program that calls it freezes several times as many.
-"""
 
 
 @contextlib.contextmanager
@@ -31,6 +26,14 @@ def fewer_collections() -> Iterator[None]:
         gc.set_threshold(*usual)
 
 
+def _has_frozen_objects() -> bool:
+    """Return whether ``gc.freeze`` is in effect, which hides even the oldest objects from ``gc.get_objects``.
+
+    ``gc.get_freeze_count`` would visit every frozen object, and counts some that Python 3.12 freezes on its own.
+    """
+    return id(sys.modules) not in map(id, gc.get_objects())
+
+
 @contextlib.contextmanager
 def freeze_existing_objects() -> Iterator[None]:
     """Freeze all existing objects during the block, so that the garbage collector scans only new ones.
@@ -38,7 +41,7 @@ def freeze_existing_objects() -> Iterator[None]:
     This speeds up work that discards many finished simulations. It has no effect if the program has called
     ``gc.freeze`` itself, because its objects would be unfrozen at the end.
     """
-    if gc.get_freeze_count() > FROZEN_BY_PYTHON_MAX:
+    if _has_frozen_objects():
         yield
         return
     gc.collect()  # Otherwise older garbage would be frozen again on every call, and never freed.

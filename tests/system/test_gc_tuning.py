@@ -6,7 +6,7 @@ import gc
 import subprocess
 import sys
 
-from gostore.system.gc_tuning import COLLECTED_AFTER, FROZEN_BY_PYTHON_MAX, fewer_collections, freeze_existing_objects
+from gostore.system.gc_tuning import COLLECTED_AFTER, fewer_collections, freeze_existing_objects
 
 # In a process of its own: the tests have set their objects aside for good.
 CYCLES = """
@@ -39,7 +39,7 @@ def test_what_the_program_has_set_aside_stays_there() -> None:
     gc.freeze()
     with freeze_existing_objects():
         pass
-    assert gc.get_freeze_count() > FROZEN_BY_PYTHON_MAX
+    assert gc.get_freeze_count() > 2_000  # Python 3.12 freezes a few hundred objects on its own
 
 
 def test_collections_are_rare_only_meanwhile() -> None:

@@ -14,6 +14,7 @@ import itertools
 import sys
 import types
 from collections.abc import Collection, Mapping
+from importlib.util import decode_source
 from typing import Any
 
 from gostore.usercode.capture.source_lookup import cells, texts_of_file
@@ -53,9 +54,23 @@ def assigned_by_program() -> set[str]:
     full_names = {_full(chain, imports) for chains, _ in notebook for chain in chains}
     for name in [*sys.modules]:
         if is_own(name) and (file := getattr(sys.modules[name], "__file__", None)):
-            for chains, known in map(_stores, itertools.islice(texts_of_file(file), 1)):
-                full_names |= {_full(chain, known) for chain in chains}
+            full_names |= _assigned_in_file(file)
     return full_names - {""}
+
+
+def _assigned_in_file(file: str) -> frozenset[str]:
+    """Every simulation reads all of the user's modules, so an unchanged file is not decoded again."""
+    try:
+        with open(file, "rb", buffering=0) as opened:
+            return _assigned_in_source(opened.read())
+    except (OSError, SyntaxError, UnicodeDecodeError):
+        return _assigned_in_source(next(texts_of_file(file), ""))
+
+
+@functools.lru_cache(maxsize=5000)
+def _assigned_in_source(source: bytes | str) -> frozenset[str]:
+    chains, imports = _stores(decode_source(source) if isinstance(source, bytes) else source)
+    return frozenset(_full(chain, imports) for chain in chains)
 
 
 def _full(chain: str, imports: Mapping[str, str]) -> str:
