@@ -147,7 +147,7 @@ class FixedRandom(Random):
         """Gets each unique ID that is drawn."""
         self.orders = IdOrders()
         self.on_stray_draw: Callable[[], None] | None = None
-        """Is told of each draw between two callbacks, which is no branch of the search."""
+        """Called for each draw between two callbacks; the search does not branch on such a draw."""
         self.operand_hooks: dict[str, Any] = {}
         """The hooks that watch the ``ids``, if the class that is loaded next is to call them."""
         super().__init__(0)

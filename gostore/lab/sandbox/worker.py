@@ -438,7 +438,7 @@ def _serve(read: Callable[[int], bytes], write: Callable[[bytes | memoryview], i
         pipe_framing.send(write, _pack(str(error) or type(error).__name__))
         return
     answer: Any = ""
-    with ROUTING:  # otherwise, each callback replaces the standard streams anew
+    with ROUTING:  # otherwise, each callback replaces the standard streams again
         while True:
             pipe_framing.send(write, _pack(answer))
             answer = runner.answer(msgpack.unpackb(pipe_framing.receive_only(read), strict_map_key=False))

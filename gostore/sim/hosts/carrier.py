@@ -35,8 +35,6 @@ class Carrier:
 
     def __init__(self) -> None:
         self._reset()
-        self.caller_id = 0
-        """The id of the thread that waits for the running job."""
         if hasattr(os, "register_at_fork"):
             os.register_at_fork(after_in_child=self._reset)
 
