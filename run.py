@@ -153,8 +153,9 @@ def install_packages(target):
     pip = [str(PYTHON), "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
     uv = [str(PYTHON), "-m", "uv", "pip", "install", "--quiet", "--compile-bytecode", "--python", str(PYTHON)]
     wheels = ["--only-binary", ":all:"]
+    sources = ["--no-binary", "gostore", "--no-binary", "yattag"]  # Mutation testing needs yattag, which has no wheel.
     with open(VENV / "uv.log", "wb") as log:
-        steps = ([*pip, *wheels, "uv"], [*uv, *wheels, "--no-binary", "gostore", "--editable", target])
+        steps = ([*pip, *wheels, "uv"], [*uv, *wheels, *sources, "--editable", target])
         if not any(subprocess.call(step, cwd=ROOT, stdout=log, stderr=log) for step in steps):
             return
     print(f"uv has failed (see {VENV / 'uv.log'}); installing with pip, which takes longer", flush=True)
