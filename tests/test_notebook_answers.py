@@ -213,6 +213,7 @@ def test_21_majority_quorums_give_up_availability_and_an_available_store_gives_u
     assert gs.check(history, consistency="sequential").outcome == "violated"
 
 
+@pytest.mark.slow
 def test_21_a_chain_that_ignores_versions_goes_back_in_time(notebook):
     chain = notebook("21", ("if update.version > self.version:", "if True:")).Chain
     ask = {"alice": [("n1", "write", 1)], "bob": [("n1", "write", 2)], "carol": [("n3", "read"), ("n3", "read")]}

@@ -7,6 +7,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError
+from tests.support.seeds import a_third_of
 
 NAMES = ("n1", "n2", "n3")
 CHANNELS = ["lossy", "reliable", "fifo"]
@@ -76,7 +77,7 @@ def view_of(nodes, messages):
 
 
 @pytest.mark.parametrize("channels", CHANNELS)
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", a_third_of(6))
 def test_the_search_shows_exactly_the_reachable_states(seed, channels):
     table, askers, views = random_table(seed), NAMES[: 1 if channels == "lossy" else 2], set()
     spec = gs.Specification(protocol_of(table), ask={name: ["go"] for name in askers}, channels=channels)

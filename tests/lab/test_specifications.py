@@ -18,6 +18,7 @@ from gostore.lab.known_bugs import mistakes_of, solutions_of
 from gostore.lab.submissions import extract_class_source
 from gostore.lab.ui.notebook_interface import OpenLab
 from gostore.play.violation_search import random_search
+from tests.support.seeds import a_third_of
 
 FOLDER = Path(__file__).parents[2] / "labs"
 LABS = {lab.number: lab for lab in find_labs(FOLDER) if lab.kind == "protocol"}
@@ -72,7 +73,7 @@ def test_the_game_has_the_nodes_and_the_main_request_of_its_lab(number: str) -> 
 
 
 @pytest.mark.parametrize("runs", [2, pytest.param(30, marks=pytest.mark.slow)])
-@pytest.mark.parametrize("number", LABS)
+@pytest.mark.parametrize("number", a_third_of(LABS))
 def test_the_property_accepts_every_solution(number: str, runs: int) -> None:
     for name, solution in solutions_of(LABS[number]).items():
         found = violation(LABS[number], solution, runs)

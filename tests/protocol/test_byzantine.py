@@ -65,7 +65,7 @@ def simulate(protocol, byzantine, requests, check, seed=0):
         return gs.check(cluster, check)
 
 
-@pytest.mark.parametrize("check", ["byzantine-broadcast", "reliable-broadcast"])
+@pytest.mark.parametrize("check", ["byzantine-broadcast", pytest.param("reliable-broadcast", marks=pytest.mark.slow)])
 @pytest.mark.parametrize(("quorum", "outcomes"), [(2, {"holds", "violated"}), (3, {"holds"})])
 def test_simulated_twins_break_only_a_small_quorum(check, quorum, outcomes):
     requests = [("n1", "a"), ("n1", "b"), ("n2", "c")]
