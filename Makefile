@@ -135,11 +135,11 @@ tab: $(VENV)/.lite
 
 # The built site: links and anchors, no other hosts, the search, and the landing page.
 try-site: setup-dev docs
-	$(PYTEST) -n0 tests/browser/on_the_website.py
+	$(PYTEST) $(RECORDED) -n0 tests/browser/on_the_website.py
 
 # Tests the browser course: a student's workflow, crashes, and three labs (all with ALL=1). Prints the download size.
 try-tab: setup-dev tab try-site
-	$(PYTEST) -n0 -rP $(if $(ALL),,-m 'not slow') tests/browser/in_a_tab*.py
+	$(PYTEST) $(RECORDED) --one-in=$(EVERY) -n0 -rP $(if $(ALL),,-m 'not slow') tests/browser/in_a_tab*.py
 
 pythons: setup-core
 	.ci/pythons
@@ -205,7 +205,8 @@ $(VENV)/.lite: docs/tab/tools.txt $(VENV)/.tab
 
 # Compares the ledger of .ci/run with all tests and notebook cells.
 ledger-summary: setup-dev
-	$(BIN)/pytest $(SELECTION) --ledger=$(LEDGER) --collect-only --nbval tests $(SHORT) $(LATER) >$(VENV)/collected.log || \
+	$(BIN)/pytest $(SELECTION) --ledger=$(LEDGER) --collect-only --nbval tests $(SHORT) $(LATER) \
+	  -o python_files='test_*.py on_the_website.py in_a_tab*.py' >$(VENV)/collected.log || \
 	  { tail -n 40 $(VENV)/collected.log; exit 1; }
 	cat $(LEDGER).summary
 
