@@ -1,4 +1,4 @@
-"""Every planted mistake: the picture that a student gets has both sides of the contradiction, and the way between."""
+"""For every planted bug, the student's diagram shows the contradicting events and the messages between them."""
 
 from __future__ import annotations
 
@@ -80,8 +80,9 @@ def unended(causality: Causality, diagram: SpaceTime) -> list[str]:
 
 def check_picture(lab: Lab, mistake: Mistake, seed: int) -> None:
     source = mistake.applied_to(lab.reference.read_text(encoding="utf-8"))
+    trusted = "hash(" not in source  # only the sandbox, which also runs the picture, has a fixed hash seed
     for count in (None, SEEDS_MAX):  # a random check may need more of them than the lab takes
-        result = next(iter(grade(lab, source, only=[mistake.check], seed=seed, seeds=count, trusted=True).checks))
+        result = next(iter(grade(lab, source, only=[mistake.check], seed=seed, seeds=count, trusted=trusted).checks))
         if result.message:
             break
     assert result.message
