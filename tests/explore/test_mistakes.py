@@ -1,8 +1,6 @@
-"""Every planted mistake of a lab: a search finds it, or no order of messages can show it, for the reason given here."""
+"""The model checker finds every planted bug of the labs, except those that are listed here with a reason."""
 
 from __future__ import annotations
-
-from pathlib import Path
 
 import pytest
 
@@ -11,7 +9,7 @@ from gostore.lab.proof import mistakes_of, solutions_of
 from gostore.lab.submissions import extract_class_source
 from tests.explore.searches import OTHER_SOLUTIONS, SEARCHES, NoLeader, searched
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(2400)]
+pytestmark = pytest.mark.timeout(2400)
 
 COSTS = "all that it does is right; it costs more messages, bytes or memory"
 LASTS = "it shows only in how long something takes, and a search has an order, but no durations"
@@ -236,21 +234,36 @@ def found(lab, source, searches):
     return None
 
 
-@pytest.mark.parametrize("number", list(SEARCHES))
-def test_each_mistake_is_found_or_no_order_can_show_it(number):
-    lab = find_lab(None, number)
-    for name, solution in solutions_of(lab).items():
-        if name == "with_calls" and number not in ("07", "09", "11"):  # calls are slow to search
-            continue
-        others = OTHER_SOLUTIONS.get(number, []) if name == "reference" else []
-        searches = SEARCHES[number] + others if name == "reference" else OTHER_SOLUTIONS.get(number, SEARCHES[number])
-        assert found(lab, solution, searches) is None, name
-    text = Path(lab.reference).read_text()
-    missed = set()
-    for mistake in mistakes_of(lab):
-        try:
-            if found(lab, mistake.applied_to(text), SEARCHES[number]) is None:
-                missed.add(mistake.name)
-        except NoLeader:
-            missed.add(mistake.name)
-    assert missed == set(REASONS[number])
+LABS = {number: find_lab(None, number) for number in SEARCHES}
+SOLUTIONS = [
+    (number, name)
+    for number, lab in LABS.items()
+    for name in solutions_of(lab)
+    if name != "with_calls" or number in ("07", "09", "11")  # calls are slow to search
+]
+MISTAKES = {(number, mistake.name): mistake for number, lab in LABS.items() for mistake in mistakes_of(lab)}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("number", "name"), SOLUTIONS)
+def test_the_searches_accept_a_solution(number, name):
+    if name == "reference":
+        searches = SEARCHES[number] + OTHER_SOLUTIONS.get(number, [])
+    else:
+        searches = OTHER_SOLUTIONS.get(number, SEARCHES[number])
+    assert found(LABS[number], solutions_of(LABS[number])[name], searches) is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("number", "name"), list(MISTAKES))
+def test_a_planted_bug_is_found_unless_a_reason_is_listed(number, name):
+    source = MISTAKES[number, name].applied_to(LABS[number].reference.read_text(encoding="utf-8"))
+    try:
+        violation = found(LABS[number], source, SEARCHES[number])
+    except NoLeader:
+        violation = None
+    assert (violation is None) == (name in REASONS[number])
+
+
+def test_every_reason_belongs_to_a_planted_bug():
+    assert {(number, name) for number in REASONS for name in REASONS[number]} <= MISTAKES.keys()
