@@ -745,6 +745,7 @@ class AddsAndMoves(Target):
 
     def __init__(self, cluster, rng):
         super().__init__(cluster, rng)
+        self.fixed_leaders = [group[0] for group in GROUPS.values()]  # as in the starter, which may pass this check
         self.clients = Clients(cluster, within_s=PATIENT_S)
         self.moves = rng.random() < 0.25
         self.move = None  # the move that has no reply yet

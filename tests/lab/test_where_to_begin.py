@@ -167,6 +167,7 @@ class Store:
 @pytest.mark.parametrize(
     ("lab", "source", "missed"),
     [("15", N1_LEADS, "another_leader_goes_on"), ("16", ONE_NODE_WORKS, "any_majority_of_a_group_goes_on")],
+    ids=["15", "16"],
 )
 def test_all_checks_but_one_pass(lab: str, source: str, missed: str) -> None:
     result = grade(load_lab(LABS, lab), source, trusted=True)

@@ -100,6 +100,8 @@ class Episode(SteeredRun):
         """Return as many nodes as may stay down. Half of the time, they include the node that acted last."""
         target, rng = self.target, self.target.rng
         candidates = rng.sample(target.crashing, len(target.crashing))
+        if all(node in target.fixed_leaders for node in self.repliers):
+            candidates = [node for node in candidates if node not in target.fixed_leaders]
         if rng.random() < 0.5:
             candidates.sort(key=lambda node: node != self.latest)
         if not target.has_quorums:

@@ -42,6 +42,7 @@ class Target(ABC):
     * ``entry_nodes``: those that get requests.
     * ``quorum_groups``: the groups within which a majority decides.
     * ``diskless``: those that lose their saved value when they crash.
+    * ``fixed_leaders``: those on which a partial solution may depend. Outages spare them until another node replies.
 
     Draw all random choices from ``self.rng``, so that a failure can be replayed and minimized.
     """
@@ -68,6 +69,7 @@ class Target(ABC):
         self.entry_nodes: Sequence[str] = list(cluster.nodes)
         self.quorum_groups: Sequence[Sequence[str]] = [list(cluster.nodes)]
         self.diskless: Sequence[str] = ()
+        self.fixed_leaders: Sequence[str] = ()
 
     @abstractmethod
     async def request(self, node: str) -> bool:
