@@ -35,7 +35,7 @@ def imported_from(clone):
 def test_a_copied_clone_gets_an_environment_of_its_own(tmp_path):
     """This installs from the package index."""
     first, second = tmp_path.resolve() / "Zoë's course", tmp_path.resolve() / "copy"
-    shutil.copytree(ROOT, first, ignore=shutil.ignore_patterns(".*", "build", "tests"))
+    shutil.copytree(ROOT, first, ignore=shutil.ignore_patterns(".*", "build", "copies", "tests"))
     shutil.copytree(ROOT / ".ci", first / ".ci")  # CI installs from its lock file
     assert "Installing" in set_up(first)
     assert imported_from(first) == first
