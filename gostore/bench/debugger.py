@@ -81,12 +81,16 @@ def bench_debugger(*, rounds: int, progress: Callable[[str], None], events: int 
             began_s = time.process_time()
             widget = cluster.events.play()
             kernel_s.append(time.process_time() - began_s)
-            widget.close()
+            if number < rounds:  # a closed debugger has only the rows of its static diagram
+                widget.close()
+        opening_document = widget.data
         began_s = time.process_time()
         page = widget.save(Path(folder) / "run.html")
         states_s = time.process_time() - began_s
+        widget.close()
         actions = _measure_actions(browser, page, 3 * rounds)
-        browser_s = statistics.median(_cpu_s(browser, _OPEN, widget.data) for _ in range(rounds))
+        rows = browser.execute_script("return gostoreDebugger.trace.length")
+        browser_s = statistics.median(_cpu_s(browser, _OPEN, opening_document) for _ in range(rounds))
     size, open_s = f"{events:,} events", statistics.median(kernel_s) + browser_s
     return [
         case(f"open, {size}", "s", open_s, OPEN_S, "target", digits=3, less_is_better=True),
@@ -96,6 +100,7 @@ def bench_debugger(*, rounds: int, progress: Callable[[str], None], events: int 
             for name, slowest_s in actions.items()
         ),
         case("all states, computed after opening", "s", states_s, digits=3),
+        case("size of the measured page", "rows", rows, digits=0),
     ]
 
 
