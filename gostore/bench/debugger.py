@@ -100,7 +100,7 @@ def bench_debugger(*, rounds: int, progress: Callable[[str], None], events: int 
             for name, slowest_s in actions.items()
         ),
         case("all states, computed after opening", "s", states_s, digits=3),
-        case("size of the measured page", "rows", rows, digits=0),
+        case("size of the measured page", "rows", rows),
     ]
 
 
