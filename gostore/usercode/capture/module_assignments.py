@@ -59,7 +59,7 @@ def assigned_by_program() -> set[str]:
 
 
 def _assigned_in_file(file: str) -> frozenset[str]:
-    """Every simulation reads all of the user's modules, so an unchanged file is not decoded again."""
+    """Return the fully qualified attributes that a file assigns. The result is cached by the file's content."""
     try:
         with open(file, "rb", buffering=0) as opened:
             return _assigned_in_source(opened.read())
