@@ -412,7 +412,7 @@ class RecordedCluster(SimProtocolCluster):
                 _, request_index, kind, args = fields
                 operation = self._operations[request_index].id if request_index in self._operations else -1
                 # renumber, because each recorded node numbered its requests separately
-                self._last_request = number = self._last_request + 1
+                number = self._requests.next_number()
                 self._open[number] = name, request_index
                 self._post(name, driver.on_request, number, operation, kind, tuple(unpack(args)))
             case recorder.SAVED:
@@ -443,7 +443,7 @@ class RecordedCluster(SimProtocolCluster):
 
         def number_of(number: int) -> int:
             if number not in numbers:
-                self._last_request = numbers[number] = self._last_request + 1
+                numbers[number] = self._requests.next_number()
                 if number in requests and requests[number][0] in self._operations:
                     self._open[numbers[number]] = name, requests[number][0]
             return numbers[number]
@@ -535,10 +535,6 @@ class RecordedCluster(SimProtocolCluster):
         return bool(self.wrong) or self.invariant_error is not None
 
     # the interface for a search that starts from this state
-
-    @property
-    def asked(self) -> int:
-        return self._last_request
 
     def open_requests(self) -> dict[int, int]:
         pending = {number: self._operations[index].id for number, (_, index) in self._open.items()}

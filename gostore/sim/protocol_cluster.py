@@ -1,8 +1,7 @@
 """Simulated protocol clusters, in which every machine runs only the user's protocol class.
 
 There is no RPC endpoint and no store, so a run takes milliseconds. A message is either one datagram of the simulated
-network (``channels="lossy"``) or one entry in a reliable queue. Client requests are delayed by the link's
-latency but never lost, because the clients of a real cluster retransmit them until they arrive.
+network (``channels="lossy"``) or one entry in a reliable queue.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import Context
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
 
@@ -44,15 +43,15 @@ from gostore.recordings.recorder import RecordingProtocol
 from gostore.recordings.recording import Recording
 from gostore.sim import determinism_guard
 from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
-from gostore.sim.client_links import ClientLinks
+from gostore.sim.client_requests import ClientRequests, InFlightSimRequest
 from gostore.sim.client_runner import SimRunner, _run_by_hand
 from gostore.sim.direct_driver import expose_datagrams
 from gostore.sim.edge_links import set_edge_links
-from gostore.sim.errors import BrokenInvariant
 from gostore.sim.faults import ProtocolFaults
 from gostore.sim.fifo_channels import ReliableChannels
 from gostore.sim.handles import SimHandle
 from gostore.sim.intervention_log import InterventionLog
+from gostore.sim.invariant_watchers import InvariantWatchers
 from gostore.sim.net import NetConfig
 from gostore.sim.protocol_machine import ProtocolWorld
 from gostore.sim.protocol_packets import PORT, Parts, SimProtocolMessage
@@ -88,26 +87,6 @@ NOTED_NODES_MAX: Final = 100
 """A simulation with more nodes than this does not log inputs, so it cannot produce a recording."""
 
 _NO_LOG: Final = MemoryInputLog(0, active=False)
-
-
-@dataclass(slots=True, eq=False)
-class InFlightSimRequest:
-    """A client request in flight, with the future that receives its reply."""
-
-    node: str
-    kind: str
-    operation: int
-    args: bytes
-    answer: asyncio.Future[tuple[bool, bytes]]
-    region: str | None
-
-
-@dataclass(slots=True)
-class _Stride:
-    """The number of ``callbacks`` between two evaluations of an invariant, and the count at which the next is due."""
-
-    callbacks: int
-    due: int = 0
 
 
 class _Runner(SimRunner):
@@ -203,20 +182,17 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._places: dict[str, ProtocolNodeRecord] = {}
         self._removed: dict[str, Runnable] = {}
         self._removed_counters: list[NodeCounters] = []
-        self._asked: dict[int, InFlightSimRequest] = {}
-        self._replies: dict[int, tuple[str, Reply]] = {}
-        """Maps the number of a request whose reply is on its way to the node and that reply."""
-        self._last_request = 0
+        self._requests = ClientRequests(world, self._places)
         given = options.service_time
         self._service_times = None if given is None else ServiceTimes(given, topology or names, role_names)
         self._begin_recording(nodes)
         self.unsaved = 0
         """The number of times that a node was killed while it was still saving a value."""
-        self._watchers: dict[Invariants, _Stride] = {}
         self._actions_per_s_max = options.actions_per_s_max
         self._highest_of_role: dict[str | None, str] = {}
         """The node of each role that has the highest number so far."""
         self._instances = RunningInstances(self._places)
+        self._watchers = InvariantWatchers(world.scheduler, self._places, self._instances)
         self.invariants: list[Invariant] = []
         """The functions that were passed to :meth:`always`."""
         self.faults = ProtocolFaults(cast(Any, self))
@@ -240,7 +216,6 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._reliable: ReliableChannels | SynchronousChannels | None = rounds
         if self.channels in ("reliable", "fifo"):
             self._reliable = ReliableChannels(self.sim.net, deliver, ordered=self.channels == "fifo")
-        self._client_links = ClientLinks(self.sim.net)
         self.mail = MessageRouting(self._reliable, rounds)
         self._set_topology(topology)
 
@@ -446,12 +421,11 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         if error is not None and not isinstance(error, MemoryError):
             record.raised = error.__traceback__
             leave_to_debugger(error)
-        for number, request in list(self._asked.items()):
+        for number, request in list(self._requests.pending.items()):
             if request.node == record.name:
-                del self._asked[number]
                 why = self._failure_of(record.name) if life is ProcessState.CRASHED else f"{record.name} was killed"
                 failure = Unavailable(f"no answer to {request.kind}: {why}", definite=False)
-                self._settle(request, failure if error is None else failure.with_traceback(record.raised))
+                self._requests.fail(number, failure if error is None else failure.with_traceback(record.raised))
 
     async def _restart_node(self, name: str) -> None:
         record = self._places[name]
@@ -479,33 +453,15 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             data = pack(list(args), self.classes)
         except (TypeError, ValueError) as error:
             raise BadRequest(f"ask({node!r}, {kind!r}): {error}") from None
-        self._last_request = number = self._last_request + 1
         request = InFlightSimRequest(node, kind, operation, data, asyncio.get_running_loop().create_future(), region)
-        self._asked[number] = request
         self.interventions.add(
             "ask", {"node": node, "kind": kind, "args": data, "timeout_s": timeout_s, "region": region}
         )
-        self.sim.trace.add(self.sim.now, f"ask {node} {kind}")
-        self.sim.scheduler.after(
-            self._client_links.request_s(node, region, lambda: (kind, *args)), self._arrive, number
-        )
         try:
-            async with asyncio.timeout(timeout_s):
-                ok, answer = await request.answer
+            ok, answer = await self._requests.call(request, args, timeout_s)
         except TimeoutError:
             raise self._unanswered(node, kind, timeout_s) from None
-        finally:
-            self._asked.pop(number, None)
-            self._replies.pop(number, None)
         return unwrap_reply(node, kind, ok, unpack(answer, self.classes))
-
-    def _arrive(self, number: int) -> None:
-        request = self._asked.get(number)
-        record = self._places.get(request.node) if request is not None else None
-        if request is None or record is None or record.driver is None or record.wire is None:
-            return  # the request has failed already, or the client has given up
-        args = tuple(unpack(request.args))
-        self._post(record.name, record.wire.take_request, number, request.operation, request.kind, args, request.args)
 
     def _post(self, node: str, function: Callable[..., None], *args: Any) -> None:
         self.sim.node(node).loop.post(SimHandle((function, *args), Context()))
@@ -518,24 +474,6 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         driver = self._places[node].driver
         if driver is not None:
             self._post(node, driver.fire, timer)
-
-    def _on_reply(self, node: str, number: int, ok: bool, data: bytes) -> None:
-        request = self._asked.get(number)
-        if request is not None:
-            self._replies.setdefault(number, (node, Reply(number, ok, data)))
-            delay_s = self._client_links.reply_s(node, request.region, len(data), partial(unpack, data, self.classes))
-            self.sim.scheduler.after(delay_s, lambda _: self._settle(request, (ok, data)))
-
-    def _settle(self, asked: InFlightSimRequest, answer: tuple[bool, bytes] | GoStoreError) -> None:
-        def settle() -> None:
-            if asked.answer.done():
-                return
-            if isinstance(answer, GoStoreError):
-                asked.answer.set_exception(answer)
-            else:
-                asked.answer.set_result(answer)
-
-        self.sim.client().loop.post(SimHandle((settle,), Context()))
 
     # recording
 
@@ -694,20 +632,19 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     @property
     def asked(self) -> int:
         """The number of requests that clients have made so far."""
-        return self._last_request
+        return self._requests.count
 
     def open_requests(self) -> dict[int, int]:
         """Map the number of each unanswered client request to its operation's number in the recorded client history."""
-        return {number: request.operation for number, request in self._asked.items()}
+        return {number: request.operation for number, request in self._requests.pending.items()}
 
     def replies_in_flight(self) -> list[tuple[str, Reply]]:
         """Return each reply to one of :meth:`open_requests` that is on its way to the client, after its node."""
-        return [reply for number, reply in self._replies.items() if number in self._asked]
+        return self._requests.replies_in_flight()
 
     def unhandled_requests(self) -> list[tuple[str, str]]:
         """Return the node and the kind of each request that is on its way to its node, or in its receive buffer."""
-        travelling = (self._asked.get(number) for number in self.sim.scheduler.waiting_for(self._arrive))
-        requests = [(request.node, request.kind) for request in travelling if request is not None]
+        requests = [(request.node, request.kind) for _, request in self._requests.in_flight()]
         return requests + [(name, kind) for name, wire in self._wires().items() for kind in wire.unread_requests()]
 
     def _wires(self) -> dict[str, NodeWire]:
@@ -734,13 +671,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def watch_invariants(self, invariants: Invariants, stride: int = 1) -> None:
         """Evaluate ``invariants`` after every ``stride`` callbacks of the nodes, as :meth:`always` does."""
-        self._watchers[invariants] = _Stride(0 if stride == 1 or self.channels == SYNCHRONOUS else stride)
-        self._update_watching()
-
-    def _update_watching(self) -> None:
-        for record in self._places.values():
-            if record.wire is not None:
-                record.wire.watch()
+        self._watchers.add(invariants, 1 if self.channels == SYNCHRONOUS else stride)
 
     async def _node_objects(self) -> dict[str, Any]:
         return self.running_instances()
@@ -752,8 +683,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         try:
             yield
         finally:
-            del self._watchers[watcher]
-            self._update_watching()
+            self._watchers.remove(watcher)
 
     @property
     def has_invariants(self) -> bool:
@@ -762,19 +692,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def check_invariants(self) -> None:
         """Stop the run if the nodes' current states violate an invariant that was passed to :meth:`always`."""
-        if self.is_within_round:
-            return
-        count = self.sim.scheduler.count
-        for watcher, stride in tuple(self._watchers.items()):
-            if count < stride.due:
-                continue
-            stride.due, apps = count + stride.callbacks, self._instances.for_invariant()
-            try:
-                if violation := watcher.violation(apps, self.messages_in_flight() if watcher.reads_messages else None):
-                    raise violation.assertion or BrokenInvariant(violation)
-            except Exception as error:
-                error.add_note(f"at {self.sim.now:.6f} s of the run with seed {self.sim.scheduler.seed!r}")
-                self.sim.scheduler.fail(error)
+        if not self.is_within_round:
+            self._watchers.check(self.messages_in_flight)
 
     def _on_drop(self, reason: str, source: int, target: int, data: bytes) -> None:
         hosts = self.sim.net.in_order

@@ -122,10 +122,9 @@ class ProtocolControl:
             # A message on a link that has failed is lost, although it is discarded only when it arrives.
             works_since_s = self.cluster.mail.works_since_s
             found = [one for one in found if one.sent_s >= works_since_s.get((one.sender, one.receiver), 0.0)]
-            for arrives_s, _, function, number in self._scheduler.heap:
-                if function == self.cluster._arrive and (request := self.cluster._asked.get(number)):
-                    sent_s = min(arrives_s - self._net.links.default.latency_s, self.now_s)
-                    found.append(InFlight("", request.node, 0, request.kind, request.args, sent_s, arrives_s))
+            for arrives_s, request in self.cluster._requests.in_flight():
+                sent_s = min(arrives_s - self._net.links.default.latency_s, self.now_s)
+                found.append(InFlight("", request.node, 0, request.kind, request.args, sent_s, arrives_s))
             return sorted(found, key=lambda message: message.arrives_s)
 
     def invariants(self) -> list[tuple[str, str, bool]]:

@@ -233,13 +233,13 @@ class NodeWire:
         return self._net.links.get(self._host.name, to).fault
 
     def reply(self, request: int, ok: bool, data: bytes) -> None:
-        self._cluster._on_reply(self._place.name, request, ok, data)
+        self._cluster._requests.reply(self._place.name, request, ok, data, self.delivered)
 
     def delivered(self, data: bytes) -> Any:
         return unpack(data, self._cluster.classes)
 
     def asked(self) -> int:
-        asked: int = self._cluster._last_request + self._cluster.rounds
+        asked: int = self._cluster.asked + self._cluster.rounds
         return asked
 
     def failed(self, error: BaseException) -> None:
