@@ -75,6 +75,7 @@ lint: setup-dev
 
 types: setup-dev
 	$(BIN)/mypy
+	$(BIN)/mypy .ci/piped.py
 
 FRONT_END := $(VENV)/front-end
 front-end: $(VENV)/.front-end

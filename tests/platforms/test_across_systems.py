@@ -60,6 +60,22 @@ def test_a_seed_gives_the_same_trace(other: str, seed: int, seconds: int) -> Non
     assert run(other, *command)["trace_sha256"] == run("linux", *command)["trace_sha256"]
 
 
+KILLS_STARTING_CHILDREN = """
+import subprocess, sys, time
+for delay_ms in range(60):  # each child is killed at another point of its start
+    child = subprocess.Popen([sys.executable, "-c", "pass"], creationflags=subprocess.CREATE_NO_WINDOW)
+    time.sleep(delay_ms / 1000)
+    child.kill()
+    child.wait()
+sys.exit(3)
+"""
+
+
+def test_a_windows_command_ends_although_it_killed_starting_children() -> None:
+    command = [*PYTHONS["windows"], "-c", KILLS_STARTING_CHILDREN]
+    assert subprocess.run(command, cwd=ROOT, capture_output=True, check=False, timeout=550).returncode == 3
+
+
 @pytest.mark.smoke
 def test_a_stored_cluster_is_copied_to_windows_and_back(shared: str) -> None:
     assert run("linux", PEER, "visit", f"{shared}/a", "1") == ["1"]
