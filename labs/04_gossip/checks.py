@@ -240,6 +240,20 @@ def partition_loses_no_text(rumour, rng):
 
         cluster.run(long_partition())
 
+    with start(rumour, rng, 5) as cluster:
+
+        async def busy_and_alone():
+            cut = await cluster.faults.partition(["n5"])
+            told = [f"text {number}" for number in range(20)]
+            for text in told:
+                await tell(cluster, "n5", text, 2.0, CUT)
+                await cluster.sleep(1.0)
+            await cluster.faults.heal(cut)
+            await cluster.sleep(SOON_S)
+            await compare(cluster, told, cluster.nodes, "n5 reached no peer for a while. Does it try them again?")
+
+        cluster.run(busy_and_alone())
+
 
 def source_crashes(rumour, rng, source, isolated):
     """A text reaches some nodes, and its source crashes before it can reach the isolated node."""

@@ -372,7 +372,10 @@ def transfers_end_in_time(bank, rng):
     once=True,
 )
 def no_balance_below_zero(bank, rng):
-    """Directed: several want the same money at once; then somebody spends what has not arrived yet."""
+    """Directed: several want the same money at once; then somebody spends what has not arrived yet.
+
+    Then a transfer exceeds the balance, and every message comes twice.
+    """
 
     async def same_money(cluster, client):
         await cluster.faults.delay(0.05, 0.05)
@@ -390,9 +393,17 @@ def no_balance_below_zero(bank, rng):
         await asyncio.gather(*(client.decided("n3", {"n3": -amount, node: amount})
                                for node, amount in (("n1", 600), ("n2", 401))))  # fmt: skip
 
+    async def asked_twice(cluster, client):
+        """n3 cannot pay, and its replies to two copies of the question may overtake each other."""
+        await cluster.faults.duplicate(1.0)
+        await cluster.faults.delay(0.0, 0.05)
+        for _ in range(8):
+            await client.transfer("n1", {"n3": -1500, "n2": 1500})
+
     play(bank, rng, same_money)
     play(bank, rng, not_yet, "n3 spends 600 from a transfer that has not committed. What if that transfer aborts?")
     play(bank, rng, own_money, "The coordinator pays for both transfers. Does it reserve its own money, too?")
+    play(bank, rng, asked_twice, "n3 voted no, and then got a copy of the same message. Does it vote no again?")
 
 
 @check(

@@ -323,4 +323,13 @@ MISTAKES = [
             "                    self.me.send(coordinator, DecisionRequest(id))\n",
         ),
     ),
+    Mistake(
+        "votes yes on a duplicate after voting no",
+        "no_balance_below_zero",
+        "n3 voted no, and then got a copy of the same message. Does it vote no again?",
+        (
+            "                return False\n",
+            "                self.prepared[id] = change\n                return False\n",
+        ),
+    ),
 ]
