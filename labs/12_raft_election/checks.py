@@ -293,6 +293,26 @@ def a_leader_within_three_seconds(leader, rng):
         await cluster.faults.heal(cut)
         await observer.agreed([old, *rest[1:]], observer.hint)
 
+    async def both_deposed(cluster, observer, nodes):
+        """Two leaders in turn are cut off. Each hears of the third term from a follower, and both votes are needed."""
+        _, current = await observer.begun(nodes)
+        former, others, cuts = [], list(nodes), []
+        for _ in range(2):
+            former.append(current)
+            others.remove(current)
+            cuts.append(await cluster.faults.partition([current], others))
+            await observer.watch(2.0)
+            _, current = await observer.agreed(others, SUCCESSOR)
+        follower, spare = (node for node in others if node != current)
+        for node in (current, spare):
+            await cluster.faults.power_cut(node)
+        between = await cluster.faults.partition(former[:1], former[1:])
+        for cut in cuts:
+            await cluster.faults.heal(cut)
+        await observer.watch(0.4, [*former, follower])
+        await cluster.faults.heal(between)
+        await observer.agreed([*former, follower], observer.hint)
+
     async def long_outage(cluster, observer, nodes):
         """n3 is off, and the other two nodes start without reaching each other, for up to a minute and a half."""
         n1, n2, n3 = nodes
@@ -317,6 +337,7 @@ def a_leader_within_three_seconds(leader, rng):
         clocks_differ=True,
     )
     play(leader, rng, long_outage, 3, "Two of three nodes are connected again. Did their timeouts grow too long?")
+    play(leader, rng, both_deposed, hint=DEPOSED)
 
 
 @check(
