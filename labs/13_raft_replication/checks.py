@@ -5,12 +5,21 @@ A directed check runs fixed schedules of requests and faults. A random check gen
 
 import asyncio
 from dataclasses import replace
+from functools import partial
 
 import gostore as gs
 from gostore.check.deliveries import Delivered
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates, restart_around
+from gostore.lab.adversary import (
+    Adversary,
+    FaultModel,
+    Target,
+    attack,
+    competing_candidates,
+    crash_after_vote,
+    restart_around,
+)
 
 NODES = 5
 IMPATIENT_S = 0.4
@@ -415,6 +424,13 @@ def committed_commands_are_never_lost(log, rng):
             await cluster.sleep(0.05)
         await calm_end(cluster, client, nodes)
 
+    async def restarted_voter(cluster, client, nodes, messages):
+        old = await client.append("first", nodes)
+        nodes = await crash_after_vote(cluster, old, messages)
+        await client.try_once(old, "kept", 0.5)
+        await cluster.faults.heal()
+        await client.append("later", nodes)
+
     for _ in range(12):
         play(log, rng, crowded, "A vote arrives late. Does it belong to the present term and round of the election?")
         rng.number += 1
@@ -429,6 +445,9 @@ def committed_commands_are_never_lost(log, rng):
     play(log, rng, longer, "One log is longer, and the other ends in a later term. Which is more up to date?")
     play(log, rng, overtaken, "An old message of the leader arrives late. Does it remove newer entries from the log?")
     play(log, rng, old_answers, "An acknowledgement arrives late. Does it say which entries it acknowledges?")
+    hint = "A node voted, restarted, and then followed the old leader again. Did it save the new term?"
+    for messages in (1, 2, 3):
+        play(log, rng, partial(restarted_voter, messages=messages), hint)
 
 
 @check(

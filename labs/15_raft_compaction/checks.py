@@ -13,7 +13,15 @@ from gostore.check import Outcome
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates, restart_around
+from gostore.lab.adversary import (
+    Adversary,
+    FaultModel,
+    Target,
+    attack,
+    competing_candidates,
+    crash_after_vote,
+    restart_around,
+)
 
 NODES = 5
 IMPATIENT_S = 0.25
@@ -647,6 +655,13 @@ def new_leader_continues(store, rng):
 
         await asyncio.gather(*map(client, nodes[:2]))
 
+    async def restarted_voter(cluster, clients, nodes, messages):
+        old = await clients.add("ann", nodes)
+        nodes = await crash_after_vote(cluster, old, messages)
+        await clients.try_once(old, clients.request("ann"), 0.5)
+        await cluster.faults.heal()
+        await clients.add("bob", nodes)
+
     async def retry_at_a_deposed_leader(cluster, clients, nodes):
         """Its entries are replaced while clients wait for them. They retry there when it leads again."""
         old = await clients.add("ann", nodes)
@@ -719,6 +734,9 @@ def new_leader_continues(store, rng):
     play(store, rng, partial(deposed, waiting=CLIENTS), LONGER)
     play(store, rng, long_outage, OUTAGE, nodes=3)
     play(store, rng, retry_at_a_deposed_leader, REPLACED)
+    hint = "A node voted, restarted, and then followed the old leader again. Did it save the new term?"
+    for messages in (1, 2, 3):
+        play(store, rng, partial(restarted_voter, messages=messages), hint)
 
 
 class Adds(Target):
