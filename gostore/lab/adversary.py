@@ -139,24 +139,26 @@ async def competing_candidates(cluster: Any) -> None:
         await cluster.faults.restart(node)
 
 
-async def crash_after_vote(cluster: Any, old: str, messages: int) -> list[str]:
-    """Let three of five nodes elect a leader, and cut a voter's power after ``messages`` messages to the candidate.
+async def crash_after_vote(cluster: Any, old: str, messages: int, group: list[str] | None = None) -> list[str]:
+    """Let a bare majority elect a leader, and cut a voter's power after ``messages`` messages to the candidate.
 
-    The voter then reaches only the old leader, which does not know of the election, and one more node. Returns all
-    nodes: first the candidate and the node that can still reach it.
+    The voter then reaches only the minority with the old leader, which does not know of the election. Returns the nodes
+    of the replica group (by default, the whole cluster): first the candidate and those that can still reach it.
     """
-    names = sorted(cluster.nodes)
+    names = sorted(group or cluster.nodes)
     index = names.index(old)
     # In solutions where nodes lead in turn, the next term belongs to this candidate.
-    candidate, other, voter, near = names[index + 1 :] + names[:index]
-    await cluster.faults.partition([old, near], [voter, candidate, other])
-    for node in (voter, candidate, other):
+    successors, majority = names[index + 1 :] + names[:index], len(names) // 2 + 1
+    candidate, *others, voter = successors[:majority]
+    near = successors[majority:]
+    await cluster.faults.partition([old, *near], [voter, candidate, *others])
+    for node in (voter, candidate, *others):
         await cluster.faults.power_cut(node)
     await cluster.faults.restart(candidate)
     await cluster.sleep(0.4)  # its election timeout expires before those of the others
-    for node in (voter, other):
+    for node in (voter, *others):
         await cluster.faults.restart(node)
-    await cluster.faults.delay(0.1, source=[candidate, other], target=voter)
+    await cluster.faults.delay(0.1, source=[candidate, *others], target=voter)
     with suppress(Timeout):  # a solution may need fewer messages
         for _ in range(messages):
             await cluster.events.wait_for(
@@ -165,6 +167,6 @@ async def crash_after_vote(cluster: Any, old: str, messages: int) -> list[str]:
     await cluster.sleep(0.02)  # the last message arrives
     await cluster.faults.power_cut(voter)
     await cluster.faults.heal()
-    await cluster.faults.partition([old, near, voter], [candidate, other])
+    await cluster.faults.partition([old, *near, voter], [candidate, *others])
     await cluster.faults.restart(voter)
-    return [candidate, other, voter, near, old]
+    return [candidate, *others, voter, *near, old]

@@ -14,7 +14,7 @@ from gostore.check import Outcome
 from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack, crash_after_vote
 
 GROUPS = {1: ["n1", "n2", "n3"], 2: ["n4", "n5", "n6"]}
 IMPATIENT_S = 0.25
@@ -722,6 +722,37 @@ def any_majority_makes_progress(store, rng):
             await cluster.faults.restart(node)
         await clients.add("ann")
 
+    async def restarted_voter(cluster, clients, messages):
+        """A node restarts just after its vote, and then reaches only the old leader."""
+        old = await clients.add("ann")
+        nodes = await crash_after_vote(cluster, old, messages, GROUPS[1])
+        await clients.try_once(old, clients.request("ann"), 0.5)
+        await cluster.faults.heal()
+        await clients.add("bob", nodes=nodes)
+
+    async def unapplied_move(cluster, clients):
+        """A new leader gets the next move of a shard before it has applied the entry that gave the shard up."""
+        old = await clients.add("ann")
+        others = [node for node in GROUPS[1] if node != old]
+        late, other = others
+        await cluster.faults.power_cut(late)
+        await clients.move("a", 2)
+        await cluster.faults.restart(late)
+        await cluster.sleep(0.4)  # it receives all entries of the move at once, and saves them before it applies them
+        for node in GROUPS[1]:
+            await cluster.faults.power_cut(node)
+        await cluster.faults.delay(0.05, source=others, target=others)
+        wall = await cluster.faults.partition(GROUPS[1], GROUPS[2])
+        move = await clients.begin_move("a", 1)
+        await cluster.faults.restart(late)
+        await cluster.sleep(0.5)  # its election timeout expires first
+        await cluster.faults.restart(other)
+        for _ in range(40):
+            asking = (cluster.ask(node, "move", *move, timeout_s=0.05) for node in others)
+            await asyncio.gather(cluster.sleep(0.05), *asking, return_exceptions=True)
+        await cluster.faults.heal(wall)
+        await clients.repeat_move(*move)
+
     play(store, rng, script, "One node of the group is down. Do the other two know of the move?")
     play(store, rng, late, "A node was down for a move and sixty requests. Did it receive and save the whole state?")
     play(store, rng, diverged, UNCOMMITTED)
@@ -734,6 +765,10 @@ def any_majority_makes_progress(store, rng):
     play(store, rng, old_answers, "An acknowledgement arrives late. Does it say which entries it acknowledges?")
     play(store, rng, stale, STALE)
     play(store, rng, long_outage, "No majority existed for a long time. Did your timeouts grow too long?")
+    play(store, rng, unapplied_move, "A new leader's state was behind its log. Do you check the owner when you apply?")
+    hint = "A node voted, restarted, and then followed the old leader again. Did it save the new term?"
+    for messages in (1, 2, 3):
+        play(store, rng, partial(restarted_voter, messages=messages), hint)
 
 
 class AddsAndMoves(Target):

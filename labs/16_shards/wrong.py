@@ -60,6 +60,12 @@ MISTAKES = [
         origin=f"{MIT}: a concurrent re-configuration",
     ),
     Mistake(
+        "checks the owner of a shard only when it proposes a move",
+        MAJORITY,
+        "A new leader's state was behind its log. Do you check the owner when you apply?",
+        ("if self.owns(shard) and number >", "if number >"),
+    ),
+    Mistake(
         "sends the shard once",
         "move_completes_despite_faults",
         "The message with the shard was lost. Is it sent again?",
