@@ -100,6 +100,12 @@ class Clients:
         """A new request, until it is answered; by which node."""
         return await self.repeat(self.request(client, key, amount), nodes, hint)
 
+    async def add_at_owner(self, client, key="apples"):
+        """Like ``add``, but return a node of the shard's owner, even if the other group forwards requests."""
+        node = await self.add(client, key)
+        owner = GROUPS[self.where.get(key[0], 1)]
+        return node if node in owner else await self.repeat(self.latest[client], owner)
+
     async def exactly(self, client, key, amount):
         """Make a request while no other one is in progress, and check its answer."""
         node = await self.add(client, key, amount)
@@ -455,7 +461,7 @@ def one_owner_at_a_time(store, rng):
 
     async def together(cluster, clients):
         """The old group takes long to decide. It gets a request while it gives the shard."""
-        old = await clients.add("ann")
+        old = await clients.add_at_owner("ann")
         await cluster.faults.delay(0.05, source=GROUPS[1], target=GROUPS[1])
         moving = asyncio.create_task(clients.move("a", 2, nodes=[old, *cluster.nodes]))
         await cluster.sleep(0.01)
@@ -521,7 +527,7 @@ def move_completes_despite_faults(store, rng):
         """The new group's leader gets the shard while it cannot commit, and is then replaced."""
         await clients.add("ann")
         await clients.move("b", 2)
-        leader = await clients.add("bob", "bananas")
+        leader = await clients.add_at_owner("bob", "bananas")
         others = [node for node in GROUPS[2] if node != leader]
         wall = await cluster.faults.partition(others, [node for node in cluster.nodes if node not in others])
         move = await clients.begin_move("a", 2)
@@ -621,21 +627,21 @@ def any_majority_makes_progress(store, rng):
     """
 
     async def script(cluster, clients):
-        old = await clients.add("ann")
+        old = await clients.add_at_owner("ann")
         wall = await cluster.faults.partition(GROUPS[1], GROUPS[2])
         moving = asyncio.create_task(clients.move("a", 2))
         await cluster.sleep(1.5)
         await cluster.faults.power_cut(old)
         await cluster.faults.heal(wall)
         await moving
-        new = await clients.add("bob")
+        new = await clients.add_at_owner("bob")
         await cluster.faults.power_cut(new)
         await clients.repeat(clients.latest["ann"])
         await clients.add("bob")
 
     async def deposed(cluster, clients):
         """The leader of group 1 is cut off. When it is back, its successor is off, and it is needed."""
-        old = await clients.add("ann")
+        old = await clients.add_at_owner("ann")
         cut = await cluster.faults.partition([old], [node for node in cluster.nodes if node != old])
         rest = [node for node in GROUPS[1] if node != old]
         new = await clients.add("ann", nodes=rest)
@@ -646,7 +652,7 @@ def any_majority_makes_progress(store, rng):
 
     async def late(cluster, clients):
         """A node is off for sixty requests. Then it is needed, and loses its power with the other one that works."""
-        first = await clients.add("ann")
+        first = await clients.add_at_owner("ann")
         late, other = [node for node in GROUPS[1] if node != first]
         await cluster.faults.power_cut(late)
         await clients.add("ann", "cherries")
@@ -667,7 +673,7 @@ def any_majority_makes_progress(store, rng):
 
     async def stale(cluster, clients):
         """A node has missed a request, and its election timeout expires before that of the node that has it."""
-        leader = await clients.add("ann")
+        leader = await clients.add_at_owner("ann")
         behind, other = [node for node in GROUPS[1] if node != leader]
         await cluster.sleep(0.5)
         await cluster.faults.power_cut(behind)
@@ -681,7 +687,7 @@ def any_majority_makes_progress(store, rng):
 
     async def diverged(cluster, clients):
         """A leader that is cut off gets eight requests, and its successor one. Then the successor is off."""
-        old = await clients.add("ann")
+        old = await clients.add_at_owner("ann")
         cut = await cluster.faults.partition([old])
         requests = [clients.request(f"client {number}") for number in range(8)]
         await asyncio.gather(*(clients.try_once(old, request) for request in requests))
@@ -699,7 +705,7 @@ def any_majority_makes_progress(store, rng):
 
     async def old_answers(cluster, clients):
         """The followers' acknowledgements of one request are slow, and the next request reaches no follower."""
-        leader = await clients.add("ann")
+        leader = await clients.add_at_owner("ann")
         others = [node for node in GROUPS[1] if node != leader]
         await cluster.faults.delay(0.15, source=others, target=leader)
         first = asyncio.create_task(clients.try_once(leader, clients.request("ann")))
@@ -712,7 +718,7 @@ def any_majority_makes_progress(store, rng):
 
     async def long_outage(cluster, clients):
         """Two nodes of group 1 cannot reach each other for two minutes, while all others are off."""
-        leader = await clients.add("ann")
+        leader = await clients.add_at_owner("ann")
         cut = await cluster.faults.partition(*([node] for node in GROUPS[1]))
         for node in (leader, *GROUPS[2]):
             await cluster.faults.power_cut(node)
@@ -724,7 +730,7 @@ def any_majority_makes_progress(store, rng):
 
     async def restarted_voter(cluster, clients, messages):
         """A node restarts just after its vote, and then reaches only the old leader."""
-        old = await clients.add("ann")
+        old = await clients.add_at_owner("ann")
         nodes = await crash_after_vote(cluster, old, messages, GROUPS[1])
         await clients.try_once(old, clients.request("ann"), 0.5)
         await cluster.faults.heal()
@@ -732,7 +738,7 @@ def any_majority_makes_progress(store, rng):
 
     async def unapplied_move(cluster, clients):
         """A new leader gets the next move of a shard before it has applied the entry that gave the shard up."""
-        old = await clients.add("ann")
+        old = await clients.add_at_owner("ann")
         others = [node for node in GROUPS[1] if node != old]
         late, other = others
         await cluster.faults.power_cut(late)
