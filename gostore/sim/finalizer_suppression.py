@@ -34,7 +34,7 @@ import logging
 import sys
 import types
 from collections import deque
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Container, Generator, Iterable
 from functools import cache
 from random import Random
 from typing import Any, Final
@@ -66,21 +66,36 @@ _CONTAINERS: Final = frozenset({dict, list, tuple, deque, types.MethodType, type
 """The most common container types, which the walk of the object graph enters without further checks."""
 
 
-def silence(things: Iterable[Any], is_unwanted: Callable[[object], bool] | None = None) -> int:
+def silence(things: Iterable[Any], exempt_ids: Container[int] = ()) -> int:
     """Prevent every suspended coroutine or generator reachable from ``things`` from running code when it is freed.
 
-    So is every object for whose ``__del__`` function ``is_unwanted`` holds. Return the number of marked objects.
+    Objects of a simulated loop with a ``__del__`` are silenced too, except those with ``exempt_ids``. Return the number
+    of marked objects.
     """
     if not silencing_works():
         return 0
-    coroutines = _suspended(things, is_unwanted)
+    coroutines = [thing for thing in _suspended(things) if id(thing) not in exempt_ids]
     for suspended in coroutines:
         _silence(suspended)
     return len(coroutines)
 
 
+def set_finalized(thing: object, is_finalized: bool) -> None:
+    """Keep the finalizer of one object from running, or allow it again."""
+    if not (silencing_works() and gc.is_tracked(thing)):
+        return
+    if is_finalized:
+        _silence(thing)
+    else:
+        _flags(thing).value &= ~_FINALIZED
+
+
+def _flags(thing: object) -> ctypes.c_size_t:
+    return ctypes.c_size_t.from_address(id(thing) - _FLAGS_BEFORE_OBJECT_BYTES)
+
+
 def _silence(suspended: Any) -> None:
-    ctypes.c_size_t.from_address(id(suspended) - _FLAGS_BEFORE_OBJECT_BYTES).value |= _FINALIZED
+    _flags(suspended).value |= _FINALIZED
 
 
 def _is_suspended(thing: Any) -> bool:
@@ -93,14 +108,12 @@ def _is_suspended(thing: Any) -> bool:
             return thing.gi_frame is not None and not thing.gi_running
 
 
-def _must_not_finalize(thing: Any, is_unwanted: Callable[[object], bool] | None) -> bool:
+def _must_not_finalize(thing: Any) -> bool:
     """Return whether an object of a simulated loop has a finalizer, such as a session that warns if still open."""
-    if (finalizer := getattr(type(thing), "__del__", None)) is None:
-        return False
-    return bool(is_unwanted and is_unwanted(finalizer)) or hasattr(getattr(thing, "_loop", None), "scheduler")
+    return hasattr(type(thing), "__del__") and hasattr(getattr(thing, "_loop", None), "scheduler")
 
 
-def _suspended(things: Iterable[Any], is_unwanted: Callable[[object], bool] | None) -> list[Any]:
+def _suspended(things: Iterable[Any]) -> list[Any]:
     """Return all suspended coroutines and generators reachable from ``things``, in breadth-first order."""
     coroutines: list[Any] = []
     visited: dict[int, Any] = {}  # holds the objects, because an id is unique only while its object is alive
@@ -120,7 +133,7 @@ def _suspended(things: Iterable[Any], is_unwanted: Callable[[object], bool] | No
                 closed_over += (thing.__closure__ or ()) + (thing.__defaults__ or ())
             elif kind not in _DEAD_ENDS and not _leads_out(thing):
                 to_expand.append(thing)
-                if _is_suspended(thing) if kind in _SUSPENDABLE else _must_not_finalize(thing, is_unwanted):
+                if _is_suspended(thing) if kind in _SUSPENDABLE else _must_not_finalize(thing):
                     coroutines.append(thing)
         layer = closed_over + gc.get_referents(*to_expand)
     return coroutines

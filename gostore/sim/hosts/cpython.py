@@ -11,8 +11,9 @@ import functools
 import gc
 import sys
 import threading
+import weakref
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
 from typing import Any, Final, NamedTuple
 
@@ -25,6 +26,7 @@ _METH_VARARGS_KEYWORDS: Final = 0x3
 _METH_FASTCALL: Final = 0x80
 _IMMUTABLE_TYPE: Final = 1 << 8
 _TP_FLAGS_WORD: Final = 19
+_TP_ALLOC_WORD: Final = 36
 _THREAD_STATE_WORDS_MAX: Final = 64
 _ABSENT: Final = object()
 
@@ -50,6 +52,8 @@ _thread_state: Final = _api("PyThreadState_Get", _WORD)
 _thread_dictionary: Final = _api("PyThreadState_GetDict", _WORD)
 _increase_references: Final = _api("Py_IncRef", None, _WORD)
 _decrease_references: Final = _api("Py_DecRef", None, _WORD)
+_allocate: Final = _api("PyType_GenericAlloc", _WORD, ctypes.py_object, ctypes.c_ssize_t)
+_invalidate_caches: Final = _api("PyType_Modified", None, ctypes.py_object)
 
 
 def _require(condition: bool, what: str) -> None:
@@ -187,8 +191,12 @@ def assignment(owner: Any, name: str, value: object) -> Patch:
     return Patch(apply, lambda: _assign(owner, name, saved.pop()))
 
 
+def is_mutable_class(cls: type) -> bool:
+    return not cls.__flags__ & _IMMUTABLE_TYPE
+
+
 def _assign(owner: Any, name: str, value: object) -> None:
-    if isinstance(owner, type) and owner.__flags__ & _IMMUTABLE_TYPE:
+    if isinstance(owner, type) and not is_mutable_class(owner):
         flags = ctypes.c_ulong.from_address(id(owner) + object.__basicsize__ + _TP_FLAGS_WORD * ctypes.sizeof(_WORD))
         _require(flags.value == owner.__flags__, "classes")
         flags.value &= ~_IMMUTABLE_TYPE
@@ -200,6 +208,52 @@ def _assign(owner: Any, name: str, value: object) -> None:
         delattr(owner, name)
     else:
         setattr(owner, name, value)
+
+
+class AllocationHook:
+    """Calls ``on_new(cls, address)`` for each new instance of the added classes, while it is enabled.
+
+    It replaces the classes' ``tp_alloc``. Unlike a ``__new__`` or an ``__init__``, that changes no signature, and also
+    sees the instances that ``copy`` and ``pickle`` make.
+    """
+
+    def __init__(self, on_new: Callable[[type, int], None]) -> None:
+        def allocate(cls: type, items: int) -> int:
+            address: int = _allocate(ctypes.py_object(cls), items)
+            with suppress(BaseException):  # After an exception, ctypes would return an undefined address.
+                on_new(cls, address)
+            return address
+
+        self._callback = ctypes.PYFUNCTYPE(_WORD, ctypes.py_object, ctypes.c_ssize_t)(allocate)
+        self._default = _address(ctypes.pythonapi.PyType_GenericAlloc)
+        self._allocator = self._default
+        self._classes: weakref.WeakValueDictionary[int, type] = weakref.WeakValueDictionary()
+        _require(self._slot(AllocationHook).value == self._default, "classes")
+
+    @staticmethod
+    def _slot(kind: type) -> ctypes.c_size_t:
+        return _WORD.from_address(id(kind) + object.__basicsize__ + _TP_ALLOC_WORD * ctypes.sizeof(_WORD))
+
+    def add(self, cls: type) -> None:
+        """Observe a class, unless it is written in C and has an allocator of its own."""
+        if id(cls) not in self._classes and self._slot(cls).value == self._default:
+            self._classes[id(cls)] = cls
+            self._update(cls)
+
+    def _update(self, cls: type) -> None:
+        self._slot(cls).value = self._allocator
+        _invalidate_caches(ctypes.py_object(cls))  # From Python 3.13 on, a specialized call skips the slot.
+
+    def _use(self, allocator: int) -> None:
+        self._allocator = allocator
+        for cls in list(self._classes.values()):
+            self._update(cls)
+
+    def enable(self) -> None:
+        self._use(_address(self._callback))
+
+    def disable(self) -> None:
+        self._use(self._default)
 
 
 @contextmanager

@@ -213,8 +213,9 @@ def _of_descriptors(module: Any, name: str) -> Replacement:
     return Replacement(module, name, call)
 
 
-def _copy_in_kernel(files: HostFiles, *args: Any, **options: Any) -> None:
-    raise OSError(errno.ENOSYS, "os.sendfile and os.copy_file_range are not simulated")  # shutil then reads and writes
+def _copy_in_kernel(code: int, files: HostFiles, *args: Any, **options: Any) -> None:
+    """Fail with the code after which ``shutil`` and ``pathlib`` read and write instead."""
+    raise OSError(code, "os.sendfile and os.copy_file_range are not simulated")
 
 
 def _has_kind(is_kind: Function, files: HostFiles, path: Any) -> bool:
@@ -225,7 +226,8 @@ def replacements() -> Iterator[Replacement]:
     yield Replacement(io, "open", _of_files(open_file))
     yield Replacement(os, "scandir", _of_files(DirectoryScan))
     yield Replacement(os, "listxattr", _of_files(lambda *args, **options: []))
-    yield from (Replacement(os, name, _of_files(_copy_in_kernel)) for name in ("sendfile", "copy_file_range"))
+    yield Replacement(os, "sendfile", _of_files(functools.partial(_copy_in_kernel, errno.ENOTSOCK)))
+    yield Replacement(os, "copy_file_range", _of_files(functools.partial(_copy_in_kernel, errno.EXDEV)))
     yield from (Replacement(os, name, _of_files(getattr(HostFiles, name))) for name in OF_PATHS.split())
     yield from (_of_descriptors(os, name) for name in OF_DESCRIPTORS.split())
     with suppress(ImportError):

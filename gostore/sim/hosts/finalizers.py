@@ -1,76 +1,131 @@
-"""Keeps the finalizers of a host's objects from running as a part of the surrounding program.
+"""Keeps the finalizers of a host's objects from running anywhere but in the process that created them.
 
-The garbage collector may find such an object at any time, also after the simulation. A finalizer that removes the
-host's lock file would then remove a real file.
+An object may be freed at any time, also after the simulation. A finalizer that removes the host's lock file would then
+remove a real file.
+
+While hosts run, every class that has a ``__del__`` reports its new instances. Those of a host are noted with their
+process, and the class's ``__del__`` gets a wrapper that compares it with the running one. The wrapper stays, because
+the instances may. :mod:`gostore.sim.hosts.generators` has the counterpart for the ``finally`` blocks of generators.
 """
 
 from __future__ import annotations
 
-import asyncio
 import builtins
+import functools
 import gc
+import itertools
 import weakref
 from collections.abc import Iterator
 from typing import Any, Final
 
-from gostore.sim import determinism_guard
-from gostore.sim.hosts.cpython import Function, unpatched
+from gostore.sim import determinism_guard, finalizer_suppression
+from gostore.sim.hosts.cpython import AllocationHook, Function, Patch, is_mutable_class, unpatched
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process
-from gostore.usercode.module_origin import is_library
 
 _build_class: Final = unpatched(builtins.__build_class__)
 _register: Final[Function] = weakref.finalize.__init__
 
-_CLEANING_LIBRARIES: Final = ("os", "posix", "nt", "shutil", "pathlib", "tempfile", "filelock")
+creators: Final[dict[int, weakref.ref[HostProcess]]] = {}
+"""The process that created each object with a ``__del__``, by the object's id. Its finalization removes the entry."""
+
+_wrappers: Final[weakref.WeakSet[Function]] = weakref.WeakSet()
 
 
-def may_clean_up_files(function: object) -> bool:
-    """Return whether a finalizer is the user's, or one that is known to remove files."""
-    module = getattr(getattr(function, "func", function), "__module__", None)
-    return isinstance(module, str) and (module.partition(".")[0] in _CLEANING_LIBRARIES or not is_library(module))
+def _is_running(creator: weakref.ref[HostProcess]) -> bool:
+    process = creator()
+    return process is not None and not process.dead and process is current_process()
 
 
 def _confined(process: HostProcess, finalizer: Function) -> Function:
-    owner = weakref.ref(process)
+    """Return a version of ``finalizer`` that does nothing outside ``process``."""
+    creator = weakref.ref(process)
 
     def finalize(*args: Any, **options: Any) -> Any:
-        running = current_process()
-        if running is None or running is not owner() or running.dead:
+        if not _is_running(creator):
             return None
         return finalizer(*args, **options)
 
     return finalize
 
 
+def _confined_to_creator(finalizer: Any) -> Function:
+    """Return a version of a ``__del__`` that finalizes a host's object only in its process, and others as before."""
+    pop_creator = creators.pop  # The module's globals may be gone when the interpreter exits.
+
+    @functools.wraps(finalizer)
+    def finalize(thing: object) -> None:
+        creator = pop_creator(id(thing), None)
+        if creator is not None:
+            # If the program has called __del__ itself, a second call would find no creator.
+            finalizer_suppression.set_finalized(thing, True)
+            if not _is_running(creator):
+                return
+        finalizer.__get__(thing, type(thing))()
+
+    _wrappers.add(finalize)
+    return finalize
+
+
+def _wrap_finalizer(cls: type) -> None:
+    definer = next(base for base in cls.__mro__ if "__del__" in vars(base))
+    finalizer = vars(definer)["__del__"]
+    if finalizer in _wrappers:
+        return
+    # A finalizer in C may call the subclass's methods, as that of a stream calls close().
+    wrapped = definer if is_mutable_class(definer) else cls
+    type.__setattr__(wrapped, "__del__", _confined_to_creator(finalizer))
+
+
+def _note_creator(cls: type, address: int) -> None:
+    process = current_process()
+    if process is not None and process.files is not None:
+        _wrap_finalizer(cls)
+        creators[address] = weakref.ref(process)
+
+
+_hook: Final = AllocationHook(_note_creator)
+
+
+def _with_subclasses(classes: list[type]) -> list[type]:
+    found: dict[int, type] = {}
+    while classes:
+        found.update(zip(map(id, classes), classes, strict=True))
+        subclasses = itertools.chain.from_iterable(map(type.__subclasses__, classes))
+        classes = [cls for cls in subclasses if id(cls) not in found]
+    return list(found.values())
+
+
+def _cover(cls: type) -> None:
+    # The simulator's own files and tasks know whether their process has ended.
+    is_simulators = str(vars(cls).get("__module__")).startswith("gostore.sim.")
+    if is_mutable_class(cls) and not is_simulators:
+        _hook.add(cls)
+
+
+def cover_classes() -> None:
+    """Observe the instances of every existing class that has a ``__del__``. This takes some milliseconds."""
+    definers = [cls for cls in _with_subclasses([object]) if "__del__" in vars(cls)]
+    for cls in _with_subclasses(definers):
+        _cover(cls)
+
+
 def _define_class(process: HostProcess, /, *args: Any, **options: Any) -> Any:
     cls = _build_class(*args, **options)
-    if process.files is not None and "__del__" in getattr(cls, "__dict__", ()):
-        cls.__del__ = _confined(process, cls.__del__)
+    if not isinstance(cls, type):
+        return cls
+    if process.files is not None and "__del__" in vars(cls):
+        # This also holds in a copy of the class, such as dataclass(slots=True) makes.
+        type.__setattr__(cls, "__del__", _confined(process, vars(cls)["__del__"]))
+    elif any("__del__" in vars(base) for base in cls.__mro__):
+        _cover(cls)
     return cls
 
 
 def _finalize(process: HostProcess, handle: Any, thing: object, func: Function, /, *args: Any, **options: Any) -> None:
     with determinism_guard.suspended():
-        if process.files is not None and may_clean_up_files(func):
+        if process.files is not None:
             func = _confined(process, func)
         _register(handle, thing, func, *args, **options)
-
-
-class _StreamWriter(asyncio.StreamWriter):
-    """Closes its connection when its process drops it, but not at the time of some other garbage collection."""
-
-    _process: HostProcess
-
-    def __del__(self) -> None:
-        if current_process() is self._process and not self._process.dead:
-            vars(asyncio.StreamWriter)["__del__"](self)
-
-
-def _create_writer(process: HostProcess, writer: Any, *args: Any, **options: Any) -> Any:
-    if type(writer) is asyncio.StreamWriter:
-        writer.__class__ = _StreamWriter
-        vars(writer)["_process"] = process
-    return NotImplemented
 
 
 def _collect(process: HostProcess, generation: int = 2) -> int:
@@ -80,10 +135,9 @@ def _collect(process: HostProcess, generation: int = 2) -> int:
     return 0
 
 
-def replacements() -> Iterator[Replacement]:
+def replacements() -> Iterator[Replacement | Patch]:
+    yield Patch(_hook.enable, _hook.disable)
     yield Replacement(builtins, "__build_class__", _define_class)
     yield Replacement(weakref.finalize, "__init__", _finalize)
-    if hasattr(asyncio.StreamWriter, "__del__"):
-        yield Replacement(asyncio.StreamWriter, "__init__", _create_writer)
     yield Replacement(gc, "collect", _collect)
     yield Replacement(gc, "enable", lambda process: None)

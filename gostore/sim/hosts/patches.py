@@ -145,6 +145,7 @@ def cover_new_libraries() -> None:
             patches = _library_patches(name, library)
             _patches.extend(patches)
             _apply(patches)
+    finalizers.cover_classes()
 
 
 @contextmanager

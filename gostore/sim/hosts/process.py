@@ -29,6 +29,7 @@ from gostore.sim.errors import DeterminismError
 from gostore.sim.handles import PlainHandle, PlainTimer
 from gostore.sim.hosts.carrier import CARRIER, HAS_GREENLET
 from gostore.sim.hosts.cpython import Function, ThreadLocalStorage, unpatched
+from gostore.sim.hosts.generators import HostGenerators
 from gostore.sim.hosts.task_failures import TaskRegistry, comes_from_network
 from gostore.sim.loop import SimLoop
 from gostore.sim.scheduler import Scheduler
@@ -94,6 +95,9 @@ class Kernel(Scheduler):
         self.thread_ids = itertools.count(1)
         self.streams: dict[str, Any] = {}
         """The surrounding program's ``stdout`` and ``stderr``."""
+        self.generators = HostGenerators()
+        self.has_covered_classes = False
+        """Whether the classes with finalizers have been looked for since the surrounding program last ran."""
 
     def drive(self, **limits: Any) -> None:
         CARRIER.run(self, partial(super().drive, **limits), self.halt)
@@ -110,6 +114,7 @@ class Kernel(Scheduler):
             for changing in filter(None, (self.loaded, process)):
                 changing.swap_globals()
             self.modules.switch(process)
+            self.generators.switch_to(process)
             self.loaded = process
 
     def leave(self) -> None:

@@ -17,12 +17,11 @@ from typing import Any, Final, cast
 
 from gostore.sim import determinism_guard, finalizer_suppression
 from gostore.sim.host_program import Host, Program
-from gostore.sim.hosts import patches
+from gostore.sim.hosts import finalizers, patches
 from gostore.sim.hosts.carrier import CARRIER, HAS_GREENLET
 from gostore.sim.hosts.event_loop import HostLoop
 from gostore.sim.hosts.events import PacketEvents, disk_losses
 from gostore.sim.hosts.files import HostFiles
-from gostore.sim.hosts.finalizers import may_clean_up_files
 from gostore.sim.hosts.inline import InlineLoop, InlineProcess
 from gostore.sim.hosts.main_thread import isolate, run_program
 from gostore.sim.hosts.modules import BOOTSTRAP, ModuleTables
@@ -84,6 +83,10 @@ class HostNode(SimNode):
 
     def execute(self, program: Program | Host) -> None:
         """Run a program in the process that has just started."""
+        kernel = self.loop.scheduler
+        if not kernel.has_covered_classes:
+            finalizers.cover_classes()
+            kernel.has_covered_classes = True
         if isinstance(program, Host):
             isolate(self.loop, program)
         self.loop.start_thread(partial(run_program, self.loop, program), threading.main_thread())
@@ -101,11 +104,13 @@ class HostNode(SimNode):
         return task
 
     def stop_process(self) -> None:
-        if not self.loop.dead:
-            if self.loop.files is not None:
-                self.loop.files.interrupt_writes()
-            self._scheduler.after(0.0, release_locks_of_dead, self._scheduler)
+        if self.loop.dead:
+            return
+        if self.loop.files is not None:
+            self.loop.files.interrupt_writes()
+        self._scheduler.after(0.0, release_locks_of_dead, self._scheduler)
         super().stop_process()
+        self.loop.scheduler.generators.silence_those_of_dead()
 
     def cut_power(self) -> None:
         self.host.net.power_cut(self.host)
@@ -160,7 +165,8 @@ class HostWorld(World):
 @contextmanager
 def _running_hosts(kernel: Kernel) -> Iterator[None]:
     kernel.streams.update({name: getattr(sys, name) for name in STREAMS})
-    with patches.installed():
+    kernel.has_covered_classes = False
+    with patches.installed(), kernel.generators.running():
         # The surrounding program may have released a lock or filled a queue meanwhile.
         for subject in list(kernel.waiting):
             kernel.notify(subject)
@@ -181,7 +187,8 @@ def _dispose(kernel: Kernel) -> None:
     threads = [thread for process in processes for thread in process.threads.values()]
     for process in processes:
         process.crash()
-    finalizer_suppression.silence([*processes, *(thread.variables() for thread in threads)], may_clean_up_files)
+    finalizer_suppression.silence([*processes, *(thread.variables() for thread in threads)], finalizers.creators)
+    kernel.generators.clear()
     release_locks_of_dead(kernel)
     # A finalizer that runs nevertheless fails at its first system call, which is not worth a report.
     hook, sys.unraisablehook = sys.unraisablehook, lambda _: None

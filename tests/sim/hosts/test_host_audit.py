@@ -2,13 +2,18 @@
 
 import _io
 import asyncio
+import contextlib
 import gc
+import io
 import os
+import shelve
 import sqlite3
 import sys
+import threading
 import time
 import weakref
 from contextlib import closing, suppress
+from dbm import dumb
 
 import pytest
 
@@ -132,3 +137,110 @@ def test_finalizers_of_a_host_never_run_on_the_real_disk():
     del cluster
     gc.collect()
     assert started
+
+
+class SlottedLockFile:
+    __slots__ = ()
+
+    def __del__(self):
+        os.remove("real")
+
+
+class Spool(io.RawIOBase):
+    def close(self):
+        os.remove("real")
+
+
+def locked():
+    try:
+        yield
+    finally:
+        os.remove("real")
+
+
+def started_generator():
+    generator = locked()
+    next(generator)
+    return generator
+
+
+def with_library_finalizer():
+    thing = threading.Event()
+    weakref.finalize(thing, contextlib.ExitStack.close, stack := contextlib.ExitStack())
+    stack.callback(os.remove, "real")
+    return thing
+
+
+def subclass_of_the_host():
+    class Own(SharedLockFile):
+        pass
+
+    return Own()
+
+
+CLEANING = {
+    "class": SharedLockFile,
+    "slots": SlottedLockFile,
+    "without init": lambda: object.__new__(SharedLockFile),
+    "subclass": subclass_of_the_host,
+    "stream": Spool,
+    "generator": started_generator,
+    "weakref.finalize": with_library_finalizer,
+}
+
+
+@pytest.mark.parametrize("kind", CLEANING)
+def test_an_object_in_a_global_variable_is_finalized_only_by_its_own_process(kind):
+    kept, exists = [], []
+
+    async def main():
+        kept.clear()  # after a restart, these are the objects of the previous process
+        kept.extend(CLEANING[kind]() for _ in range(4))
+        exists.append("real" in os.listdir())
+        await asyncio.sleep(10)
+        kept.pop()
+        exists.append("real" in os.listdir())
+
+    with gs.simulate_hosts({"a": main}) as cluster:
+        cluster.faults.kill_sync("a")
+        cluster.faults.restart_sync("a")
+        kept.pop()
+        cluster.sleep_sync(20)
+    kept.clear()
+    assert exists == [True, True, False]
+
+
+def test_the_test_code_neither_finalizes_an_object_of_a_host_nor_loses_its_own_finalizers():
+    kept, finalized = [], []
+
+    class Noted:
+        def __init__(self, name):
+            self.name = name
+
+        def __del__(self):
+            finalized.append(self.name)
+
+    async def main():
+        kept.extend([Noted("host"), Noted("host")])
+
+    async def replace():
+        kept[-1] = Noted("test code")
+
+    kept.append(Noted("outside"))
+    with gs.simulate_hosts({"a": main}) as cluster:
+        cluster.run(replace())
+    kept.clear()
+    assert sorted(finalized) == ["outside", "test code"]
+
+
+def test_a_shelf_that_a_host_leaves_open_creates_no_real_file():
+    async def main():
+        with shelve.Shelf(dumb.open("accounts")) as accounts:
+            accounts["bob"] = 5
+            await asyncio.sleep(3600)
+
+    with gs.simulate_hosts({"a": main}) as cluster:
+        cluster.sleep_sync(1)
+    del cluster
+    gc.collect()
+    assert os.listdir() == ["real"]
