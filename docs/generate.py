@@ -121,8 +121,8 @@ FAULTS: Final = {
 
 GROUPS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "Your own code": (
-        "How a user's class gets to the nodes, and the environment in which it runs there.",
-        ("usercode", "protocol", "programs", "recordings", "services/user"),
+        "The library of algorithms, and how a protocol class gets to the nodes and runs there.",
+        ("algorithms", "usercode", "protocol", "programs", "recordings", "services/user"),
     ),
     "Run and inject faults": (
         "Real and simulated clusters behind one interface, their faults, and the command line.",

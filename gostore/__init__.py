@@ -18,6 +18,7 @@ from gostore.lazy import lazy  # noqa: E402
 from gostore.system.browser import IN_TAB  # noqa: E402
 
 if TYPE_CHECKING:
+    from gostore import algorithms
     from gostore.callable_packages import check, lab
     from gostore.check.specification import Specification
     from gostore.cluster import HashRing
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
     from gostore.launch.classroom_join import join
     from gostore.play import play
     from gostore.programs.program import program
+    from gostore.protocol.assumptions import assumes
     from gostore.protocol.node import Me, Request
     from gostore.protocol.roles import role
     from gostore.replay import replay
@@ -54,6 +56,8 @@ __all__ = [
     "Me",
     "Request",
     "Specification",
+    "algorithms",
+    "assumes",
     "check",
     "check_determinism",
     "classroom",
@@ -82,6 +86,8 @@ __all__ = [
 # The module that defines each name.
 _HOMES = {
     "__version__": "gostore.version",
+    "algorithms": "gostore.algorithms",
+    "assumes": "gostore.protocol.assumptions",
     "launch": "gostore.launch",
     "classroom": "gostore.launch.classroom",
     "join": "gostore.launch.classroom_join",

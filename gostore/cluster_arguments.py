@@ -7,11 +7,14 @@ from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
+from gostore.protocol import CHANNELS
+from gostore.protocol.assumptions import Assumptions, assumptions_of, warn_of_broken
 from gostore.protocol.graph_conversion import resolve_nodes
 from gostore.protocol.roles import node_names, roles_in
 from gostore.protocol.topology import Topology, is_graph
 
 DEFAULT_CHANNELS: Final = "lossy"
+DEFAULT_NODES: Final = 5
 
 _EXAMPLE: Final = "write the class first, as in gs.simulate(Register, 3)"
 
@@ -34,8 +37,18 @@ def cluster_arguments(
     """Normalize the ways to describe a cluster. ``what`` is the first positional argument.
 
     It is the nodes, a protocol, a mapping of roles or a specification, whose fields the other arguments replace.
-    Raises :class:`ConfigError` if the arguments contradict each other.
+    Warns if they override an assumption of the class. Raises :class:`ConfigError` if they contradict each other.
     """
+    given = _normalized(what, nodes, protocol, others, channels, byzantine)
+    for spec in filter(_is_specification, (what, protocol)):
+        byzantine = byzantine or spec.byzantine
+    warn_of_broken(_broken_assumptions(given, len(byzantine or ())), stacklevel=3)
+    return given
+
+
+def _normalized(
+    what: Any, nodes: Any, protocol: Any, others: Any, channels: str | None, byzantine: Any
+) -> ClusterArguments:
     if _is_protocol(what) or (isinstance(what, Mapping) and _is_network(nodes)):
         if protocol is not None:
             raise ConfigError("protocol: the first argument already gives the protocol; leave it out")
@@ -60,9 +73,28 @@ def cluster_arguments(
         raise ConfigError(f"nodes = {nodes!r:.100}: the roles already give the number of nodes; leave it out")
     elif isinstance(nodes, list | tuple):
         nodes = _checked_names(nodes, protocol)
-    nodes = from_numpy_scalar(nodes)
-    channels = DEFAULT_CHANNELS if channels is None else channels
-    return _with_byzantine(ClusterArguments(nodes, protocol, others, channels), byzantine)
+    return _with_byzantine(_with_assumptions(from_numpy_scalar(nodes), protocol, others, channels), byzantine)
+
+
+def _with_assumptions(nodes: Any, protocol: Any, others: Any, channels: str | None) -> ClusterArguments:
+    """Return the arguments, with what the class assumes in place of those that were left out."""
+    assumed = assumptions_of(protocol)
+    if nodes is None and not isinstance(protocol, Mapping) and (assumed.nodes_min or assumed.topology):
+        nodes = assumed.default_nodes(DEFAULT_NODES)
+    if channels is None:
+        channels = assumed.channels or DEFAULT_CHANNELS
+    return ClusterArguments(assumed.connect(nodes, protocol), protocol, others, channels)
+
+
+def _broken_assumptions(given: ClusterArguments, byzantine: int) -> list[str]:
+    assumed = assumptions_of(given.protocol)
+    if assumed == Assumptions():
+        return []
+    nodes = given.nodes or node_names(roles_in(given.protocol)) or DEFAULT_NODES
+    if not isinstance(nodes, int | tuple) or given.channels not in CHANNELS:
+        return []  # the cluster reports the invalid argument
+    count = nodes if isinstance(nodes, int) else len(nodes)
+    return assumed.broken_by_network(nodes, given.channels) + assumed.broken_by_faults(count, byzantine=byzantine)
 
 
 def _with_byzantine(given: ClusterArguments, byzantine: Any) -> ClusterArguments:
@@ -92,10 +124,10 @@ def _from_specification(spec: Any, **given: Any) -> ClusterArguments:
     if spec.protocol is None:
         raise ConfigError("the specification has no protocol; add your class with spec.replace(protocol=...)")
     if not (roles := roles_in(spec.protocol)) or _is_network(spec.nodes):
-        return cluster_arguments(None, spec.nodes, spec.protocol, spec.others, spec.channels, spec.byzantine)
+        return _normalized(None, spec.nodes, spec.protocol, spec.others, spec.channels, spec.byzantine)
     if spec.names != node_names(roles):
         raise ConfigError(f"nodes = {spec.nodes!r:.100}: a cluster's roles name its nodes; change the roles' counts")
-    return cluster_arguments(None, None, spec.protocol, spec.others, spec.channels, spec.byzantine)
+    return _normalized(None, None, spec.protocol, spec.others, spec.channels, spec.byzantine)
 
 
 def _checked_names(names: list[Any] | tuple[Any, ...], protocol: Any) -> tuple[str, ...]:

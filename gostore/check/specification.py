@@ -22,9 +22,10 @@ from gostore.check.user_properties import Replied
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
 from gostore.protocol import NodePrograms, prepare_nodes
+from gostore.protocol.assumptions import ASSUMED, assumptions_of
 from gostore.protocol.graph_conversion import keyed_by_name, resolve_nodes
 from gostore.protocol.roles import node_names, role_of, roles_in, with_protocol
-from gostore.protocol.topology import NetworkxGraph, Topology
+from gostore.protocol.topology import NetworkxGraph, Topology, is_graph
 
 BUDGET_MAX: Final = 50
 """The largest value allowed for ``crashes``, and the largest budget that a game passes to a search."""
@@ -95,6 +96,7 @@ class Specification:
       ``clock_ticks`` ticks of ``clock_resolution_s`` replace continuous time for a class that reads its clock.
     * ``symmetric`` names interchangeable nodes: a role, a list of nodes, or a list of several such groups. An
       exhaustive search verifies the symmetry, and visits one of the states that differ only in these names.
+    * By default there are 3 nodes and lossy channels, unless the class declares other assumptions with ``gs.assumes``.
 
     The properties:
 
@@ -115,11 +117,11 @@ class Specification:
     """
 
     protocol: Any = None
-    nodes: int | Sequence[str] | NetworkxGraph = DEFAULT_NODES
+    nodes: int | Sequence[str] | NetworkxGraph = ASSUMED
     _: KW_ONLY
     others: Mapping[str, Any] | None = None
     byzantine: Mapping[Any, Any] | None = None
-    channels: str = "lossy"
+    channels: str = ASSUMED
     ask: Mapping[str, Sequence[Any]] | None = None
     timers: int | Mapping[str, int] = DEFAULT_TIMERS
     crashes: int = 0
@@ -137,7 +139,7 @@ class Specification:
     clock_drift: float | None = None
     clock_resolution_s: float | None = None
     clock_ticks: int | None = None
-    max_delay_s: float | None = None
+    max_delay_s: float | None = ASSUMED
     fair_draws: bool = False
     deadlock: bool = True
 
@@ -145,6 +147,7 @@ class Specification:
         if isinstance(self.nodes, Mapping):  # as in gs.simulate, the roles may stand in place of the nodes
             object.__setattr__(self, "protocol", _filled(self.nodes, self.protocol))
             object.__setattr__(self, "nodes", DEFAULT_NODES)
+        self._apply_assumptions()
         self._resolve_graph()
         check, always = normalize_checks(self.check, self.always)
         given = {"always": always, "sometimes": self.sometimes, "eventually": self.eventually}
@@ -159,6 +162,20 @@ class Specification:
         self._validate_symmetric()
         self._validate_time()
         self._validate_properties()
+
+    def _apply_assumptions(self) -> None:
+        """Fill in the fields that were left out. A later change of the class keeps them, so that variants compare."""
+        assumed = assumptions_of(self.protocol)
+        defaults = {
+            "nodes": DEFAULT_NODES if roles_in(self.protocol) else assumed.default_nodes(DEFAULT_NODES),
+            "channels": assumed.channels or "lossy",
+            "max_delay_s": assumed.max_delay_s,
+        }
+        for name, default in defaults.items():
+            if getattr(self, name) is ASSUMED:
+                object.__setattr__(self, name, default)
+        if not is_graph(self.nodes):
+            object.__setattr__(self, "nodes", assumed.connect(from_numpy_scalar(self.nodes), self.protocol))
 
     def _resolve_graph(self) -> None:
         """Convert a graph to a topology, and its labels in the other fields to names."""
@@ -388,6 +405,19 @@ class Specification:
     def assumptions(self) -> dict[str, Any]:
         """Those of the fields in :data:`ASSUMPTIONS` that differ from their defaults."""
         return {name: getattr(self, name) for name, default in ASSUMPTIONS.items() if getattr(self, name) != default}
+
+    @property
+    def broken_assumptions(self) -> list[str]:
+        """The assumptions of the class (see ``gs.assumes``) that this scenario overrides, each as a noun phrase."""
+        assumed = assumptions_of(self.protocol)
+        by_faults = assumed.broken_by_faults(
+            len(self.names),
+            crashes=self.crashes,
+            restarts=self.channels != "synchronous",
+            byzantine=len(self.byzantine or ()),
+        )
+        by_network = assumed.broken_by_network(self.names, self.channels)
+        return by_network + by_faults + assumed.broken_by_delays(self.max_delay_s)
 
     @property
     def is_timed(self) -> bool:

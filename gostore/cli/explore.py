@@ -82,9 +82,10 @@ from gostore.system.extras import how_to_install
     "--crashes", default=0, show_default=True, type=click.IntRange(0, 50), help="Maximum node crashes per execution."
 )
 @click.option(
-    "--channels", default="lossy", show_default=True, type=click.Choice(["lossy", "reliable", "fifo", "synchronous"]),
+    "--channels", type=click.Choice(["lossy", "reliable", "fifo", "synchronous"]),
     help="Lossy channels may lose, reorder and duplicate messages. Reliable ones deliver each message once, in any "
-    "order; FIFO ones also keep the order. Synchronous ones deliver in rounds.",
+    "order; FIFO ones also keep the order. Synchronous ones deliver in rounds. The default is what the class assumes, "
+    "or else lossy.",
 )  # fmt: skip
 @click.option(
     "--clock-drift", type=float, metavar="FRACTION",
@@ -149,7 +150,7 @@ def explore(
     peek: str | None,
     timers: str | None,
     crashes: int,
-    channels: str,
+    channels: str | None,
     clock_drift: float | None,
     clock_resolution_s: float | None,
     clock_ticks: int | None,
@@ -178,6 +179,7 @@ def explore(
     from gostore.check.specification import Specification
     from gostore.explore import MAX_STATES
     from gostore.explore import explore as search
+    from gostore.protocol.assumptions import ASSUMED
     from gostore.usercode.reference_loading import load_reference
 
     module, protocol = load_reference(where, "protocol", context=where)
@@ -189,10 +191,11 @@ def explore(
     functions["prune"] = None if prune is None else _function(where, module, "prune", prune)
     requests = _requests(ask, vars(module))
     spec = Specification(
-        protocol, _network(nodes, graph, is_directed=directed), channels=channels,
+        protocol, _network(nodes, graph, is_directed=directed), channels=channels or ASSUMED,
         ask=requests, timers=_timers(timers), crashes=crashes, check=_check(check),
         consistency=consistency, clock_drift=clock_drift, clock_resolution_s=clock_resolution_s,
-        clock_ticks=clock_ticks, max_delay_s=max_delay_s, fair_draws=fair_draws, deadlock=not no_deadlock,
+        clock_ticks=clock_ticks, max_delay_s=ASSUMED if max_delay_s is None else max_delay_s,
+        fair_draws=fair_draws, deadlock=not no_deadlock,
         initial=FROM_HISTORY if initial is None else json_or_text(initial), kinds=_kinds(kinds),
         symmetric=_groups(symmetric), partition=_groups(partition), peek=peek, **functions,
     )  # fmt: skip
@@ -231,11 +234,14 @@ def load_class(where: str) -> tuple[Any, Any]:
 
 def _network(nodes: int, graph: Path | None, *, is_directed: bool) -> Any:
     """Return the number of nodes, or the graph in the file of ``--graph``. Raises :class:`BadRequest`."""
+    from gostore.protocol.assumptions import ASSUMED
+
+    is_count_given = click.get_current_context().get_parameter_source("nodes") is click.core.ParameterSource.COMMANDLINE
     if graph is None:
         if is_directed:
             raise BadRequest("--directed needs an edge list: add --graph FILE")
-        return nodes
-    if click.get_current_context().get_parameter_source("nodes") is click.core.ParameterSource.COMMANDLINE:
+        return nodes if is_count_given else ASSUMED
+    if is_count_given:
         raise BadRequest("--graph already gives the nodes; leave out --nodes")
     if find_spec("networkx") is None:
         raise BadRequest(f"--graph needs networkx; {how_to_install('notebook')}")

@@ -18,6 +18,7 @@ from gostore.check.specification import DEFAULT_TIMERS, accepts_specification
 from gostore.compat.renames import renamed_keywords
 from gostore.explore.interrupts import Interrupts
 from gostore.lazy import callable_package
+from gostore.protocol.assumptions import ASSUMED
 
 if TYPE_CHECKING:
     from gostore.explore.result import Exploration
@@ -37,7 +38,7 @@ SIMULATIONS: Final = 6
 @accepts_specification
 def explore(
     protocol: Any,
-    nodes: NodesArgument = 3,
+    nodes: NodesArgument = ASSUMED,
     *,
     ask: Mapping[str, Sequence[Any]] | None = None,
     check: Any = None,
@@ -52,14 +53,14 @@ def explore(
     crashes: int = 0,
     others: Mapping[str, Any] | None = None,
     byzantine: Mapping[Any, Any] | None = None,
-    channels: str = "lossy",
+    channels: str = ASSUMED,
     symmetric: str | Collection[str | Collection[str]] | None = None,
     partition: Sequence[Sequence[str]] | None = None,
     prune: Callable[[Mapping[str, Any]], object] | None = None,
     clock_drift: float | None = None,
     clock_resolution_s: float | None = None,
     clock_ticks: int | None = None,
-    max_delay_s: float | None = None,
+    max_delay_s: float | None = ASSUMED,
     fair_draws: bool = False,
     deadlock: bool = True,
     start: Any = None,
@@ -78,6 +79,7 @@ def explore(
     ``protocol`` is a class, or a :class:`~gostore.check.specification.Specification`; further arguments then replace
     its fields, as in ``gs.explore(spec, crashes=1)``. ``nodes`` is a number, a list of names or a networkx graph.
     A mapping of roles replaces both: ``gs.explore({"server": gs.role(Server, 3), "client": Client}, ...)``.
+    By default there are 3 nodes and lossy channels, unless the class declares other assumptions with ``gs.assumes``.
 
     ``ask`` maps a node to the requests that its client sends, one after the other; ``("add", 5)`` is a request with
     arguments. Additional clients of a node are named ``"n1/2"``, ``"n1/3"`` and so on. A request that begins with

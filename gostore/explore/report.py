@@ -24,6 +24,7 @@ from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.remedies import RANDOM_MODE, SearchOptions, valid_remedies
 from gostore.explore.result import Exploration
 from gostore.explore.search_config import Setup
+from gostore.protocol.assumptions import describe_broken
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import topology_in
 
@@ -64,7 +65,7 @@ def build_result(
     report = _Report(spec, budget, parts, record)
     return Exploration(
         outcome=derive_outcome(violation.text if violation else "", record),
-        summary=report.summary(reason, remedies) + _describe_ignored_attributes(spec),
+        summary=report.summary(reason, remedies) + _describe_ignored_attributes(spec) + _describe_overrides(spec),
         violation=violation.text if violation else "",
         reason=reason,
         remedies=remedies,
@@ -210,7 +211,13 @@ def bounds_of(spec: Specification, budget: Budget) -> dict[str, Any]:
         bounds["partition"] = [list(side) for side in spec.sides]
     if spec.prune is not None:
         bounds["prune"] = name_of(spec.prune)
+    if spec.broken_assumptions:
+        bounds["overridden assumptions"] = spec.broken_assumptions
     return bounds | spec.assumptions
+
+
+def _describe_overrides(spec: Specification) -> str:
+    return f" {describe_broken(spec.broken_assumptions)}".rstrip()
 
 
 def _describe_ignored_attributes(spec: Specification) -> str:

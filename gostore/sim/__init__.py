@@ -188,9 +188,13 @@ def simulate(
         slots = {**(policies or {}), **own, **({"placement": placement} if placement is not None else {})}
         return SimCluster(count, options, slots, settings)
     from gostore.protocol import refuse_store_options
+    from gostore.protocol.assumptions import assumptions_of, warn_of_broken
 
     refuse_store_options(placement=placement, policies=policies, services=services, **settings)
-    return _protocol_cluster(given, options, channels, protocol, others)
+    cluster = _protocol_cluster(given, options, channels, protocol, others)
+    if isinstance(latency, int | float):
+        warn_of_broken(assumptions_of(protocol).broken_by_delays(latency), stacklevel=2)
+    return cluster
 
 
 def _protocol_cluster(given: Any, options: SimOptions, channels: str, protocol: Any, others: Any) -> SimProtocolCluster:

@@ -1,0 +1,73 @@
+"""The shapes of network that a class can assume, such as a ring: building one, and recognizing one."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+from gostore.protocol.roles import NODES_MAX
+from gostore.protocol.topology import Topology
+
+SHAPES: Final = ("complete", "connected", "tree", "ring", "directed ring")
+
+SPARSE_SHAPES: Final = ("tree", "ring", "directed ring")
+"""The shapes that nodes without a graph, which all reach each other, do not have."""
+
+
+def with_shape(nodes: Any, shape: str) -> Any:
+    """Connect a number of nodes, or a list of their names, in one of the :data:`SPARSE_SHAPES`.
+
+    A graph is returned unchanged, and so is an invalid argument, which the engine then reports.
+    """
+    if isinstance(nodes, Topology):
+        return nodes
+    if type(nodes) is int and 1 <= nodes <= NODES_MAX:
+        names = [f"n{number}" for number in range(1, nodes + 1)]
+    elif isinstance(nodes, list | tuple) and _are_distinct_names(nodes):
+        names = list(nodes)
+    else:
+        return nodes
+    if shape == "tree":
+        links = [(names[(index - 1) // 2], names[index]) for index in range(1, len(names))]
+    else:
+        links = list(zip(names, [*names[1:], names[0]], strict=True))
+    return Topology.build(
+        [(name, name, {}) for name in names],
+        [(source, target, {}) for source, target in links if source != target],
+        is_directed=shape == "directed ring",
+    )
+
+
+def _are_distinct_names(names: Sequence[object]) -> bool:
+    return all(isinstance(name, str) and name for name in names) and len(set(names)) == len(names) > 0
+
+
+def has_shape(nodes: int | Sequence[str], shape: str) -> bool:
+    """Return whether ``nodes`` have ``shape``. Without a graph, they form a complete one."""
+    if not isinstance(nodes, Topology):
+        return shape not in SPARSE_SHAPES
+    others = len(nodes) - 1
+    degrees = [len(nodes.successors[name]) for name in nodes]
+    if shape == "complete":
+        return set(degrees) == {others}
+    if not _is_connected(nodes):
+        return False
+    if shape == "directed ring":
+        in_degrees = [len(nodes.predecessors[name]) for name in nodes]
+        return {*degrees, *in_degrees} == {min(others, 1)}
+    if any(nodes.successors[name].keys() != nodes.predecessors[name].keys() for name in nodes):
+        return False  # the other shapes need links in both directions
+    if shape == "ring":
+        return set(degrees) == {min(others, 2)}
+    return shape == "connected" or sum(degrees) == 2 * others
+
+
+def _is_connected(topology: Topology) -> bool:
+    reached = {topology[0]}
+    frontier = [topology[0]]
+    while frontier:
+        for peer in topology.successors[frontier.pop()]:
+            if peer not in reached:
+                reached.add(peer)
+                frontier.append(peer)
+    return len(reached) == len(topology)

@@ -1,0 +1,115 @@
+"""A class declares its assumptions, engines take them as defaults, and an override is reported."""
+
+import networkx as nx
+import pytest
+
+import gostore as gs
+from gostore.core.errors import ConfigError
+from gostore.protocol.assumptions import AssumptionWarning, assumptions_of
+from gostore.protocol.topology import Topology
+from gostore.protocol.topology_shapes import has_shape
+
+
+@gs.assumes(channels="fifo", topology="directed ring", nodes_min=4, faults="none")
+class Relay:
+    """Sends two numbers to its successor, which are in order only on FIFO channels."""
+
+    def on_start(self):
+        self.received = []
+        if self.me.name == "n1":
+            self.me.send(self.me.peers[0], 1)
+            self.me.send(self.me.peers[0], 2)
+
+    def on_message(self, sender, message):
+        self.received.append(message)
+
+
+def in_order(nodes):
+    return all(node.received == sorted(node.received) for node in nodes.values())
+
+
+def test_a_search_takes_the_assumptions_as_defaults():
+    result = gs.explore(Relay, always=in_order)
+    assert result.outcome == "holds"
+    assert result.checked.bounds | {"nodes": 4, "edges": 4, "channels": "fifo"} == result.checked.bounds
+    assert "assumptions" not in result.summary
+
+
+def test_a_search_names_the_assumptions_that_it_overrides():
+    result = gs.explore(Relay, 3, always=in_order, channels="reliable", crashes=1)
+    assert result.outcome == "violated"
+    assert result.checked.bounds["overridden assumptions"] == ["fifo channels", "at least 4 nodes", "no faulty node"]
+    assert "assumptions are overridden: fifo channels; at least 4 nodes; no faulty node." in str(result)
+    assert gs.replay(result.token, Relay, always=in_order).reproduced
+
+
+@pytest.mark.parametrize("protocol", [Relay, gs.role(Relay), gs.Specification(Relay, 5), {"n": gs.role(Relay, 5)}])
+def test_a_simulation_takes_the_assumptions_as_defaults(protocol):
+    with gs.simulate(protocol) as cluster:
+        assert cluster.channels == "fifo"
+        assert nx.is_isomorphic(cluster.graph(), nx.cycle_graph(5, nx.DiGraph))
+
+
+@pytest.mark.parametrize(
+    ("arguments", "broken"),
+    [({"channels": "lossy"}, "fifo channels"), ({"nodes": 2}, "4 nodes"), ({"nodes": nx.path_graph(4)}, "ring")],
+)
+def test_a_simulation_warns_of_an_override(arguments, broken):
+    with pytest.warns(AssumptionWarning, match=broken) as caught:
+        cluster = gs.simulate(Relay, **arguments)
+    with cluster:
+        assert caught[0].filename == __file__
+
+
+def test_stronger_channels_are_no_override():
+    assert gs.Specification(Relay, channels="synchronous").broken_assumptions == []
+
+
+def test_a_subclass_replaces_single_assumptions():
+    @gs.assumes(faults="crash-stop", max_delay_s=0.1)
+    class Timed(Relay): ...
+
+    assert assumptions_of(Relay).faults == "none"
+    spec = gs.Specification(Timed)
+    assert (spec.channels, spec.max_delay_s, spec.broken_assumptions) == ("fifo", 0.1, [])
+    assert spec.replace(max_delay_s=None).replace(timers=1).broken_assumptions == ["delays of at most 0.1 s"]
+
+
+def test_a_class_that_fills_a_specification_cannot_change_its_channels():
+    assert gs.Specification(None, 4).replace(protocol=Relay).channels == "lossy"
+
+
+def test_roles_must_agree():
+    @gs.assumes(channels="reliable")
+    class Other: ...
+
+    with pytest.raises(ConfigError, match="both channels='fifo' and channels='reliable'"):
+        gs.simulate({"a": Relay, "b": Other})
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        {"channels": "tcp"},
+        {"topology": nx.path_graph(2)},
+        {"nodes_min": 0},
+        {"faults": "crash"},
+        {"tolerates": 1},
+        {"faults": "crash-stop", "tolerates": -1},
+        {"max_delay_s": float("nan")},
+        {"max_delay_s": 1, "channels": "synchronous"},
+    ],
+)
+def test_an_invalid_assumption_is_refused(arguments):
+    with pytest.raises(ConfigError):
+        gs.assumes(**arguments)(type("Empty", (), {}))
+
+
+def test_shapes_are_recognized_as_by_networkx():
+    for graph in nx.graph_atlas_g()[1:209]:
+        topology, count = Topology.of(graph), len(graph)
+        ring = nx.cycle_graph(count) if count > 1 else nx.empty_graph(1)
+        assert has_shape(topology, "connected") == nx.is_connected(graph)
+        assert has_shape(topology, "tree") == nx.is_tree(graph)
+        assert has_shape(topology, "ring") == nx.is_isomorphic(graph, ring)
+        assert has_shape(topology, "complete") == nx.is_isomorphic(graph, nx.complete_graph(count))
