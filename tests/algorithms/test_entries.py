@@ -1,0 +1,130 @@
+"""The tests that every entry of the library passes. ``entries/`` has their data.
+
+``GOSTORE_SEEDS=100 pytest -m slow tests/algorithms -k fault_model`` runs more seeds than CI does.
+"""
+
+import ast
+import inspect
+import os
+import re
+import sys
+from pathlib import Path
+
+import pytest
+
+import gostore as gs
+from gostore.protocol.assumptions import assumptions_of
+from tests.algorithms.entries import ENTRIES
+
+SEEDS = int(os.environ.get("GOSTORE_SEEDS", "3"))
+PLANTED_BUG_SEEDS = 100
+SEARCH_LIMIT_S = 600
+"""Far more than a search needs, so that a busy machine does not change its outcome."""
+
+PARTS_OF_ENTRIES = {"DirectLinks", "PerfectDetector"}
+"""The classes that stand in for a layer, and are tested with the entries that use them."""
+
+SECTIONS = ("Assumptions", "Guarantee", "Costs?", "Left out", "Sources?")
+
+every_entry = pytest.mark.parametrize("entry", ENTRIES, ids=[entry.name for entry in ENTRIES])
+
+
+def every_variant(field):
+    pairs = [(entry, variant) for entry in ENTRIES for variant in getattr(entry, field)]
+    ids = [f"{entry.name}-{variant.__name__}" for entry, variant in pairs]
+    return pytest.mark.parametrize(("entry", "variant"), pairs, ids=ids)
+
+
+def search(entry, cls):
+    options = {} if entry.sampling is None else {"mode": "random", **entry.sampling}
+    return gs.explore(cls.example(), limit_s=SEARCH_LIMIT_S, **options)
+
+
+def test_every_class_of_the_library_has_its_data():
+    classes = {name for name in gs.algorithms.__all__ if isinstance(getattr(gs.algorithms, name), type)}
+    assert sorted(entry.name for entry in ENTRIES) == sorted(classes - PARTS_OF_ENTRIES)
+
+
+@every_entry
+def test_an_entry_states_its_model_and_has_a_mistake(entry):
+    text = f"{inspect.getdoc(sys.modules[entry.cls.__module__])}\n{inspect.getdoc(entry.cls)}"
+    assert [section for section in SECTIONS if not re.search(rf"^\W*{section}\b", text, re.M)] == []
+    assert assumptions_of(entry.cls).faults is not None
+    assert entry.mistakes
+    for mistake in entry.mistakes:
+        assert issubclass(mistake, entry.cls)
+        assert mistake.__doc__
+        assert "example" not in vars(mistake), "a mistake is refuted within the bounds of the entry"
+
+
+def test_the_library_uses_only_the_public_api():
+    imported = set()
+    for file in Path(gs.algorithms.__file__).parent.glob("[!_]*.py"):
+        for node in ast.walk(ast.parse(file.read_text("utf-8"))):
+            if isinstance(node, ast.ImportFrom):
+                imported.add(node.module)
+            elif isinstance(node, ast.Import):
+                imported.update(alias.name for alias in node.names)
+    assert [name for name in imported if re.match(r"gostore\.(?!algorithms\.)", name)] == []
+
+
+@pytest.mark.slow
+@every_entry
+def test_an_entry_keeps_its_guarantee_under_its_fault_model(entry):
+    for seed in range(SEEDS):
+        print("seed", seed)
+        entry.simulate(seed)
+
+
+@pytest.mark.slow
+@every_variant("planted_bugs")
+def test_the_same_runs_catch_a_planted_bug(entry, variant):
+    def run_all():
+        for seed in range(PLANTED_BUG_SEEDS):
+            entry.simulate(seed, variant)
+
+    with pytest.raises((AssertionError, gs.GoStoreError)):
+        run_all()
+
+
+@pytest.mark.slow
+@every_entry
+def test_the_cost_matches_its_formula(entry):
+    costs = list(entry.measure())
+    assert costs
+    for cost in costs:
+        assert 0 < cost.measured <= cost.formula if cost.is_bound else cost.measured == cost.formula, costs
+
+
+@pytest.mark.slow
+@every_entry
+def test_a_search_finds_no_violation_in_the_example(entry):
+    result = search(entry, entry.cls)
+    if entry.sampling is None:
+        assert result.outcome == "holds", result
+    else:
+        assert result.outcome == "inconclusive", result
+        assert "sampling" in dict(result.checked.approximations), result
+
+
+@pytest.mark.slow
+@every_variant("mistakes")
+def test_the_same_search_refutes_a_classic_mistake(entry, variant):
+    result = search(entry, variant)
+    assert result.outcome == "violated", result
+    assert result.kind != "exception", result
+
+
+@pytest.mark.slow
+@every_entry
+def test_the_example_runs_in_a_simulation(entry):
+    with gs.simulate(entry.cls.example()) as cluster:
+        cluster.sleep_sync(1)
+        assert cluster.failures == []
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+@every_entry
+def test_an_entry_runs_on_real_processes(entry):
+    entry.launch()
